@@ -259,7 +259,7 @@ static size_t distance(struct base_slice a, struct base_slice b)
     return last[b.len];
 }
 
-struct base_nearest base_nearest_to(struct base_slice word)
+struct base_nearest base_nearest_begin(struct base_slice word)
 {
     return (struct base_nearest){.word = word, .distance = word.len / 3 + 1};
 }

@@ -347,7 +347,7 @@ struct base_nearest {
     size_t distance; /* a better candidate must have a smaller edit distance than this */
 };
 /* Starts a search for the closest match to `word`. Pass each candidate to base_nearest_offer(). */
-struct base_nearest base_nearest_to(struct base_slice word);
+struct base_nearest base_nearest_begin(struct base_slice word);
 /* Records `candidate` if it is the closest so far, ignoring case. Rejects it if its edit distance
  * exceeds a third of the word's length. */
 void base_nearest_offer(struct base_nearest *n, struct base_slice candidate);

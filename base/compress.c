@@ -68,35 +68,36 @@ int base_decompress(enum base_compressor compressor, struct base_slice in, uint8
                     size_t size)
 {
     const char *from = in.len ? (const char *)in.data : "";
-    bool whole = false;
+    bool is_exact = false;
     switch (compressor) {
     case BASE_COMPRESS_NONE:
-        whole = in.len == size;
-        if (whole && size)
+        is_exact = in.len == size;
+        if (is_exact && size)
             memcpy(out, in.data, size);
         break;
     case BASE_COMPRESS_LZ4:
-        whole = in.len <= INT_MAX && size <= INT_MAX &&
-                LZ4_decompress_safe(from, (char *)out, (int)in.len, (int)size) == (int)size;
+        is_exact = in.len <= INT_MAX && size <= INT_MAX &&
+                   LZ4_decompress_safe(from, (char *)out, (int)in.len, (int)size) == (int)size;
         break;
     case BASE_COMPRESS_ZSTD:
         /* zstd's error codes are greater than any valid size. */
-        whole = ZSTD_decompress(out, size, from, in.len) == size;
+        is_exact = ZSTD_decompress(out, size, from, in.len) == size;
         break;
     case BASE_COMPRESS_SNAPPY: {
         size_t n = 0; /* check the claimed length before decompressing */
-        whole = snappy_uncompressed_length(from, in.len, &n) == SNAPPY_OK && n == size &&
-                snappy_uncompress(from, in.len, (char *)out, &n) == SNAPPY_OK && n == size;
+        is_exact = snappy_uncompressed_length(from, in.len, &n) == SNAPPY_OK && n == size &&
+                   snappy_uncompress(from, in.len, (char *)out, &n) == SNAPPY_OK && n == size;
         break;
     }
     case BASE_COMPRESS_DEFLATE: {
         uint8_t none[1]; /* zlib does not report excess output if the buffer size is zero */
         uLongf n = size ? size : sizeof none;
-        whole = uncompress(size ? out : none, &n, (const Bytef *)from, in.len) == Z_OK && n == size;
+        is_exact =
+            uncompress(size ? out : none, &n, (const Bytef *)from, in.len) == Z_OK && n == size;
         break;
     }
     }
-    return whole ? BASE_OK : BASE_E_CORRUPT;
+    return is_exact ? BASE_OK : BASE_E_CORRUPT;
 }
 
 uint32_t base_crc32(uint32_t crc, const void *data, size_t len)

@@ -4,8 +4,8 @@
 #include "base/checksum.h"
 
 /* The names are those of Java's MessageDigest. */
-static const struct named {
-    const char *name, *other;
+static const struct algorithm {
+    const char *name, *alias;
     const struct nettle_hash *hash;
 } digests[] = {
     {"MD5", NULL, &nettle_md5},
@@ -26,9 +26,9 @@ static const struct named {
 static const struct nettle_hash *find_digest(struct base_slice name)
 {
     for (size_t i = 0; i < BASE_COUNT(digests); i++) {
-        const struct named *d = &digests[i];
+        const struct algorithm *d = &digests[i];
         if (base_slice_equal_nocase(name, base_slice_str(d->name)) ||
-            (d->other && base_slice_equal_nocase(name, base_slice_str(d->other))))
+            (d->alias && base_slice_equal_nocase(name, base_slice_str(d->alias))))
             return d->hash;
     }
     return NULL;

@@ -13,7 +13,7 @@ locale_t basei_c_locale(void)
     return newlocale(LC_ALL_MASK, "C", (locale_t)0);
 }
 
-size_t basei_special_print(double v, char *text)
+size_t basei_nonfinite_print(double v, char *text)
 {
     const char *name = isnan(v) ? "NaN" : v > 0 ? "Infinity" : "-Infinity";
     size_t len = strlen(name);
@@ -37,7 +37,7 @@ static size_t print_digits(double v, int digits, char *text)
 size_t basei_double_print(double v, char *text)
 {
     if (!isfinite(v))
-        return basei_special_print(v, text);
+        return basei_nonfinite_print(v, text);
     locale_t c = basei_c_locale(), before = uselocale(c);
     size_t len = 0;
     for (int digits = fabs(v) < DBL_MIN ? 2 : 15; digits <= 17; digits++) {
@@ -52,7 +52,7 @@ size_t basei_double_print(double v, char *text)
 size_t basei_float_print(float v, char *text)
 {
     if (!isfinite(v))
-        return basei_special_print((double)v, text);
+        return basei_nonfinite_print((double)v, text);
     locale_t c = basei_c_locale(), before = uselocale(c);
     size_t len = 0;
     for (int digits = fabsf(v) < FLT_MIN ? 2 : 6; digits <= 9; digits++) {

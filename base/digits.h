@@ -11,7 +11,7 @@
 size_t basei_double_print(double v, char *text);
 size_t basei_float_print(float v, char *text);
 /* Writes NaN, Infinity or -Infinity for a non-finite `v` and returns the length. */
-size_t basei_special_print(double v, char *text);
+size_t basei_nonfinite_print(double v, char *text);
 /* Returns the "C" locale, which the caller need not free. */
 locale_t basei_c_locale(void);
 

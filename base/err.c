@@ -13,7 +13,7 @@ void base_assert_fail(const char *expr, const char *file, int line)
     abort();
 }
 
-const char *base_err_words(int code)
+const char *base_err_describe(int code)
 {
     switch (code) {
     case BASE_OK:
@@ -119,7 +119,7 @@ const char *base_err_text(const struct base_err *err)
 
 const char *base_err_message(const struct base_err *err, int code)
 {
-    return err && err->text[0] ? err->text : base_err_words(code);
+    return err && err->text[0] ? err->text : base_err_describe(code);
 }
 
 const char *base_err_function(const struct base_err *err)

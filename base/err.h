@@ -74,7 +74,7 @@ struct base_err {
 };
 
 /* Returns the description of `code`. Never returns NULL, even for an unknown code. */
-const char *base_err_words(int code);
+const char *base_err_describe(int code);
 enum base_outcome base_err_outcome(int code);
 
 /* Sets `err` and returns `code`, which must not be BASE_OK, so that a caller can write
@@ -103,7 +103,7 @@ void base_err_copy(struct base_err *to, const struct base_err *from);
 int base_err_code(const struct base_err *err);
 /* Returns the text, or "" if `err` is NULL or clear. */
 const char *base_err_text(const struct base_err *err);
-/* Returns the text or, if there is none, base_err_words(code). */
+/* Returns the text or, if there is none, base_err_describe(code). */
 const char *base_err_message(const struct base_err *err, int code);
 /* Returns the words of base_err_set_function(), separated by spaces, or "". */
 const char *base_err_function(const struct base_err *err);

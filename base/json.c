@@ -13,7 +13,8 @@ void base_json_begin(struct base_json_reader *r, struct base_slice json)
 
 /* Reports a syntax error at the current position. `expected` describes what would be valid
  * there. */
-static int fail(const struct base_json_reader *r, const char *expected, struct base_err *err)
+static int syntax_error(const struct base_json_reader *r, const char *expected,
+                        struct base_err *err)
 {
     size_t at = (size_t)(r->p - r->start);
     if (r->p >= r->end)
@@ -27,7 +28,7 @@ static bool in_object(const struct base_json_reader *r)
     return r->depth > 0 && (r->in_object >> (r->depth - 1) & 1);
 }
 
-static void after_value(struct base_json_reader *r)
+static void finish_value(struct base_json_reader *r)
 {
     r->expect = r->depth ? COMMA_OR_END : DONE;
 }
@@ -44,7 +45,7 @@ static int open_level(struct base_json_reader *r, bool object, struct base_err *
     return BASE_OK;
 }
 
-static bool hex4(const uint8_t *p, unsigned *out)
+static bool parse_hex4(const uint8_t *p, unsigned *out)
 {
     *out = 0;
     for (int i = 0; i < 4; i++) {
@@ -67,34 +68,34 @@ static int scan_string(struct base_json_reader *r, struct base_json_token *token
     token->escaped = false;
     for (;; r->p++) {
         if (r->p >= r->end)
-            return fail(r, "a closing quote", err);
+            return syntax_error(r, "a closing quote", err);
         if (*r->p == '"')
             break;
         if (*r->p < 0x20)
-            return fail(r, "an escape for a control character", err);
+            return syntax_error(r, "an escape for a control character", err);
         if (*r->p != '\\')
             continue;
         unsigned code;
         token->escaped = true;
         if (++r->p >= r->end || !strchr("\"\\/bfnrtu", *r->p) || !*r->p)
-            return fail(r, "one of \"\\/bfnrtu after a backslash", err);
+            return syntax_error(r, "one of \"\\/bfnrtu after a backslash", err);
         if (*r->p == 'u') {
-            if (r->end - r->p < 5 || !hex4(r->p + 1, &code))
-                return fail(r, "four hexadecimal digits", err);
+            if (r->end - r->p < 5 || !parse_hex4(r->p + 1, &code))
+                return syntax_error(r, "four hexadecimal digits", err);
             r->p += 4;
         }
     }
     token->text = base_slice(from, (size_t)(r->p - from));
     if (!base_utf8_valid(token->text)) {
         r->p = from;
-        return fail(r, "valid UTF-8", err);
+        return syntax_error(r, "valid UTF-8", err);
     }
     r->p++;
     return BASE_OK;
 }
 
 /* Skips decimal digits and returns their number. */
-static size_t digits(struct base_json_reader *r)
+static size_t skip_digits(struct base_json_reader *r)
 {
     const uint8_t *from = r->p;
     while (r->p < r->end && *r->p >= '0' && *r->p <= '9')
@@ -110,19 +111,19 @@ static int scan_number(struct base_json_reader *r, struct base_json_token *token
         r->p++;
     if (r->p < r->end && *r->p == '0')
         r->p++;
-    else if (!digits(r))
-        return fail(r, "a digit", err);
+    else if (!skip_digits(r))
+        return syntax_error(r, "a digit", err);
     if (r->p < r->end && *r->p == '.') {
         r->p++;
-        if (!digits(r))
-            return fail(r, "a digit", err);
+        if (!skip_digits(r))
+            return syntax_error(r, "a digit", err);
     }
     if (r->p < r->end && (*r->p | 32) == 'e') {
         r->p++;
         if (r->p < r->end && (*r->p == '+' || *r->p == '-'))
             r->p++;
-        if (!digits(r))
-            return fail(r, "a digit", err);
+        if (!skip_digits(r))
+            return syntax_error(r, "a digit", err);
     }
     token->kind = BASE_JSON_NUMBER;
     token->text = base_slice(from, (size_t)(r->p - from));
@@ -130,12 +131,12 @@ static int scan_number(struct base_json_reader *r, struct base_json_token *token
 }
 
 /* Scans the literal `word` (true, false or null) as a token of `kind`. */
-static int scan_word(struct base_json_reader *r, const char *word, enum base_json_kind kind,
-                     struct base_json_token *token, struct base_err *err)
+static int scan_literal(struct base_json_reader *r, const char *word, enum base_json_kind kind,
+                        struct base_json_token *token, struct base_err *err)
 {
     size_t len = strlen(word);
     if ((size_t)(r->end - r->p) < len || memcmp(r->p, word, len) != 0)
-        return fail(r, "a value", err);
+        return syntax_error(r, "a value", err);
     token->kind = kind;
     token->text = base_slice(r->p, len);
     r->p += len;
@@ -157,13 +158,13 @@ static int scan_value(struct base_json_reader *r, struct base_json_token *token,
         rc = scan_string(r, token, err);
         break;
     case 't':
-        rc = scan_word(r, "true", BASE_JSON_TRUE, token, err);
+        rc = scan_literal(r, "true", BASE_JSON_TRUE, token, err);
         break;
     case 'f':
-        rc = scan_word(r, "false", BASE_JSON_FALSE, token, err);
+        rc = scan_literal(r, "false", BASE_JSON_FALSE, token, err);
         break;
     case 'n':
-        rc = scan_word(r, "null", BASE_JSON_NULL, token, err);
+        rc = scan_literal(r, "null", BASE_JSON_NULL, token, err);
         break;
     case '-':
     case '0':
@@ -179,10 +180,10 @@ static int scan_value(struct base_json_reader *r, struct base_json_token *token,
         rc = scan_number(r, token, err);
         break;
     default:
-        return fail(r, "a value", err);
+        return syntax_error(r, "a value", err);
     }
     if (rc == BASE_OK)
-        after_value(r);
+        finish_value(r);
     return rc;
 }
 
@@ -190,7 +191,7 @@ static int scan_value(struct base_json_reader *r, struct base_json_token *token,
 static int scan_key(struct base_json_reader *r, struct base_json_token *token, struct base_err *err)
 {
     if (r->p >= r->end || *r->p != '"')
-        return fail(r, "a quoted member name", err);
+        return syntax_error(r, "a quoted member name", err);
     token->kind = BASE_JSON_KEY;
     int rc = scan_string(r, token, err);
     if (rc != BASE_OK)
@@ -198,7 +199,7 @@ static int scan_key(struct base_json_reader *r, struct base_json_token *token, s
     while (r->p < r->end && strchr(" \t\r\n", *r->p) && *r->p)
         r->p++;
     if (r->p >= r->end || *r->p != ':')
-        return fail(r, "':'", err);
+        return syntax_error(r, "':'", err);
     r->p++;
     r->expect = VALUE;
     return BASE_OK;
@@ -214,7 +215,7 @@ int base_json_next(struct base_json_reader *r, struct base_json_token *token, st
         bool closes = c == (in_object(r) ? '}' : ']');
         switch ((enum expect)r->expect) {
         case DONE:
-            return c < 0 ? BASE_OK : fail(r, "end of input", err);
+            return c < 0 ? BASE_OK : syntax_error(r, "end of input", err);
         case COMMA_OR_END:
             if (c == ',') {
                 r->p++;
@@ -222,7 +223,7 @@ int base_json_next(struct base_json_reader *r, struct base_json_token *token, st
                 continue;
             }
             if (!closes)
-                return fail(r, in_object(r) ? "',' or '}'" : "',' or ']'", err);
+                return syntax_error(r, in_object(r) ? "',' or '}'" : "',' or ']'", err);
             break;
         case KEY_OR_END:
         case VALUE_OR_END:
@@ -238,7 +239,7 @@ int base_json_next(struct base_json_reader *r, struct base_json_token *token, st
         token->kind = c == '}' ? BASE_JSON_OBJECT_END : BASE_JSON_ARRAY_END;
         token->text = base_slice(r->p++, 1);
         r->depth--;
-        after_value(r);
+        finish_value(r);
         return BASE_OK;
     }
 }
@@ -293,11 +294,11 @@ static int put_utf8(struct base_buf *out, unsigned c)
 static const uint8_t *unescape_unicode(const uint8_t *p, const uint8_t *end, unsigned *code)
 {
     unsigned low;
-    if (!hex4(p, code)) /* the token may not have been validated by the reader */
+    if (!parse_hex4(p, code)) /* the token may not have been validated by the reader */
         *code = 0xfffd;
     p += 4;
     if (*code >= 0xd800 && *code < 0xdc00 && end - p >= 6 && p[0] == '\\' && p[1] == 'u' &&
-        hex4(p + 2, &low) && low >= 0xdc00 && low < 0xe000) {
+        parse_hex4(p + 2, &low) && low >= 0xdc00 && low < 0xe000) {
         *code = 0x10000 + ((*code - 0xd800) << 10) + (low - 0xdc00);
         return p + 6;
     }

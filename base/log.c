@@ -1,7 +1,7 @@
 /* Per-logger levels and message formatting.
  *
  * `explicit_levels` holds the explicitly set levels, and `levels` the effective ones. A logger without
- * a level inherits its parent's (BASE_LOG_PARTS). Threads that set levels concurrently
+ * a level inherits its parent's (BASE_LOGGERS). Threads that set levels concurrently
  * each recompute `levels`, and repeat that until they see no further change. */
 #include "base/log.h"
 
@@ -12,20 +12,20 @@
 
 enum { OFF = -1, INHERITED = -2 };
 
-static const char *const parts[] = {"ROOT",
-#define X(part, parent) #part,
-                                    BASE_LOG_PARTS(X)
+static const char *const logger_names[] = {"ROOT",
+#define X(logger_id, parent) #logger_id,
+                                           BASE_LOGGERS(X)
 #undef X
 };
-static const enum base_log_part parents[] = {BASE_LOG_OF_root,
-#define X(part, parent) BASE_LOG_OF_##parent,
-                                             BASE_LOG_PARTS(X)
+static const enum base_logger parents[] = {BASE_LOG_OF_root,
+#define X(logger_id, parent) BASE_LOG_OF_##parent,
+                                           BASE_LOGGERS(X)
 #undef X
 };
 /* The names that loggers had in earlier releases. They are accepted but never displayed. */
 static const struct {
     const char *name;
-    enum base_log_part logger;
+    enum base_logger logger;
 } aliases[] = {
     {"node.native", BASE_LOG_OF_server_native},
     {"node.share", BASE_LOG_OF_node_ipc},
@@ -42,20 +42,20 @@ static const struct {
               {"ALL", BASE_LOG_TRACE}};
 
 /* Writes the logger's displayed name, such as "lsm.compaction". */
-static void part_name(size_t part, char name[32])
+static void format_logger_name(size_t logger_id, char name[32])
 {
-    snprintf(name, 32, "%s", parts[part]);
+    snprintf(name, 32, "%s", logger_names[logger_id]);
     for (char *at = name; (at = strchr(at, '_')) != NULL;)
         *at = '.';
 }
 
 /* Sets one logger's explicit level and recomputes the effective levels of all loggers. */
-static void set_level(struct base_log *log, size_t part, signed char level)
+static void set_level(struct base_log *log, size_t logger_id, signed char level)
 {
-    atomic_store(&log->explicit_levels[part], level);
+    atomic_store(&log->explicit_levels[logger_id], level);
     unsigned seen = atomic_fetch_add(&log->changes, 1) + 1;
     for (;;) {
-        for (size_t i = 0; i < BASE_LOG_PART_COUNT; i++) {
+        for (size_t i = 0; i < BASE_LOGGER_COUNT; i++) {
             size_t from = i;
             while (from && atomic_load(&log->explicit_levels[from]) == INHERITED)
                 from = parents[from];
@@ -73,7 +73,7 @@ void base_log_init(struct base_log *log, enum base_log_level level,
 {
     log->write = write;
     atomic_init(&log->changes, 0);
-    for (size_t i = 0; i < BASE_LOG_PART_COUNT; i++) {
+    for (size_t i = 0; i < BASE_LOGGER_COUNT; i++) {
         atomic_init(&log->explicit_levels[i], INHERITED);
         atomic_init(&log->levels[i], OFF);
     }
@@ -82,7 +82,7 @@ void base_log_init(struct base_log *log, enum base_log_level level,
 
 void base_log_reset(struct base_log *log)
 {
-    for (size_t i = BASE_LOG_PART_COUNT; i-- > 0;)
+    for (size_t i = BASE_LOGGER_COUNT; i-- > 0;)
         set_level(log, i, i ? INHERITED : BASE_LOG_INFO);
 }
 
@@ -96,32 +96,32 @@ static bool matches_name(struct base_slice name, const char *full_name)
 }
 
 /* Looks up a logger by its name or alias. Fails with NOTFOUND, listing the valid names. */
-static int find_part(struct base_slice name, size_t *part, struct base_err *err)
+static int find_logger(struct base_slice name, size_t *logger_id, struct base_err *err)
 {
-    char all[512] = "", known[32];
+    char valid_names[512] = "", known[32];
     for (size_t i = 0; i < BASE_COUNT(aliases); i++)
         if (matches_name(name, aliases[i].name)) {
-            *part = aliases[i].logger;
+            *logger_id = aliases[i].logger;
             return BASE_OK;
         }
-    for (size_t i = 0; i < BASE_LOG_PART_COUNT; i++) {
-        part_name(i, known);
+    for (size_t i = 0; i < BASE_LOGGER_COUNT; i++) {
+        format_logger_name(i, known);
         if (matches_name(name, known)) {
-            *part = i;
+            *logger_id = i;
             return BASE_OK;
         }
-        size_t at = strlen(all);
-        snprintf(all + at, sizeof all - at, "%s%s", i ? ", " : "", known);
+        size_t at = strlen(valid_names);
+        snprintf(valid_names + at, sizeof valid_names - at, "%s%s", i ? ", " : "", known);
     }
     return base_err_set(err, BASE_E_NOTFOUND, "unknown log module \"%.*s\"; expected one of: %s",
-                        BASE_SLICE_ARG(name), all);
+                        BASE_SLICE_ARG(name), valid_names);
 }
 
-int base_log_set(struct base_log *log, struct base_slice part, struct base_slice level,
+int base_log_set(struct base_log *log, struct base_slice logger_id, struct base_slice level,
                  struct base_err *err)
 {
     size_t at;
-    int rc = find_part(part, &at, err);
+    int rc = find_logger(logger_id, &at, err);
     if (rc != BASE_OK)
         return rc;
     if (level.len == 0) {
@@ -155,25 +155,25 @@ int base_log_set_all(struct base_log *log, const char *text, struct base_err *er
     return rc;
 }
 
-const char *base_log_explicit_level(const struct base_log *log, size_t part, char name[32])
+const char *base_log_explicit_level(const struct base_log *log, size_t logger_id, char name[32])
 {
     signed char explicit_levels =
-        atomic_load(&((struct base_log *)(uintptr_t)log)->explicit_levels[part]);
-    part_name(part, name);
+        atomic_load(&((struct base_log *)(uintptr_t)log)->explicit_levels[logger_id]);
+    format_logger_name(logger_id, name);
     for (size_t i = 0; i < BASE_COUNT(levels); i++)
         if (levels[i].level == explicit_levels)
             return levels[i].name;
     return NULL;
 }
 
-void base_log_write(struct base_log *log, enum base_log_part part, enum base_log_level level,
+void base_log_write(struct base_log *log, enum base_logger logger_id, enum base_log_level level,
                     const char *fmt, ...)
 {
     char text[1001], name[32];
     size_t len = 0;
     va_list ap;
     if (level >= BASE_LOG_DEBUG) {
-        part_name(part, name);
+        format_logger_name(logger_id, name);
         len = (size_t)snprintf(text, sizeof text, "%s: ", name);
     }
     va_start(ap, fmt);

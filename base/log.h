@@ -28,7 +28,7 @@ enum base_log_level {
  * Logger names appear in configuration files, so a name must keep controlling code that moves. A
  * directory that was split off has its former directory as its parent. A directory that was renamed
  * has an entry in the table of aliases in log.c. */
-#define BASE_LOG_PARTS(X)                                                                          \
+#define BASE_LOGGERS(X)                                                                            \
     X(lsm, root)                                                                                   \
     X(lsm_compaction, lsm)                                                                         \
     X(lsm_index, lsm)                                                                              \
@@ -54,12 +54,12 @@ enum base_log_level {
     X(server, node)                                                                                \
     X(server_native, server)
 
-enum base_log_part {
+enum base_logger {
     BASE_LOG_OF_root, /* "ROOT", the default logger */
-#define X(part, parent) BASE_LOG_OF_##part,
-    BASE_LOG_PARTS(X)
+#define X(logger_id, parent) BASE_LOG_OF_##logger_id,
+    BASE_LOGGERS(X)
 #undef X
-        BASE_LOG_PART_COUNT
+        BASE_LOGGER_COUNT
 };
 #ifndef BASE_LOG_MODULE
 #define BASE_LOG_MODULE root
@@ -69,47 +69,47 @@ enum base_log_part {
 struct base_log {
     /* Receives one line, truncated to 1,000 bytes. Must be thread-safe. */
     void (*write)(struct base_log *log, enum base_log_level level, const char *text);
-    _Atomic signed char levels[BASE_LOG_PART_COUNT]; /* effective levels; -1 means off */
+    _Atomic signed char levels[BASE_LOGGER_COUNT]; /* effective levels; -1 means off */
     _Atomic signed char
-        explicit_levels[BASE_LOG_PART_COUNT]; /* explicit levels; the rest are inherited */
-    _Atomic unsigned changes;                 /* counts level changes, to detect concurrent ones */
+        explicit_levels[BASE_LOGGER_COUNT]; /* explicit levels; the rest are inherited */
+    _Atomic unsigned changes;               /* counts level changes, to detect concurrent ones */
 };
 
 void base_log_init(struct base_log *log, enum base_log_level level,
                    void (*write)(struct base_log *log, enum base_log_level level,
                                  const char *text));
 
-/* Sets the level of a logger, like nodetool setlogginglevel. `part` is a name such as "ROOT", "lsm"
+/* Sets the level of a logger, like nodetool setlogginglevel. `logger_id` is a name such as "ROOT", "lsm"
  * or "lsm.compaction", just a subdirectory ("compaction"), or a logger's former name. `level` is
  * ALL, TRACE, DEBUG, INFO, WARN, ERROR or OFF, in any case. An empty level makes the logger inherit
  * from its parent, and resets ROOT to INFO. Fails with NOTFOUND or INVALID, listing the valid
  * names. */
-BASE_MUST int base_log_set(struct base_log *log, struct base_slice part, struct base_slice level,
-                           struct base_err *err);
+BASE_MUST int base_log_set(struct base_log *log, struct base_slice logger_id,
+                           struct base_slice level, struct base_err *err);
 /* Applies a comma-separated list of logger=level settings, which may be empty. */
 BASE_MUST int base_log_set_all(struct base_log *log, const char *levels, struct base_err *err);
 void base_log_reset(struct base_log *log); /* resets all loggers to INFO */
 /* Returns the name of the level explicitly set for logger `i`, or NULL if it inherits its level.
- * Writes the logger's name to `name`. `i` must be less than BASE_LOG_PART_COUNT. */
+ * Writes the logger's name to `name`. `i` must be less than BASE_LOGGER_COUNT. */
 const char *base_log_explicit_level(const struct base_log *log, size_t i, char name[32]);
 
-static inline bool base_log_is_on(const struct base_log *log, enum base_log_part part,
+static inline bool base_log_is_on(const struct base_log *log, enum base_logger logger_id,
                                   enum base_log_level level)
 {
-    return log &&
-           (int)level <= __atomic_load_n((const signed char *)&log->levels[part], __ATOMIC_RELAXED);
+    return log && (int)level <= __atomic_load_n((const signed char *)&log->levels[logger_id],
+                                                __ATOMIC_RELAXED);
 }
 /* Writes a message without checking the level. DEBUG and TRACE messages are prefixed with the
  * logger's name. */
-void base_log_write(struct base_log *log, enum base_log_part part, enum base_log_level level,
+void base_log_write(struct base_log *log, enum base_logger logger_id, enum base_log_level level,
                     const char *fmt, ...) BASE_PRINTF(4, 5);
 
-/* Logs to the logger `part` instead of the file's own. */
-#define base_log_of(part, log, level, ...)                                                         \
+/* Logs to the logger `logger_id` instead of the file's own. */
+#define base_log_of(logger_id, log, level, ...)                                                    \
     do {                                                                                           \
         struct base_log *base_log_ = (log);                                                        \
-        if (BASE_UNLIKELY(base_log_is_on(base_log_, part, level)))                                 \
-            base_log_write(base_log_, part, level, __VA_ARGS__);                                   \
+        if (BASE_UNLIKELY(base_log_is_on(base_log_, logger_id, level)))                            \
+            base_log_write(base_log_, logger_id, level, __VA_ARGS__);                              \
     } while (0)
 #define BASE_LOG_ID_(module) BASE_LOG_OF_##module
 #define BASE_LOG_ID(module) BASE_LOG_ID_(module)

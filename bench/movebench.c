@@ -101,7 +101,7 @@ static struct ring_state *progress(struct ring_state *state)
         spans[c.span_count++] = (struct ring_span){keyspace.name, move->after, move->upto};
         if (who < 0)
             continue;
-        bool compares = ring_move_source(state, move, (uint16_t)who) < 0;
+        bool compares = ring_move_find_source(state, move, (uint16_t)who) < 0;
         moved += share(move->after, move->upto) *
                  (1 + (compares ? DIGEST_SHARE * (move->from.count / 2) : 0));
     }

@@ -67,7 +67,7 @@ static uint64_t sink;
 static void must(int rc)
 {
     if (rc != BASE_OK) {
-        fprintf(stderr, "rowbench: %s\n", base_err_words(rc));
+        fprintf(stderr, "rowbench: %s\n", base_err_describe(rc));
         exit(1);
     }
 }

@@ -16,12 +16,12 @@
 #include <stdlib.h>
 
 enum { KEY_LEN_MAX = 128, SCHEMA_LEN_MAX = 1 << 30, IDENTITY_VERSION = 1, LOG_KEY_LEN = 12 };
-#define CUT_MAX 1024 /* maximum number of entries that one append deletes */
+#define DELETIONS_MAX 1024 /* maximum number of entries that one append deletes */
 
 static const struct base_slice key_identity = {(const uint8_t *)"identity", 8};
 static const struct base_slice key_epoch = {(const uint8_t *)"epoch", 5};
 static const struct base_slice key_schema = {(const uint8_t *)"schema", 6};
-static const struct base_slice key_kept = {(const uint8_t *)"log_kept", 8};
+static const struct base_slice key_retained = {(const uint8_t *)"log_kept", 8};
 static const struct base_slice key_ring = {(const uint8_t *)"ring", 4};
 
 void cat_close(struct cat_catalog *cat)
@@ -30,7 +30,7 @@ void cat_close(struct cat_catalog *cat)
         cat->ops->close(cat);
 }
 
-static int corrupt(struct base_slice key, struct base_err *err)
+static int report_corrupt(struct base_slice key, struct base_err *err)
 {
     return base_err_set(err, BASE_E_CORRUPT, "catalog: key %.*s: the value cannot be decoded",
                         BASE_SLICE_ARG(key));
@@ -66,7 +66,7 @@ int cat_identity_get(struct cat_catalog *cat, struct cat_identity *out, struct b
                  !base_get_u32le(&in, &id.generation) || !base_get_u32le(&in, &id.format_version) ||
                  !base_get_bytes(&in, &name) || name.len >= sizeof id.cluster_name ||
                  base_reader_left(&in))
-            rc = corrupt(key_identity, err);
+            rc = report_corrupt(key_identity, err);
         if (rc == BASE_OK) {
             memcpy(id.host_id.b, host.data, sizeof id.host_id.b);
             if (name.len)
@@ -95,7 +95,7 @@ int cat_identity_put(struct cat_catalog *cat, const struct cat_identity *identit
     if (rc == BASE_OK)
         rc = base_buf_put_bytes(&value, base_slice(identity->cluster_name, name_len));
     if (rc != BASE_OK)
-        rc = base_err_set(err, rc, "catalog: identity: %s", base_err_words(rc));
+        rc = base_err_set(err, rc, "catalog: identity: %s", base_err_describe(rc));
     else
         rc = cat->ops->write(
             cat, &(struct cat_pair){.key = key_identity, .value = base_buf_view(&value)}, 1, err);
@@ -114,7 +114,7 @@ static struct base_slice log_key(uint8_t out[LOG_KEY_LEN], uint64_t epoch)
 }
 
 /* Reads the epoch of the last log entry, which is 0 in a new catalog. */
-static int last_epoch(struct cat_catalog *cat, uint64_t *epoch, struct base_err *err)
+static int read_last_epoch(struct cat_catalog *cat, uint64_t *epoch, struct base_err *err)
 {
     struct base_buf value;
     base_buf_init(&value, 64);
@@ -124,7 +124,7 @@ static int last_epoch(struct cat_catalog *cat, uint64_t *epoch, struct base_err 
         base_err_clear(err);
         rc = BASE_OK;
     } else if (rc == BASE_OK && value.len != 8) {
-        rc = corrupt(key_epoch, err);
+        rc = report_corrupt(key_epoch, err);
     } else if (rc == BASE_OK) {
         *epoch = base_get_le64(value.data);
     }
@@ -132,7 +132,7 @@ static int last_epoch(struct cat_catalog *cat, uint64_t *epoch, struct base_err 
     return rc;
 }
 
-static int stale(uint64_t epoch, uint64_t last, struct base_err *err)
+static int report_stale(uint64_t epoch, uint64_t last, struct base_err *err)
 {
     return base_err_set(err, BASE_E_STALE,
                         "metadata log: entry %llu does not follow the last entry, %llu",
@@ -140,7 +140,7 @@ static int stale(uint64_t epoch, uint64_t last, struct base_err *err)
 }
 
 /* The retained part of the log: the epoch of its oldest entry and its total size in bytes. */
-struct kept {
+struct retained {
     uint64_t first, bytes;
 };
 
@@ -154,17 +154,17 @@ static int sum_value_size(void *ctx, struct base_slice key, struct base_slice va
 /* Reads "log_kept". A directory written by a version that never truncated the log lacks this key,
  * so the size is computed by a scan. The scan ignores corruption, which is reported when the entry
  * itself is read. */
-static int read_retained_range(struct cat_catalog *cat, uint64_t last, struct kept *out,
+static int read_retained_range(struct cat_catalog *cat, uint64_t last, struct retained *out,
                                struct base_err *err)
 {
     struct base_buf value;
     base_buf_init(&value, 64);
-    *out = (struct kept){0};
-    int rc = cat->ops->get(cat, key_kept, &value, err);
+    *out = (struct retained){0};
+    int rc = cat->ops->get(cat, key_retained, &value, err);
     if (rc == BASE_OK && value.len != 16)
-        rc = corrupt(key_kept, err);
+        rc = report_corrupt(key_retained, err);
     else if (rc == BASE_OK)
-        *out = (struct kept){base_get_le64(value.data), base_get_le64(value.data + 8)};
+        *out = (struct retained){base_get_le64(value.data), base_get_le64(value.data + 8)};
     else if (rc == BASE_E_NOTFOUND) {
         base_err_clear(err);
         out->first = 1;
@@ -175,35 +175,35 @@ static int read_retained_range(struct cat_catalog *cat, uint64_t last, struct ke
         }
     }
     if (rc == BASE_OK && (out->first == 0 || out->first > last + 1))
-        rc = corrupt(key_kept, err);
+        rc = report_corrupt(key_retained, err);
     base_buf_fini(&value);
     return rc;
 }
 
-static struct base_slice encode_retained_range(uint8_t out[16], const struct kept *kept)
+static struct base_slice encode_retained_range(uint8_t out[16], const struct retained *retained)
 {
-    base_put_le64(out, kept->first);
-    base_put_le64(out + 8, kept->bytes);
+    base_put_le64(out, retained->first);
+    base_put_le64(out + 8, retained->bytes);
     return base_slice(out, 16);
 }
 
 int cat_log_first(struct cat_catalog *cat, uint64_t *first, struct base_err *err)
 {
     uint64_t last;
-    struct kept kept = {0};
-    int rc = last_epoch(cat, &last, err);
+    struct retained retained = {0};
+    int rc = read_last_epoch(cat, &last, err);
     if (rc == BASE_OK)
-        rc = read_retained_range(cat, last, &kept, err);
-    *first = kept.first;
+        rc = read_retained_range(cat, last, &retained, err);
+    *first = retained.first;
     return rc;
 }
 
 /* A write transaction under construction. */
 struct log_write {
     struct cat_pair *pairs;
-    uint8_t (*keys)[LOG_KEY_LEN]; /* keys of the entries to delete */
-    size_t count, cut;            /* The numbers of used entries in `pairs` and in `keys`. */
-    uint8_t kept[16], epoch[8];   /* Storage for the encoded values of "log_kept" and "epoch". */
+    uint8_t (*keys)[LOG_KEY_LEN];   /* keys of the entries to delete */
+    size_t count, cut;              /* The numbers of used entries in `pairs` and in `keys`. */
+    uint8_t retained[16], epoch[8]; /* Storage for the encoded values of "log_kept" and "epoch". */
     struct base_buf schema;
 };
 
@@ -215,17 +215,17 @@ static void log_write_fini(struct log_write *w)
 }
 
 /* Starts a transaction with the epoch, schema and ring, which both append and install write, and
- * reserves space for `cuts` deletions. */
+ * reserves space for `deletions` deletions. */
 static int log_write_init(struct log_write *w, const struct base_schema *schema,
-                          struct base_slice ring, size_t cuts, struct base_err *err)
+                          struct base_slice ring, size_t deletions, struct base_err *err)
 {
     *w = (struct log_write){0};
     base_buf_init(&w->schema, SCHEMA_LEN_MAX);
-    w->pairs = calloc(cuts + 8, sizeof *w->pairs);
-    w->keys = calloc(cuts + 1, sizeof *w->keys);
+    w->pairs = calloc(deletions + 8, sizeof *w->pairs);
+    w->keys = calloc(deletions + 1, sizeof *w->keys);
     int rc = w->pairs && w->keys ? base_schema_encode(schema, &w->schema) : BASE_E_NOMEM;
     if (rc != BASE_OK)
-        return base_err_set(err, rc, "catalog: schema: %s", base_err_words(rc));
+        return base_err_set(err, rc, "catalog: schema: %s", base_err_describe(rc));
     base_put_le64(w->epoch, schema->epoch);
     w->pairs[w->count++] = (struct cat_pair){.key = key_epoch, .value = base_slice(w->epoch, 8)};
     w->pairs[w->count++] = (struct cat_pair){.key = key_schema, .value = base_buf_view(&w->schema)};
@@ -239,54 +239,55 @@ static void log_write_delete(struct log_write *w, uint64_t epoch)
     w->pairs[w->count++] = (struct cat_pair){.key = log_key(w->keys[w->cut++], epoch)};
 }
 
-/* Adds deletions for the entries beyond the retention limits, at most CUT_MAX of them. Unreadable
+/* Adds deletions for the entries beyond the retention limits, at most DELETIONS_MAX of them. Unreadable
  * entries are deleted too. */
-static void cut(struct cat_catalog *cat, struct log_write *w, const struct cat_log_keep *keep,
-                size_t state_bytes, uint64_t last, struct kept *kept)
+static void cut(struct cat_catalog *cat, struct log_write *w,
+                const struct cat_log_retention *retention, size_t state_bytes, uint64_t last,
+                struct retained *retained)
 {
     struct base_buf entry;
-    if (keep->entries == 0 || state_bytes > keep->state_bytes_max)
+    if (retention->entries == 0 || state_bytes > retention->state_bytes_max)
         return;
     base_buf_init(&entry, SCHEMA_LEN_MAX);
-    while (kept->first < last && w->cut < CUT_MAX &&
-           (last - kept->first >= keep->entries || kept->bytes > keep->bytes)) {
+    while (retained->first < last && w->cut < DELETIONS_MAX &&
+           (last - retained->first >= retention->entries || retained->bytes > retention->bytes)) {
         uint8_t key[LOG_KEY_LEN];
         base_buf_reset(&entry);
-        if (cat->ops->get(cat, log_key(key, kept->first), &entry, NULL) != BASE_OK)
+        if (cat->ops->get(cat, log_key(key, retained->first), &entry, NULL) != BASE_OK)
             base_buf_reset(&entry);
-        kept->bytes -= entry.len < kept->bytes ? entry.len : kept->bytes;
-        log_write_delete(w, kept->first++);
+        retained->bytes -= entry.len < retained->bytes ? entry.len : retained->bytes;
+        log_write_delete(w, retained->first++);
     }
     base_buf_fini(&entry);
 }
 
 int cat_log_append(struct cat_catalog *cat, uint64_t epoch, struct base_slice change,
                    const struct base_schema *after, struct base_slice ring,
-                   const struct cat_log_keep *keep, struct base_err *err)
+                   const struct cat_log_retention *retention, struct base_err *err)
 {
     BASE_ASSERT(after->epoch == epoch && epoch > 0);
     uint64_t last;
-    struct kept kept;
+    struct retained retained;
     struct log_write w = {0};
-    int rc = last_epoch(cat, &last, err);
+    int rc = read_last_epoch(cat, &last, err);
     if (rc == BASE_OK && epoch != last + 1)
-        return stale(epoch, last, err);
+        return report_stale(epoch, last, err);
     if (rc == BASE_OK)
-        rc = read_retained_range(cat, last, &kept, err);
+        rc = read_retained_range(cat, last, &retained, err);
     if (rc != BASE_OK)
         return rc;
-    rc = log_write_init(&w, after, ring, CUT_MAX, err);
+    rc = log_write_init(&w, after, ring, DELETIONS_MAX, err);
     if (rc == BASE_OK) {
         uint8_t key[LOG_KEY_LEN];
-        kept.bytes += change.len;
-        cut(cat, &w, keep, w.schema.len + ring.len, epoch, &kept);
+        retained.bytes += change.len;
+        cut(cat, &w, retention, w.schema.len + ring.len, epoch, &retained);
         w.pairs[w.count++] =
             (struct cat_pair){.key = log_key(key, epoch), .value = change, .must_be_new = true};
-        w.pairs[w.count++] =
-            (struct cat_pair){.key = key_kept, .value = encode_retained_range(w.kept, &kept)};
+        w.pairs[w.count++] = (struct cat_pair){
+            .key = key_retained, .value = encode_retained_range(w.retained, &retained)};
         rc = cat->ops->write(cat, w.pairs, w.count, err);
         if (rc == BASE_E_EXISTS) /* another thread appended this epoch first */
-            rc = stale(epoch, epoch, err);
+            rc = report_stale(epoch, epoch, err);
     }
     log_write_fini(&w);
     return rc;
@@ -298,21 +299,21 @@ int cat_log_install(struct cat_catalog *cat, const struct base_schema *schema,
 {
     char text[KEY_LEN_MAX];
     uint64_t last;
-    struct kept kept, none = {schema->epoch + 1, 0};
+    struct retained retained, none = {schema->epoch + 1, 0};
     struct log_write w = {0};
-    int rc = last_epoch(cat, &last, err);
+    int rc = read_last_epoch(cat, &last, err);
     if (rc == BASE_OK && schema->epoch <= last)
-        return stale(schema->epoch, last, err);
+        return report_stale(schema->epoch, last, err);
     if (rc == BASE_OK)
-        rc = read_retained_range(cat, last, &kept, err);
+        rc = read_retained_range(cat, last, &retained, err);
     if (rc != BASE_OK)
         return rc;
-    rc = log_write_init(&w, schema, ring, (size_t)(last + 1 - kept.first), err);
+    rc = log_write_init(&w, schema, ring, (size_t)(last + 1 - retained.first), err);
     if (rc == BASE_OK) {
-        for (uint64_t epoch = kept.first; epoch <= last; epoch++)
+        for (uint64_t epoch = retained.first; epoch <= last; epoch++)
             log_write_delete(&w, epoch);
-        w.pairs[w.count++] =
-            (struct cat_pair){.key = key_kept, .value = encode_retained_range(w.kept, &none)};
+        w.pairs[w.count++] = (struct cat_pair){.key = key_retained,
+                                               .value = encode_retained_range(w.retained, &none)};
         w.pairs[w.count++] = (struct cat_pair){.key = local_key(text, name), .value = value};
         rc = cat->ops->write(cat, w.pairs, w.count, err);
     }
@@ -340,7 +341,7 @@ int cat_schema_load(struct cat_catalog *cat, struct base_schema **out, struct ba
     uint64_t last = 0;
     base_buf_init(&value, SCHEMA_LEN_MAX);
     *out = NULL;
-    int rc = last_epoch(cat, &last, err);
+    int rc = read_last_epoch(cat, &last, err);
     if (rc == BASE_OK && last == 0) {
         *out = base_schema_new();
         rc = *out ? BASE_OK : base_err_no_memory(err, "schema");
@@ -395,7 +396,7 @@ int cat_local_get_i64(struct cat_catalog *cat, const char *name, int64_t *out, s
     *out = 0;
     int rc = cat->ops->get(cat, key, &value, err);
     if (rc == BASE_OK && value.len != 8)
-        rc = corrupt(key, err);
+        rc = report_corrupt(key, err);
     if (rc == BASE_OK)
         *out = (int64_t)base_get_le64(value.data);
     base_buf_fini(&value);

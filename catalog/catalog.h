@@ -70,7 +70,7 @@ BASE_MUST int cat_identity_put(struct cat_catalog *cat, const struct cat_identit
  * oldest entries beyond the limits, but never the last entry. Nothing is deleted while the schema
  * and ring together exceed `state_bytes_max`, because a node that lacks deleted entries must
  * receive both in full. */
-struct cat_log_keep {
+struct cat_log_retention {
     uint64_t entries; /* maximum number of entries; 0 retains all, regardless of `bytes` */
     uint64_t bytes, state_bytes_max; /* `bytes` is the maximum total size of the entries. */
 };
@@ -81,7 +81,7 @@ struct cat_log_keep {
  * STALE unless `epoch` is the last epoch + 1. */
 BASE_MUST int cat_log_append(struct cat_catalog *cat, uint64_t epoch, struct base_slice change,
                              const struct base_schema *after, struct base_slice ring,
-                             const struct cat_log_keep *keep, struct base_err *err);
+                             const struct cat_log_retention *keep, struct base_err *err);
 /* Installs a metadata snapshot from another node. Replaces the schema, ring and epoch and deletes
  * all log entries; the next append follows the new epoch. The same transaction stores `value` under
  * the local name `name`. Returns STALE unless the snapshot is ahead of the local log. */

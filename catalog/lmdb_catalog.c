@@ -9,7 +9,7 @@
  *  3. A reader slot belongs to its transaction, not to its thread (MDB_NOTLS). The host process
  *     owns the threads. There may be many, and they may exit after this library is unloaded, when a
  *     destructor for thread-local storage could no longer run.
- *  4. Transactions hold `gate` for reading, and resizing the map holds it for writing, because LMDB
+ *  4. Transactions hold `map_lock` for reading, and resizing the map holds it for writing, because LMDB
  *     requires that the process has no open transaction then. No transaction outlives the call that
  *     began it.
  *  5. The map is read-only (no MDB_WRITEMAP), so a stray pointer in the host cannot corrupt it.
@@ -46,12 +46,13 @@ struct lmdb_catalog {
     struct cat_catalog base;
     MDB_env *env;
     MDB_dbi dbi;
-    pthread_rwlock_t gate; /* held shared by a transaction, and exclusively to resize or reopen */
-    pthread_mutex_t file_lock;     /* guards `validated`; held by a writer; taken before `gate` */
-    struct stat validated;         /* the data file when it was last known to be valid */
-    size_t map_size, map_size_max; /* guarded by `gate` */
-    _Atomic off_t reserved_at;     /* the file's size when reserve_space last succeeded */
-    char *dir;                     /* for messages */
+    pthread_rwlock_t
+        map_lock; /* held shared by a transaction, and exclusively to resize or reopen */
+    pthread_mutex_t file_lock; /* guards `validated`; held by a writer; taken before `map_lock` */
+    struct stat validated;     /* the data file when it was last known to be valid */
+    size_t map_size, map_size_max;      /* guarded by `map_lock` */
+    _Atomic off_t size_at_last_reserve; /* the file's size when reserve_space last succeeded */
+    char *dir;                          /* for messages */
 };
 
 static const struct base_slice key_format = {(const uint8_t *)"format", 6};
@@ -118,7 +119,7 @@ static uint64_t checksum(struct base_slice key, const void *value, size_t len)
     return base_checksum_seeded(value, len, base_checksum(key.data, key.len));
 }
 
-bool cati_value_open(struct base_slice key, struct base_slice stored, struct base_slice *value)
+bool cati_value_verify(struct base_slice key, struct base_slice stored, struct base_slice *value)
 {
     *value = (struct base_slice){0};
     if (stored.len < CHECKSUM_LEN ||
@@ -130,10 +131,10 @@ bool cati_value_open(struct base_slice key, struct base_slice stored, struct bas
 }
 
 /* Verifies a stored value's checksum and sets *value to the bytes after it. */
-static int open_value(const struct lmdb_catalog *c, struct base_slice key, MDB_val stored,
-                      struct base_slice *value, struct base_err *err)
+static int verify_value(const struct lmdb_catalog *c, struct base_slice key, MDB_val stored,
+                        struct base_slice *value, struct base_err *err)
 {
-    return cati_value_open(key, base_slice(stored.mv_data, stored.mv_size), value)
+    return cati_value_verify(key, base_slice(stored.mv_data, stored.mv_size), value)
                ? BASE_OK
                : fail_key(c, key, BASE_E_CORRUPT, "checksum mismatch", err);
 }
@@ -224,30 +225,30 @@ static int validate_before_read(struct lmdb_catalog *c, struct base_err *err)
 
 /* Adopts the new map size after another process, such as a tool, has grown the file beyond our
  * map. */
-static int adopt_size(struct lmdb_catalog *c)
+static int adopt_map_size(struct lmdb_catalog *c)
 {
-    pthread_rwlock_wrlock(&c->gate);
+    pthread_rwlock_wrlock(&c->map_lock);
     int mdb = c->env ? mdb_env_set_mapsize(c->env, 0) : MDB_PANIC;
     MDB_envinfo info;
     if (mdb == 0 && (mdb = mdb_env_info(c->env, &info)) == 0)
         c->map_size = info.me_mapsize;
-    pthread_rwlock_unlock(&c->gate);
+    pthread_rwlock_unlock(&c->map_lock);
     return mdb;
 }
 
-/* Doubles the map, unless another thread has resized it since its size was `seen`. Returns
+/* Doubles the map, unless another thread has resized it since its size was `seen_map_size`. Returns
  * MDB_MAP_FULL at the maximum size. */
-static int grow_map(struct lmdb_catalog *c, size_t seen)
+static int grow_map(struct lmdb_catalog *c, size_t seen_map_size)
 {
-    pthread_rwlock_wrlock(&c->gate);
+    pthread_rwlock_wrlock(&c->map_lock);
     int mdb = 0;
-    if (c->env && c->map_size == seen) {
+    if (c->env && c->map_size == seen_map_size) {
         size_t size = c->map_size * 2;
         mdb = size > c->map_size_max ? MDB_MAP_FULL : mdb_env_set_mapsize(c->env, size);
         if (mdb == 0)
             c->map_size = size;
     }
-    pthread_rwlock_unlock(&c->gate);
+    pthread_rwlock_unlock(&c->map_lock);
     return mdb;
 }
 
@@ -306,7 +307,7 @@ static int open_files(struct lmdb_catalog *c)
  * as after a crash. */
 static int reopen_env(struct lmdb_catalog *c)
 {
-    pthread_rwlock_wrlock(&c->gate);
+    pthread_rwlock_wrlock(&c->map_lock);
     if (c->env)
         mdb_env_close(c->env);
     c->env = NULL;
@@ -321,23 +322,23 @@ static int reopen_env(struct lmdb_catalog *c)
         mdb_env_close(c->env);
         c->env = NULL;
     }
-    pthread_rwlock_unlock(&c->gate);
+    pthread_rwlock_unlock(&c->map_lock);
     return mdb;
 }
 
-/* Begins a transaction. On success, `gate` is held for reading until end_txn(). */
+/* Begins a transaction. On success, `map_lock` is held for reading until end_txn(). */
 static int begin_txn(struct lmdb_catalog *c, unsigned flags, MDB_txn **txn)
 {
     for (;;) {
-        pthread_rwlock_rdlock(&c->gate);
+        pthread_rwlock_rdlock(&c->map_lock);
         int mdb = c->env ? mdb_txn_begin(c->env, NULL, flags, txn) : MDB_PANIC;
         if (mdb == 0)
             return 0;
-        pthread_rwlock_unlock(&c->gate);
+        pthread_rwlock_unlock(&c->map_lock);
         if (mdb == MDB_PANIC)
             mdb = reopen_env(c);
         else if (mdb == MDB_MAP_RESIZED)
-            mdb = adopt_size(c);
+            mdb = adopt_map_size(c);
         if (mdb)
             return mdb;
     }
@@ -345,7 +346,7 @@ static int begin_txn(struct lmdb_catalog *c, unsigned flags, MDB_txn **txn)
 
 static void end_txn(struct lmdb_catalog *c)
 {
-    pthread_rwlock_unlock(&c->gate);
+    pthread_rwlock_unlock(&c->map_lock);
 }
 
 /* Port operations. */
@@ -367,11 +368,11 @@ static int lmdb_get(struct cat_catalog *cat, struct base_slice key, struct base_
     if (mdb)
         rc = fail(c, key, mdb, err);
     else
-        rc = open_value(c, key, v, &value, err);
+        rc = verify_value(c, key, v, &value, err);
     if (rc == BASE_OK) {
         rc = base_buf_put_slice(out, value);
         if (rc != BASE_OK)
-            rc = fail_key(c, key, rc, base_err_words(rc), err);
+            rc = fail_key(c, key, rc, base_err_describe(rc), err);
     }
     mdb_txn_abort(txn);
     end_txn(c);
@@ -401,13 +402,13 @@ static int put_pair(struct lmdb_catalog *c, MDB_txn *txn, const struct cat_pair 
 /* Attempts the write once. Sets *at to the key to name in an error message, and *seen to the map
  * size during the attempt. */
 static int try_write(struct lmdb_catalog *c, const struct cat_pair *pairs, size_t n,
-                     struct base_slice *at, size_t *seen)
+                     struct base_slice *at, size_t *seen_map_size)
 {
     MDB_txn *txn;
     int mdb = begin_txn(c, 0, &txn);
     if (mdb)
         return mdb;
-    *seen = c->map_size;
+    *seen_map_size = c->map_size;
     for (size_t i = 0; i < n && mdb == 0; i++) {
         *at = pairs[i].key;
         mdb = put_pair(c, txn, &pairs[i]);
@@ -427,12 +428,12 @@ static void reserve_space(struct lmdb_catalog *c)
 {
     mdb_filehandle_t fd;
     struct stat st;
-    pthread_rwlock_rdlock(&c->gate);
+    pthread_rwlock_rdlock(&c->map_lock);
     if (c->env && mdb_env_get_fd(c->env, &fd) == 0 && fstat(fd, &st) == 0 &&
-        st.st_size != c->reserved_at &&
+        st.st_size != c->size_at_last_reserve &&
         fallocate(fd, FALLOC_FL_KEEP_SIZE, st.st_size, RESERVE_SIZE) == 0)
-        c->reserved_at = st.st_size;
-    pthread_rwlock_unlock(&c->gate);
+        c->size_at_last_reserve = st.st_size;
+    pthread_rwlock_unlock(&c->map_lock);
 }
 
 /* Determines the cause of an EIO, which LMDB also reports for a short write. Returns the errno for
@@ -444,7 +445,7 @@ static int explain_io_error(struct lmdb_catalog *c)
     struct statvfs disk;
     struct rlimit limit;
     int errnum = EIO;
-    pthread_rwlock_rdlock(&c->gate);
+    pthread_rwlock_rdlock(&c->map_lock);
     if (c->env && mdb_env_get_fd(c->env, &fd) == 0 && fstat(fd, &st) == 0) {
         if (getrlimit(RLIMIT_FSIZE, &limit) == 0 && (rlim_t)st.st_size >= limit.rlim_cur)
             errnum = EFBIG;
@@ -455,7 +456,7 @@ static int explain_io_error(struct lmdb_catalog *c)
                  (errno == ENOSPC || errno == EDQUOT))
             errnum = errno;
     }
-    pthread_rwlock_unlock(&c->gate);
+    pthread_rwlock_unlock(&c->map_lock);
     return errnum;
 }
 
@@ -469,14 +470,14 @@ static int write_pairs(struct lmdb_catalog *c, const struct cat_pair *pairs, siz
             return base_err_set(err, BASE_E_LIMIT, "catalog %s: invalid key length of %zu bytes",
                                 c->dir, pairs[i].key.len);
     for (;;) {
-        size_t seen = 0;
-        int mdb = try_write(c, pairs, n, &at, &seen);
+        size_t seen_map_size = 0;
+        int mdb = try_write(c, pairs, n, &at, &seen_map_size);
         if (mdb == 0)
             reserve_space(c);
         if (mdb == EIO)
             mdb = explain_io_error(c);
         if (mdb == MDB_MAP_FULL)
-            mdb = grow_map(c, seen);
+            mdb = grow_map(c, seen_map_size);
         else
             return mdb == 0 ? BASE_OK : fail(c, at, mdb, err);
         if (mdb)
@@ -520,7 +521,7 @@ static int lmdb_scan(struct cat_catalog *cat, struct base_slice prefix,
         while (mdb == 0 && rc == BASE_OK && k.mv_size >= prefix.len &&
                (prefix.len == 0 || memcmp(k.mv_data, prefix.data, prefix.len) == 0)) {
             struct base_slice key = base_slice(k.mv_data, k.mv_size), value;
-            rc = open_value(c, key, v, &value, err);
+            rc = verify_value(c, key, v, &value, err);
             if (rc == BASE_OK)
                 rc = each(ctx, key, value);
             if (rc == BASE_OK)
@@ -540,7 +541,7 @@ static void lmdb_close(struct cat_catalog *cat)
     struct lmdb_catalog *c = as_lmdb_catalog(cat);
     if (c->env)
         mdb_env_close(c->env);
-    pthread_rwlock_destroy(&c->gate);
+    pthread_rwlock_destroy(&c->map_lock);
     pthread_mutex_destroy(&c->file_lock);
     free(c->dir);
     free(c);
@@ -608,7 +609,7 @@ static int open_env(struct lmdb_catalog *c, bool *created, struct base_err *err)
 }
 
 /* A scan callback that stops at the first pair, to test whether the catalog is empty. */
-static int any_pair(void *ctx, struct base_slice key, struct base_slice value)
+static int stop_at_first_pair(void *ctx, struct base_slice key, struct base_slice value)
 {
     (void)ctx, (void)key, (void)value;
     return BASE_E_EXISTS;
@@ -622,7 +623,7 @@ static int check_format(struct lmdb_catalog *c, struct base_err *err)
     uint8_t number[4];
     int rc = lmdb_get(&c->base, key_format, &value, err);
     if (rc == BASE_E_NOTFOUND) {
-        rc = lmdb_scan(&c->base, base_slice(NULL, 0), any_pair, NULL, err);
+        rc = lmdb_scan(&c->base, base_slice(NULL, 0), stop_at_first_pair, NULL, err);
         if (rc == BASE_E_EXISTS) {
             rc = base_err_set(err, BASE_E_CORRUPT,
                               "catalog %s: missing format key: not a Ringlet catalog, or corrupt",
@@ -651,16 +652,17 @@ int cati_open_lmdb(const char *dir, size_t map_size, size_t map_size_max, struct
     struct lmdb_catalog *c = calloc(1, sizeof *c);
     if (!c || !(c->dir = strdup(dir))) {
         free(c);
-        return base_err_set(err, BASE_E_NOMEM, "catalog %s: %s", dir, base_err_words(BASE_E_NOMEM));
+        return base_err_set(err, BASE_E_NOMEM, "catalog %s: %s", dir,
+                            base_err_describe(BASE_E_NOMEM));
     }
     c->base.ops = &lmdb_ops;
     c->map_size = map_size;
     c->map_size_max = map_size_max;
-    if (pthread_rwlock_init(&c->gate, NULL) != 0) {
+    if (pthread_rwlock_init(&c->map_lock, NULL) != 0) {
         free(c->dir);
         free(c);
         return base_err_set(err, BASE_E_NOMEM, "catalog %s: lock: %s", dir,
-                            base_err_words(BASE_E_NOMEM));
+                            base_err_describe(BASE_E_NOMEM));
     }
     pthread_mutex_init(&c->file_lock, NULL);
     bool created = false;

@@ -11,8 +11,8 @@ struct cat_catalog;
 
 /* Verifies the checksum at the start of a stored value and sets *value to the bytes after it.
  * Returns false if the value is corrupt. */
-BASE_MUST bool cati_value_open(struct base_slice key, struct base_slice stored,
-                               struct base_slice *value);
+BASE_MUST bool cati_value_verify(struct base_slice key, struct base_slice stored,
+                                 struct base_slice *value);
 
 /* Opens a catalog like cat_open_lmdb(), with the given initial and maximum map sizes in bytes.
  * Tests use a small map to make it grow. */

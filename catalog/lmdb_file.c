@@ -37,7 +37,7 @@ enum {
 
 /* A decoded meta page, with the page number of the main tree's root. */
 struct meta {
-    struct cat_file_head head;
+    struct cat_file_meta head;
     uint64_t root;
 };
 
@@ -49,8 +49,8 @@ struct walk {
     /* The file's size in bytes, and how many more pages may be read before a cycle is assumed. */
     uint64_t size, pages_left;
     struct meta meta;
-    struct base_buf last; /* the last key passed to the visitor, or the start key */
-    bool any;             /* `last` has been passed to the visitor */
+    struct base_buf last;  /* the last key passed to the visitor, or the start key */
+    bool last_was_visited; /* `last` has been passed to the visitor */
     struct base_err *err;
 };
 
@@ -107,7 +107,7 @@ static int read_meta(struct walk *w, struct meta *out)
     return rc;
 }
 
-int cat_file_read_head(struct base_file *file, const char *path, struct cat_file_head *out,
+int cat_file_read_meta(struct base_file *file, const char *path, struct cat_file_meta *out,
                        struct base_err *err)
 {
     struct walk w = {.file = file, .path = path, .err = err};
@@ -119,7 +119,7 @@ int cat_file_read_head(struct base_file *file, const char *path, struct cat_file
 }
 
 /* LMDB writes commit N to meta page N % 2, so only the page of the next commit has to be read. */
-bool cat_file_has_changed(struct base_file *file, const struct cat_file_head *head)
+bool cat_file_has_changed(struct base_file *file, const struct cat_file_meta *head)
 {
     const uint64_t at = (head->transaction + 1) % 2 * head->page_size;
     uint8_t page[PAGE_HEADER + META_LEN];
@@ -132,7 +132,7 @@ bool cat_file_has_changed(struct base_file *file, const struct cat_file_head *he
 
 /* Reports corruption at `offset`. If there has been a commit since the traversal began, returns
  * STALE instead, which restarts it. */
-static int report_fault(struct walk *w, uint64_t offset, const char *what)
+static int report_corruption(struct walk *w, uint64_t offset, const char *what)
 {
     struct meta now;
     struct base_err text = {0};
@@ -143,8 +143,8 @@ static int report_fault(struct walk *w, uint64_t offset, const char *what)
         return BASE_E_STALE;
     rc = base_err_set(&text, BASE_E_CORRUPT, "%s: offset %llu: %s", w->path,
                       (unsigned long long)offset, what);
-    return w->visitor->fault ? w->visitor->fault(w->visitor->ctx, &text)
-                             : base_err_set(w->err, rc, "%s", text.text);
+    return w->visitor->corruption ? w->visitor->corruption(w->visitor->ctx, &text)
+                                  : base_err_set(w->err, rc, "%s", text.text);
 }
 
 /* An entry of a branch or leaf page, which LMDB calls a node. */
@@ -191,14 +191,14 @@ static int visit_pair(struct walk *w, struct base_slice key, struct base_slice s
                       uint64_t offset)
 {
     struct base_slice value;
-    if (!cati_value_open(key, stored, &value)) {
+    if (!cati_value_verify(key, stored, &value)) {
         char what[128];
         describe_mismatch(key, what, sizeof what);
-        return report_fault(w, offset, what);
+        return report_corruption(w, offset, what);
     }
     base_buf_reset(&w->last);
     int rc = base_buf_put_slice(&w->last, key);
-    w->any = true;
+    w->last_was_visited = true;
     return rc == BASE_OK ? w->visitor->pair(w->visitor->ctx, key, value) : rc;
 }
 
@@ -208,14 +208,14 @@ static int visit_overflow_pair(struct walk *w, const struct node *node)
     uint8_t header[PAGE_HEADER];
     size_t got;
     if (page > w->size / w->meta.head.page_size || w->size - at < PAGE_HEADER + (uint64_t)node->len)
-        return report_fault(w, page <= w->size ? at : 0,
-                            "value extends beyond the end of the file");
+        return report_corruption(w, page <= w->size ? at : 0,
+                                 "value extends beyond the end of the file");
     int rc = read_bytes(w, at, header, sizeof header, &got);
     if (rc != BASE_OK)
         return rc;
     if (got < sizeof header || base_get_le64(header) != page ||
         !(base_get_le16(header + 10) & PAGE_OVERFLOW))
-        return report_fault(w, at, "invalid overflow page");
+        return report_corruption(w, at, "invalid overflow page");
     uint8_t *value = malloc(node->len + 1u);
     if (!value)
         return base_err_no_memory(w->err, w->path);
@@ -232,11 +232,11 @@ static int walk_leaf(struct walk *w, struct base_slice page, uint32_t count, uin
     for (uint32_t i = 0; i < count && rc == BASE_OK; i++) {
         struct node node;
         if (!get_node(page, i, true, &node)) {
-            rc = report_fault(w, offset, "entry extends beyond the end of its page");
+            rc = report_corruption(w, offset, "entry extends beyond the end of its page");
             continue;
         }
         int order = base_slice_compare(node.key, base_buf_view(&w->last));
-        if (order < 0 || (order == 0 && w->any))
+        if (order < 0 || (order == 0 && w->last_was_visited))
             continue; /* already visited, or before the start key */
         rc = node.flags & NODE_BIG
                  ? visit_overflow_pair(w, &node)
@@ -255,7 +255,7 @@ static int walk_branch(struct walk *w, struct base_slice page, uint32_t count, u
     for (uint32_t i = 0; i < count && rc == BASE_OK; i++) {
         struct node node, next;
         if (!get_node(page, i, false, &node))
-            rc = report_fault(w, offset, "entry extends beyond the end of its page");
+            rc = report_corruption(w, offset, "entry extends beyond the end of its page");
         else if (i + 1 == count || !get_node(page, i + 1, false, &next) ||
                  base_slice_compare(next.key, base_buf_view(&w->last)) > 0)
             rc = walk_page(w, node.child, depth + 1);
@@ -268,9 +268,9 @@ static int walk_page(struct walk *w, uint64_t number, unsigned depth)
     uint32_t size = w->meta.head.page_size;
     uint64_t offset = number * size;
     if (number >= w->size / size)
-        return report_fault(w, 0, "page number is beyond the end of the file");
+        return report_corruption(w, 0, "page number is beyond the end of the file");
     if (depth > DEPTH_MAX || w->pages_left == 0)
-        return report_fault(w, offset, "the B-tree contains a cycle");
+        return report_corruption(w, offset, "the B-tree contains a cycle");
     w->pages_left--;
     uint8_t *bytes = malloc(size);
     size_t got;
@@ -280,7 +280,7 @@ static int walk_page(struct walk *w, uint64_t number, unsigned depth)
         uint32_t count = lower >= PAGE_HEADER ? (lower - PAGE_HEADER) / 2u : 0;
         if (got < size || base_get_le64(bytes) != number || lower < PAGE_HEADER || lower > size ||
             !(flags & (PAGE_LEAF | PAGE_BRANCH)))
-            rc = report_fault(w, offset, "corrupt page");
+            rc = report_corruption(w, offset, "corrupt page");
         else if (flags & PAGE_LEAF)
             rc = walk_leaf(w, base_slice(bytes, size), count, offset);
         else
@@ -335,7 +335,7 @@ enum {
 struct validation {
     struct base_slice file;
     const char *path;
-    struct cat_file_head head;
+    struct cat_file_meta head;
     uint64_t page_count;  /* number of whole pages in the file */
     uint8_t *claimed;     /* one flag per page */
     uint64_t free_beyond; /* the number of free pages after the end of the file */
@@ -426,7 +426,7 @@ static int validate_value(struct validation *v, uint64_t number, const struct no
     v->entries++;
     if (v->is_free_list)
         return validate_free_pages(v, number, node->key, stored);
-    if (cati_value_open(node->key, stored, &value))
+    if (cati_value_verify(node->key, stored, &value))
         return BASE_OK;
     char what[128];
     describe_mismatch(node->key, what, sizeof what);
@@ -550,7 +550,7 @@ struct file_catalog {
     char *path;
 };
 
-struct getting {
+struct get_request {
     struct base_slice key;
     struct base_buf *out;
     int rc;
@@ -560,7 +560,7 @@ struct getting {
  * the first pair. */
 static int get_pair(void *ctx, struct base_slice key, struct base_slice value)
 {
-    struct getting *g = ctx;
+    struct get_request *g = ctx;
     if (base_slice_equal(key, g->key))
         g->rc = base_buf_put_slice(g->out, value);
     return BASE_E_EXISTS;
@@ -570,29 +570,29 @@ static int file_get(struct cat_catalog *cat, struct base_slice key, struct base_
                     struct base_err *err)
 {
     struct file_catalog *c = BASE_CONTAINER(cat, struct file_catalog, base);
-    struct getting g = {key, out, BASE_E_NOTFOUND};
+    struct get_request g = {key, out, BASE_E_NOTFOUND};
     struct cat_file_visitor visitor = {.pair = get_pair, .ctx = &g};
     int rc = cat_file_visit(c->fs, c->path, key, &visitor, err);
     if (rc != BASE_OK && rc != BASE_E_EXISTS)
         return rc;
     return g.rc == BASE_OK ? BASE_OK
                            : base_err_set(err, g.rc, "%s: key %.*s: %s", c->path,
-                                          BASE_SLICE_ARG(key), base_err_words(g.rc));
+                                          BASE_SLICE_ARG(key), base_err_describe(g.rc));
 }
 
-struct scanning {
+struct scan_request {
     struct base_slice prefix;
     int (*each)(void *ctx, struct base_slice key, struct base_slice value);
     void *ctx;
-    bool over;
+    bool is_past_prefix;
 };
 
 static int scan_pair(void *ctx, struct base_slice key, struct base_slice value)
 {
-    struct scanning *s = ctx;
-    s->over = key.len < s->prefix.len ||
-              (s->prefix.len && memcmp(key.data, s->prefix.data, s->prefix.len) != 0);
-    return s->over ? BASE_E_EXISTS : s->each(s->ctx, key, value);
+    struct scan_request *s = ctx;
+    s->is_past_prefix = key.len < s->prefix.len ||
+                        (s->prefix.len && memcmp(key.data, s->prefix.data, s->prefix.len) != 0);
+    return s->is_past_prefix ? BASE_E_EXISTS : s->each(s->ctx, key, value);
 }
 
 static int file_scan(struct cat_catalog *cat, struct base_slice prefix,
@@ -600,10 +600,10 @@ static int file_scan(struct cat_catalog *cat, struct base_slice prefix,
                      void *ctx, struct base_err *err)
 {
     struct file_catalog *c = BASE_CONTAINER(cat, struct file_catalog, base);
-    struct scanning s = {prefix, each, ctx, false};
+    struct scan_request s = {prefix, each, ctx, false};
     struct cat_file_visitor visitor = {.pair = scan_pair, .ctx = &s};
     int rc = cat_file_visit(c->fs, c->path, prefix, &visitor, err);
-    return s.over ? BASE_OK : rc;
+    return s.is_past_prefix ? BASE_OK : rc;
 }
 
 static int file_write(struct cat_catalog *cat, const struct cat_pair *pairs, size_t n,

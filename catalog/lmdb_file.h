@@ -16,18 +16,18 @@ struct cat_catalog;
 
 /* The fields of an LMDB meta page, which describes one commit: the format version, the page size in
  * bytes, the transaction id, the number of the last page in use and the number of pairs. */
-struct cat_file_head {
+struct cat_file_meta {
     uint32_t version, page_size;
     uint64_t transaction, last_page, entries;
 };
 struct cat_file_visitor {
     /* Called once, before the pairs, with the newest meta page. May be NULL. */
-    int (*head)(void *ctx, const struct cat_file_head *head);
+    int (*head)(void *ctx, const struct cat_file_meta *head);
     /* Called for each pair in key order. A result other than BASE_OK ends the traversal. The key
      * and value are valid until it returns. */
     int (*pair)(void *ctx, struct base_slice key, struct base_slice value);
     /* called for each corruption found; if NULL, the first one ends the traversal */
-    int (*fault)(void *ctx, const struct base_err *fault);
+    int (*corruption)(void *ctx, const struct base_err *corruption);
     void *ctx;
 };
 /* Returns true if the first 24 bytes of a file identify it as an LMDB data file. */
@@ -40,11 +40,11 @@ BASE_MUST int cat_file_visit(struct base_fs *fs, const char *path, struct base_s
 
 /* Reads the meta page of the newest commit from an open data file. `path` is for messages. Returns
  * CORRUPT if neither meta page is valid. */
-BASE_MUST int cat_file_read_head(struct base_file *file, const char *path,
-                                 struct cat_file_head *out, struct base_err *err);
+BASE_MUST int cat_file_read_meta(struct base_file *file, const char *path,
+                                 struct cat_file_meta *out, struct base_err *err);
 /* Returns true if there has been a commit since `head` was read, or on a read error. Performs a
  * single read. */
-bool cat_file_has_changed(struct base_file *file, const struct cat_file_head *head);
+bool cat_file_has_changed(struct base_file *file, const struct cat_file_meta *head);
 
 /* Checks that LMDB can safely read and write a data file with these contents: both meta pages,
  * every page that the newest commit reaches, its free list, and the checksum of every value. `path`

@@ -12,10 +12,10 @@
 /* What each of nodetool's global options does here. JMX credentials are ignored because the node's
  * authentication token or --secret-file authorizes changes. --print-port is ignored because
  * addresses always include their port. */
-enum meaning { HOST, PORT, IGNORED_WITH_VALUE, IGNORED };
+enum option_kind { HOST, PORT, IGNORED_WITH_VALUE, IGNORED };
 static const struct {
     const char *name;
-    enum meaning meaning;
+    enum option_kind option_kind;
 } nodetool_options[] = {
     {"-h", HOST},
     {"--host", HOST},
@@ -33,7 +33,7 @@ static const struct {
 
 /* Looks up `argument` in nodetool_options and returns false if it is not there. The value either
  * follows '=' or is `next`, in which case *takes_next is set. */
-static bool find_option(const char *argument, const char *next, enum meaning *meaning,
+static bool find_option(const char *argument, const char *next, enum option_kind *option_kind,
                         const char **value, bool *takes_next)
 {
     size_t len = strcspn(argument, "=");
@@ -41,8 +41,8 @@ static bool find_option(const char *argument, const char *next, enum meaning *me
         if (strlen(nodetool_options[i].name) != len ||
             strncmp(nodetool_options[i].name, argument, len) != 0)
             continue;
-        *meaning = nodetool_options[i].meaning;
-        *takes_next = *meaning != IGNORED && !argument[len];
+        *option_kind = nodetool_options[i].option_kind;
+        *takes_next = *option_kind != IGNORED && !argument[len];
         *value = *takes_next ? next : argument + len + (argument[len] == '=');
         return true;
     }
@@ -53,19 +53,20 @@ int cli_parse_nodetool_options(struct cli_options *options, int *argc, char ***a
 {
     options->nodetool = true;
     while (*argc > 0 && (*argv)[0][0] == '-') {
-        enum meaning meaning;
+        enum option_kind option_kind;
         const char *value;
         bool takes_next;
-        if (!find_option((*argv)[0], *argc > 1 ? (*argv)[1] : NULL, &meaning, &value, &takes_next))
+        if (!find_option((*argv)[0], *argc > 1 ? (*argv)[1] : NULL, &option_kind, &value,
+                         &takes_next))
             return CLI_OK; /* leave it to ringlet's own option parser */
         if (!value)
             return cli_usage(NULL, "option %s requires a value", (*argv)[0]);
-        if (meaning == HOST)
+        if (option_kind == HOST)
             options->host = value;
-        if (meaning == PORT && strcmp(value, JMX_PORT) != 0 &&
+        if (option_kind == PORT && strcmp(value, JMX_PORT) != 0 &&
             cli_parse_port(value, &options->port) != CLI_OK)
             return CLI_USAGE;
-        if (meaning == IGNORED_WITH_VALUE) /* it may be a password */
+        if (option_kind == IGNORED_WITH_VALUE) /* it may be a password */
             cli_hide_argument((*argv)[takes_next], (size_t)(value - (*argv)[takes_next]));
         *argc -= 1 + takes_next;
         *argv += 1 + takes_next;

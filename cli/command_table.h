@@ -12,7 +12,7 @@ struct base_err;
 enum { CLI_COMMANDS_MAX = 100 };
 /* Fills `out` with all commands and subcommands, the program's own before nodetool's, and returns
  * their number. */
-size_t cli_commands(struct cli_command out[CLI_COMMANDS_MAX]);
+size_t cli_list_commands(struct cli_command out[CLI_COMMANDS_MAX]);
 /* Copies the command called `name` to *out or, if `parent` is not NULL, that subcommand of
  * `parent`. Returns false and leaves *out unchanged if there is none. */
 bool cli_find_command(const char *parent, const char *name, struct cli_command *out);
@@ -55,8 +55,8 @@ BASE_MUST int cli_nodetool_show(const struct cli_options *options, const char *n
                                 struct base_slice json, struct base_err *err);
 /* Runs `ringlet cluster`. The subcommand recover applies to any cluster, and the others to a
  * development cluster. */
-int cli_any_cluster(const struct cli_options *options, const struct cli_command *command, int argc,
-                    char **argv);
+int cli_dispatch_cluster(const struct cli_options *options, const struct cli_command *command,
+                         int argc, char **argv);
 
 /* These implement `ringlet inspect` and `ringlet sstable`. */
 int cli_inspect(const struct cli_options *options, const struct cli_command *command, int argc,

@@ -76,7 +76,7 @@ static const struct {
       .examples = "ringlet cluster create\n"
                   "ringlet cluster stop node2\n"
                   "ringlet cluster destroy"},
-     cli_any_cluster},
+     cli_dispatch_cluster},
     {{.name = "cluster create",
       .arguments = "[OPTIONS]",
       .summary = "Create and start a cluster",
@@ -87,7 +87,7 @@ static const struct {
       .flags = create_flags,
       .examples = "ringlet cluster create\n"
                   "ringlet cluster create --dc dc1:2,dc2:1 --set commitlog_sync=batch"},
-     cli_any_cluster},
+     cli_dispatch_cluster},
     {{.name = "cluster run",
       .arguments = "[OPTIONS]",
       .summary = "Run a temporary cluster in the foreground",
@@ -99,7 +99,7 @@ static const struct {
       .flags = create_flags,
       .examples = "ringlet cluster run -n 1\n"
                   "ringlet --json cluster run --any-port"},
-     cli_any_cluster},
+     cli_dispatch_cluster},
     {{.name = "cluster start",
       .arguments = "[OPTIONS] [NODE …]",
       .summary = "Start nodes that are down",
@@ -108,7 +108,7 @@ static const struct {
       .flags = directory_flags,
       .examples = "ringlet cluster start\n"
                   "ringlet cluster start node2"},
-     cli_any_cluster},
+     cli_dispatch_cluster},
     {{.name = "cluster stop",
       .arguments = "[OPTIONS] [NODE …]",
       .summary = "Drain and stop nodes",
@@ -118,7 +118,7 @@ static const struct {
       .flags = directory_flags,
       .examples = "ringlet cluster stop\n"
                   "ringlet cluster stop node2 node3"},
-     cli_any_cluster},
+     cli_dispatch_cluster},
     {{.name = "cluster status",
       .arguments = "[OPTIONS]",
       .summary = "Show each node's process and its state in the cluster",
@@ -127,7 +127,7 @@ static const struct {
           "Status column shows the cluster's view of the node, as in `ringlet status`.",
       .flags = directory_flags,
       .examples = "ringlet cluster status --dir /tmp/demo"},
-     cli_any_cluster},
+     cli_dispatch_cluster},
     {{.name = "cluster add",
       .arguments = "[OPTIONS]",
       .summary = "Add a node",
@@ -139,7 +139,7 @@ static const struct {
           JSON_FLAG),
       .examples = "ringlet cluster add\n"
                   "ringlet cluster add --dc dc2"},
-     cli_any_cluster},
+     cli_dispatch_cluster},
     {{.name = "cluster remove",
       .arguments = "[OPTIONS] NODE …",
       .summary = "Remove nodes and delete their files",
@@ -148,7 +148,7 @@ static const struct {
           "over (decommission). A stopped node is removed by another node (removenode). " NODE_HELP,
       .flags = directory_flags,
       .examples = "ringlet cluster remove node4"},
-     cli_any_cluster},
+     cli_dispatch_cluster},
     {{.name = "cluster kill",
       .arguments = "[OPTIONS] NODE …",
       .summary = "Kill nodes to simulate a crash",
@@ -157,7 +157,7 @@ static const struct {
           "restarts them. " NODE_HELP,
       .flags = directory_flags,
       .examples = "ringlet cluster kill node3"},
-     cli_any_cluster},
+     cli_dispatch_cluster},
     {{.name = "cluster pause",
       .arguments = "[OPTIONS] NODE …",
       .summary = "Suspend nodes to simulate a hang",
@@ -166,14 +166,14 @@ static const struct {
           "respond until they are resumed. " NODE_HELP,
       .flags = directory_flags,
       .examples = "ringlet cluster pause node2"},
-     cli_any_cluster},
+     cli_dispatch_cluster},
     {{.name = "cluster resume",
       .arguments = "[OPTIONS] NODE …",
       .summary = "Resume paused nodes",
       .description = "Sends SIGCONT to the named nodes. " NODE_HELP,
       .flags = directory_flags,
       .examples = "ringlet cluster resume node2"},
-     cli_any_cluster},
+     cli_dispatch_cluster},
     {{.name = "cluster destroy",
       .arguments = "[OPTIONS]",
       .summary = "Kill all nodes and delete the cluster",
@@ -181,7 +181,7 @@ static const struct {
                      "removed, so the directory remains if it contains others.",
       .flags = directory_flags,
       .examples = "ringlet cluster destroy"},
-     cli_any_cluster},
+     cli_dispatch_cluster},
     {{.name = "cluster recover",
       .arguments = "[--yes]",
       .summary = "Recover any cluster that has lost most of its voters",
@@ -192,7 +192,7 @@ static const struct {
           "is permanently removed, so first start every node that can still be started.",
       .flags = NODE_COMMAND_FLAGS({"--yes", "Recover without asking for confirmation"}),
       .examples = "ringlet --host 10.0.0.1 cluster recover"},
-     cli_any_cluster},
+     cli_dispatch_cluster},
     {{.name = "help",
       .arguments = "[COMMAND [SUBCOMMAND]]",
       .group = NODE_GROUP_START,
@@ -506,7 +506,7 @@ static struct cli_command make_nodetool_command(const struct node_command_help *
     return (struct cli_command){help->name, help->arguments, help, cli_nodetool};
 }
 
-size_t cli_commands(struct cli_command out[CLI_COMMANDS_MAX])
+size_t cli_list_commands(struct cli_command out[CLI_COMMANDS_MAX])
 {
     const struct node_command_help *help;
     size_t n = 0;
@@ -533,7 +533,7 @@ const char *cli_subcommand_name(const struct cli_command *command, const char *p
 bool cli_find_command(const char *parent, const char *name, struct cli_command *out)
 {
     struct cli_command all[CLI_COMMANDS_MAX];
-    for (size_t i = 0, n = cli_commands(all); i < n; i++) {
+    for (size_t i = 0, n = cli_list_commands(all); i < n; i++) {
         const char *word = parent ? cli_subcommand_name(&all[i], parent) : all[i].name;
         if (word && !strchr(word, ' ') && strcmp(word, name) == 0) {
             *out = all[i];

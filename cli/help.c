@@ -97,7 +97,7 @@ static void print_subcommands(const char *parent)
 {
     struct cli_command all[CLI_COMMANDS_MAX];
     bool any = false;
-    for (size_t i = 0, n = cli_commands(all); i < n; i++) {
+    for (size_t i = 0, n = cli_list_commands(all); i < n; i++) {
         const char *name = cli_subcommand_name(&all[i], parent);
         if (!name)
             continue;
@@ -130,7 +130,7 @@ void cli_print_help(const struct cli_command *command)
 static void print_overview(void)
 {
     struct cli_command all[CLI_COMMANDS_MAX];
-    const size_t n = cli_commands(all);
+    const size_t n = cli_list_commands(all);
     char path[4096];
     puts("Cassandra's data model for SQLite: database node and administration tools.\n\n"
          "Usage: ringlet [GLOBAL OPTIONS] COMMAND [ARGUMENTS]");
@@ -143,7 +143,7 @@ static void print_overview(void)
     print_flags("Global options", global_flags);
     printf("\nRun 'ringlet help COMMAND' for the options and examples of a command.\n"
            "To load the extension in SQLite: .load %s\n",
-           cli_extension(path));
+           cli_find_extension(path));
 }
 
 /* The man page. */
@@ -196,7 +196,7 @@ static void print_man_command(const struct node_command_help *help)
 static void print_man(void)
 {
     struct cli_command all[CLI_COMMANDS_MAX];
-    const size_t n = cli_commands(all);
+    const size_t n = cli_list_commands(all);
     puts(".SH GLOBAL OPTIONS");
     print_man_flags(global_flags);
     puts(".SH COMMANDS");

@@ -18,10 +18,10 @@ enum { WINDOW_S = 60, LINES_MAX = 10, KINDS = 64 };
 
 /* Rate limit state for messages that differ only in their digits. */
 struct kind {
-    uint64_t hash; /* 0 if the slot is free */
-    time_t since;  /* start of the window, in monotonic seconds */
+    uint64_t hash;         /* 0 if the slot is free */
+    time_t window_start_s; /* start of the window, in monotonic seconds */
     /* The messages in this window: all of them, and those that were suppressed. */
-    unsigned lines, held;
+    unsigned lines, suppressed;
     enum base_log_level level;
     char text[120]; /* start of the last suppressed message */
 };
@@ -31,7 +31,7 @@ static struct {
     bool json, to_journal;
 } state = {.mutex = PTHREAD_MUTEX_INITIALIZER};
 
-static const char *const names[] = {"ERROR", "WARN", "INFO", "DEBUG", "TRACE"};
+static const char *const level_names[] = {"ERROR", "WARN", "INFO", "DEBUG", "TRACE"};
 
 /* Returns true if stderr is connected to the systemd journal, which adds its own timestamps. The
  * variable alone proves nothing, because a child with a redirected stderr inherits it. */
@@ -57,14 +57,14 @@ static void put_line(enum base_log_level level, const char *text)
     snprintf(time + len, sizeof time - len, ".%03ldZ", now.tv_nsec / 1000000);
     if (!state.json) {
         if (state.to_journal)
-            fprintf(stderr, "%-5s %s\n", names[level], text);
+            fprintf(stderr, "%-5s %s\n", level_names[level], text);
         else
-            fprintf(stderr, "%s %-5s %s\n", time, names[level], text);
+            fprintf(stderr, "%s %-5s %s\n", time, level_names[level], text);
         return;
     }
     base_buf_init(&line, (size_t)1 << 16);
     if (base_buf_printf(&line, "{\"time\": \"%s\", \"level\": \"%s\", \"message\": ", time,
-                        names[level]) == BASE_OK &&
+                        level_names[level]) == BASE_OK &&
         base_json_put_string(&line, base_slice_str(text)) == BASE_OK)
         fprintf(stderr, "%.*s}\n", BASE_SLICE_ARG(base_buf_view(&line)));
     base_buf_fini(&line);
@@ -74,16 +74,16 @@ static void put_line(enum base_log_level level, const char *text)
 static void flush_suppressed(struct kind *k)
 {
     char text[200];
-    if (k->held) {
-        snprintf(text, sizeof text, "suppressed %u similar lines in %d s: %s", k->held, WINDOW_S,
-                 k->text);
+    if (k->suppressed) {
+        snprintf(text, sizeof text, "suppressed %u similar lines in %d s: %s", k->suppressed,
+                 WINDOW_S, k->text);
         put_line(k->level, text);
     }
     k->hash = 0;
 }
 
 /* Returns a nonzero hash of a message without its digits. */
-static uint64_t hash_of(const char *text)
+static uint64_t hash_without_digits(const char *text)
 {
     char kept[1001];
     size_t n = 0;
@@ -94,20 +94,20 @@ static uint64_t hash_of(const char *text)
 }
 
 /* Returns the slot for `hash`. A new kind takes a free slot or evicts the oldest one. */
-static struct kind *kind_of(uint64_t hash, time_t now)
+static struct kind *find_rate_limit_slot(uint64_t hash, time_t now)
 {
     struct kind *oldest = state.kinds;
     for (struct kind *k = state.kinds; k < state.kinds + KINDS; k++) {
-        if (k->hash && now - k->since >= WINDOW_S)
+        if (k->hash && now - k->window_start_s >= WINDOW_S)
             flush_suppressed(k);
         if (k->hash == hash)
             return k;
-        if (!k->hash || (oldest->hash && k->since < oldest->since))
+        if (!k->hash || (oldest->hash && k->window_start_s < oldest->window_start_s))
             oldest = k;
     }
     if (oldest->hash)
         flush_suppressed(oldest);
-    *oldest = (struct kind){.hash = hash, .since = now};
+    *oldest = (struct kind){.hash = hash, .window_start_s = now};
     return oldest;
 }
 
@@ -117,9 +117,11 @@ static void write_log(struct base_log *log, enum base_log_level level, const cha
     (void)log;
     clock_gettime(CLOCK_MONOTONIC, &now);
     pthread_mutex_lock(&state.mutex);
-    struct kind *k = level >= BASE_LOG_DEBUG ? NULL : kind_of(hash_of(text), now.tv_sec);
+    struct kind *k = level >= BASE_LOG_DEBUG
+                         ? NULL
+                         : find_rate_limit_slot(hash_without_digits(text), now.tv_sec);
     if (k && ++k->lines > LINES_MAX) {
-        k->held++;
+        k->suppressed++;
         k->level = level;
         snprintf(k->text, sizeof k->text, "%s", text);
     } else {
@@ -128,7 +130,7 @@ static void write_log(struct base_log *log, enum base_log_level level, const cha
     pthread_mutex_unlock(&state.mutex);
 }
 
-bool cli_log_format(const char *name)
+bool cli_log_set_format(const char *name)
 {
     state.json = strcmp(name, "json") == 0;
     return state.json || strcmp(name, "text") == 0;
@@ -140,7 +142,7 @@ void cli_log_init(struct base_log *log)
     base_log_init(log, BASE_LOG_INFO, write_log);
 }
 
-void cli_log_end(void)
+void cli_log_flush(void)
 {
     pthread_mutex_lock(&state.mutex);
     for (struct kind *k = state.kinds; k < state.kinds + KINDS; k++)

@@ -5,9 +5,9 @@
 #include "base/log.h"
 
 /* Selects the format, "text" or "json". Returns false for any other name. */
-bool cli_log_format(const char *name);
+bool cli_log_set_format(const char *name);
 /* Initializes `log` to write to stderr at level INFO. */
 void cli_log_init(struct base_log *log);
-void cli_log_end(void); /* Prints the pending counts of suppressed messages. */
+void cli_log_flush(void); /* Prints the pending counts of suppressed messages. */
 
 #endif

@@ -26,7 +26,7 @@ int cli_parse_port(const char *text, unsigned short *port)
 /* Occupies any closed standard descriptor, which the next socket or file would otherwise reuse and
  * so receive our output. /dev/null is opened in the wrong direction, so that I/O on it still
  * fails. */
-static void hold_standard_descriptors(void)
+static void reserve_standard_descriptors(void)
 {
     for (int fd = STDIN_FILENO; fd <= STDERR_FILENO; fd++)
         if (fcntl(fd, F_GETFD) < 0 && errno == EBADF &&
@@ -57,11 +57,11 @@ static bool find_command(const struct cli_options *options, const char *name,
 }
 
 /* Reports an unknown command, suggests the most similar name, and returns CLI_USAGE. */
-static int no_command(const char *name)
+static int report_unknown_command(const char *name)
 {
     struct cli_command all[CLI_COMMANDS_MAX];
-    struct base_nearest nearest = base_nearest_to(base_slice_str(name));
-    for (size_t i = 0, n = cli_commands(all); i < n; i++)
+    struct base_nearest nearest = base_nearest_begin(base_slice_str(name));
+    for (size_t i = 0, n = cli_list_commands(all); i < n; i++)
         if (all[i].help->group != NODE_GROUP_NONE)
             base_nearest_offer(&nearest, base_slice_str(all[i].name));
     return cli_usage(NULL, "unknown command \"%s\"%s%.*s%s", name,
@@ -78,7 +78,7 @@ static int run_command(struct cli_options *options, int argc, char **argv)
     }
     struct cli_command found, *command = &found;
     if (!find_command(options, argv[0], command))
-        return no_command(argv[0]);
+        return report_unknown_command(argv[0]);
     argc--;
     argv++;
     const bool as_cqlsh = command->run == cli_shell; /* cqlsh also accepts -h and -v */
@@ -163,7 +163,7 @@ int main(int argc, char **argv)
 {
     struct cli_options options = {
         .host = "127.0.0.1", .port = 7000, .secret_file = getenv("RINGLET_SECRET_FILE")};
-    hold_standard_descriptors();
+    reserve_standard_descriptors();
     if (cli_is_invoked_as(argv[0], "cqlsh")) {
         argv[0] = "shell";
         return flush_output(run_command(&options, argc, argv));

@@ -20,8 +20,8 @@ struct arguments {
 };
 
 /* Parses --name=value or --name value and appends it to `a`. */
-static int take_option(const struct cli_command *command, struct arguments *a, const char *text,
-                       const char *next, bool *took_next)
+static int parse_option(const struct cli_command *command, struct arguments *a, const char *text,
+                        const char *next, bool *took_next)
 {
     const char *equals = strchr(text, '=');
     size_t len = strncmp(text, "--", 2) != 0 ? 0
@@ -44,13 +44,13 @@ static int take_option(const struct cli_command *command, struct arguments *a, c
 
 /* Consumes the last parsed option if it configures the program rather than the node. Otherwise
  * normalizes its name. */
-static int take_program_option(const struct cli_command *command, struct arguments *a,
-                               struct node_daemon_config *config)
+static int extract_program_option(const struct cli_command *command, struct arguments *a,
+                                  struct node_daemon_config *config)
 {
     const struct node_option *last = &a->options[a->count - 1];
     if (strcmp(last->name, "log-format") == 0) {
         a->count--;
-        return cli_log_format(last->value)
+        return cli_log_set_format(last->value)
                    ? CLI_OK
                    : cli_usage(command, "--log-format must be text or json, not \"%s\"",
                                last->value);
@@ -70,15 +70,15 @@ static int take_program_option(const struct cli_command *command, struct argumen
 }
 
 /* Parses all arguments into `config`, which borrows from `a` and argv. */
-static int take_options(const struct cli_command *command, int argc, char **argv,
-                        struct arguments *a, struct node_daemon_config *config)
+static int parse_options(const struct cli_command *command, int argc, char **argv,
+                         struct arguments *a, struct node_daemon_config *config)
 {
     config->node.dir = "ringlet-data";
     for (int i = 0; i < argc; i++) {
         bool took_next = false;
-        if (take_option(command, a, argv[i], i + 1 < argc ? argv[i + 1] : NULL, &took_next) !=
+        if (parse_option(command, a, argv[i], i + 1 < argc ? argv[i + 1] : NULL, &took_next) !=
                 CLI_OK ||
-            take_program_option(command, a, config) != CLI_OK)
+            extract_program_option(command, a, config) != CLI_OK)
             return CLI_USAGE;
         i += took_next;
     }
@@ -97,10 +97,10 @@ int cli_node(const struct cli_options *options, const struct cli_command *comman
     struct base_err err = {0};
     (void)options;
     cli_log_init(&log);
-    if (take_options(command, argc, argv, &a, &config) != CLI_OK)
+    if (parse_options(command, argc, argv, &a, &config) != CLI_OK)
         return CLI_USAGE;
     int rc = node_daemon_run(&config, &err);
-    cli_log_end();
+    cli_log_flush();
     return rc == BASE_OK ? CLI_OK : cli_fail(&err);
 }
 
@@ -119,13 +119,16 @@ static int print_option(void *ctx, const struct node_option_info *option)
     struct config_printer *t = ctx;
     if (!t->as_json) {
         printf("%s: %s  (%s%s%s)\n    %s\n", option->name, option->value, option->source,
-               strcmp(option->value, option->usual) != 0 && option->usual[0] ? "; default " : "",
-               strcmp(option->value, option->usual) != 0 ? option->usual : "", option->what);
+               strcmp(option->value, option->default_value) != 0 && option->default_value[0]
+                   ? "; default "
+                   : "",
+               strcmp(option->value, option->default_value) != 0 ? option->default_value : "",
+               option->what);
         return BASE_OK;
     }
     const char *const members[][2] = {{"name", option->name},
                                       {"value", option->value},
-                                      {"default", option->usual},
+                                      {"default", option->default_value},
                                       {"source", option->source},
                                       {"what", option->what}};
     base_json_open_object(&t->json);
@@ -145,7 +148,7 @@ int cli_config(const struct cli_options *options, const struct cli_command *comm
     struct config_printer t = {.as_json = options->json};
     struct base_err err = {0};
     const char *only = argc > 0 && argv[0][0] != '-' ? argv[0] : NULL;
-    if (take_options(command, argc - (only != NULL), argv + (only != NULL), &a, &config) != CLI_OK)
+    if (parse_options(command, argc - (only != NULL), argv + (only != NULL), &a, &config) != CLI_OK)
         return CLI_USAGE;
     base_buf_init(&t.json_text, (size_t)1 << 20);
     base_json_writer_init(&t.json, &t.json_text);

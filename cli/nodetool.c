@@ -234,7 +234,7 @@ static int run_on_directory(const char *dir, const char *name, int argc, char **
 }
 
 /* Removes --data DIR or --data=DIR from the arguments and returns DIR, or NULL if there is none. */
-static const char *take_directory(int *argc, char **argv)
+static const char *extract_data_option(int *argc, char **argv)
 {
     for (int i = 0; i < *argc; i++) {
         int words = strncmp(argv[i], "--data=", 7) == 0               ? 1
@@ -258,7 +258,8 @@ int cli_nodetool(const struct cli_options *options, const struct cli_command *co
     int rc = check_arguments(command, argc, argv);
     if (rc != CLI_OK)
         return rc;
-    const char *dir = strstr(command->arguments, "--data DIR") ? take_directory(&argc, argv) : NULL;
+    const char *dir =
+        strstr(command->arguments, "--data DIR") ? extract_data_option(&argc, argv) : NULL;
     rc = dir ? run_on_directory(dir, command->name, argc, argv, &json, &err)
              : cli_nodetool_fetch(options, command->name, argc, argv, &json, &err);
     if (rc == BASE_OK)

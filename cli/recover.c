@@ -13,7 +13,7 @@
 #include "cli/core/command.h"
 #include "node/client.h"
 
-enum { NAMED_MAX = 256, UUID_LEN = 36 };
+enum { LOST_NODES_MAX = 256, UUID_LEN = 36 };
 
 static bool confirm(void)
 {
@@ -24,7 +24,7 @@ static bool confirm(void)
 
 /* Fills `arguments` with --yes and the host ids of the lost nodes, which are stored in `ids`.
  * Returns the number of arguments. */
-static int collect_lost_nodes(struct base_slice json, char *arguments[NAMED_MAX + 1],
+static int collect_lost_nodes(struct base_slice json, char *arguments[LOST_NODES_MAX + 1],
                               char (*ids)[UUID_LEN + 1])
 {
     static char yes[] = "--yes";
@@ -33,7 +33,7 @@ static int collect_lost_nodes(struct base_slice json, char *arguments[NAMED_MAX 
     int count = 0;
     arguments[count++] = yes;
     base_json_walk_begin(&walk, base_json_member(json, "lost"));
-    while (base_json_walk_next(&walk, &more, NULL) == BASE_OK && more && count <= NAMED_MAX) {
+    while (base_json_walk_next(&walk, &more, NULL) == BASE_OK && more && count <= LOST_NODES_MAX) {
         struct base_slice id = base_json_member(walk.value, "host_id");
         if (id.len != UUID_LEN + 2)
             continue;
@@ -46,8 +46,9 @@ static int collect_lost_nodes(struct base_slice json, char *arguments[NAMED_MAX 
 
 /* Prints what recovery would lose and asks for confirmation. Fills `arguments` and *count for the
  * actual request. Returns INVALID unless the user confirms. */
-static int preview_and_confirm(const struct cli_options *options, char *arguments[NAMED_MAX + 1],
-                               char (*ids)[UUID_LEN + 1], int *count, struct base_err *err)
+static int preview_and_confirm(const struct cli_options *options,
+                               char *arguments[LOST_NODES_MAX + 1], char (*ids)[UUID_LEN + 1],
+                               int *count, struct base_err *err)
 {
     struct base_buf json;
     int rc = cli_nodetool_fetch(options, "recover", 0, NULL, &json, err);
@@ -68,7 +69,7 @@ static int preview_and_confirm(const struct cli_options *options, char *argument
 
 static int recover(const struct cli_options *options)
 {
-    char *arguments[NAMED_MAX + 1], ids[NAMED_MAX][UUID_LEN + 1];
+    char *arguments[LOST_NODES_MAX + 1], ids[LOST_NODES_MAX][UUID_LEN + 1];
     struct base_err err = {0};
     struct base_buf json;
     int count = 0, rc = preview_and_confirm(options, arguments, ids, &count, &err);
@@ -82,15 +83,15 @@ static int recover(const struct cli_options *options)
     return CLI_OK;
 }
 
-int cli_any_cluster(const struct cli_options *options, const struct cli_command *command, int argc,
-                    char **argv)
+int cli_dispatch_cluster(const struct cli_options *options, const struct cli_command *command,
+                         int argc, char **argv)
 {
-    struct cli_command about;
+    struct cli_command nodetool_command;
     if (argc == 0 || strcmp(argv[0], "recover") != 0)
         return cli_cluster(options, command, argc, argv);
     if (argc == 1)
         return recover(options);
-    if (strcmp(argv[1], "--yes") != 0 || !cli_find_nodetool_command("recover", &about))
+    if (strcmp(argv[1], "--yes") != 0 || !cli_find_nodetool_command("recover", &nodetool_command))
         return cli_usage(command, "invalid argument \"%s\": recover accepts only --yes", argv[1]);
-    return cli_nodetool(options, &about, argc - 1, argv + 1);
+    return cli_nodetool(options, &nodetool_command, argc - 1, argv + 1);
 }

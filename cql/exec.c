@@ -29,11 +29,11 @@ static int prepare_by_kind(struct cqli_prepare *p, struct cql_prepared *out)
         return cqli_batch_prepare(p, out);
     case CQL_TRANSACTION:
         return cqli_transaction_prepare(p, out);
-    case CQL_REFUSED:
+    case CQL_UNSUPPORTED:
         if (p->statement->absent)
             return BASE_OK;
         return base_err_set(p->err, BASE_E_INVALID, "%s is not supported: %s",
-                            p->statement->refused, p->statement->refused_why);
+                            p->statement->refused, p->statement->unsupported_reason);
     default:
         return BASE_OK; /* The statement is validated when it is executed. */
     }
@@ -118,16 +118,16 @@ static void copy_admin_outcome(struct cql_exec *exec, struct cql_admin *admin)
         cqli_warn(exec, "%s", admin->warnings[i]);
 }
 
-static void admin_ready(struct cql_admin *admin)
+static void on_admin_ready(struct cql_admin *admin)
 {
     struct cql_exec *exec = admin->ctx;
     copy_admin_outcome(exec, admin);
     cqli_exec_finish(exec);
 }
 
-/* Passes the statement to the admin port. Returns PENDING if admin_ready() will finish the
+/* Passes the statement to the admin port. Returns PENDING if on_admin_ready() will finish the
  * execution later. */
-static enum cql_progress admin_start(struct cql_exec *exec)
+static enum cql_progress start_admin_statement(struct cql_exec *exec)
 {
     struct cql_admin *admin = base_arena_zalloc(exec->arena, sizeof *admin);
     if (!admin) {
@@ -137,7 +137,7 @@ static enum cql_progress admin_start(struct cql_exec *exec)
     *admin = (struct cql_admin){.statement = exec->prepared->statement,
                                 .arena = exec->arena,
                                 .keyspace = exec->keyspace,
-                                .ready = admin_ready,
+                                .ready = on_admin_ready,
                                 .result = &exec->result,
                                 .ctx = exec};
     if (exec->ports->ops->admin(exec->ports, admin) == CQL_PENDING)
@@ -146,7 +146,7 @@ static enum cql_progress admin_start(struct cql_exec *exec)
     return CQL_DONE;
 }
 
-static int check_values(struct cql_exec *exec)
+static int check_value_count(struct cql_exec *exec)
 {
     const struct cql_prepared *p = exec->prepared;
     if (exec->value_count != p->bind_count)
@@ -158,7 +158,7 @@ static int check_values(struct cql_exec *exec)
 
 enum cql_progress cql_exec_start(struct cql_exec *exec)
 {
-    exec->rc = check_values(exec);
+    exec->rc = check_value_count(exec);
     if (exec->rc != BASE_OK)
         return CQL_DONE;
     switch (exec->prepared->kind) {
@@ -172,7 +172,7 @@ enum cql_progress cql_exec_start(struct cql_exec *exec)
     case CQL_TRANSACTION:
         return cqli_transaction_start(exec);
     default:
-        return admin_start(exec);
+        return start_admin_statement(exec);
     }
 }
 

@@ -19,7 +19,7 @@
 #include "cql/core/execution.h"
 
 struct cql_context;
-struct cql_describe_facts;
+struct cql_describe_cluster_info;
 
 /* Preparation. */
 
@@ -77,10 +77,10 @@ enum cql_progress cql_exec_start_batch(struct cql_exec *exec, enum cql_batch_kin
  * rows are those of Cassandra 5: (keyspace_name, type, name, create_statement), without the last
  * column for listings, and (cluster, partitioner, snitch) for DESCRIBE CLUSTER. The column
  * descriptions are allocated in `arena`. Returns INVALID if the object does not exist. */
-BASE_MUST int cql_describe_run(struct base_arena *arena, const struct cql_statement *statement,
-                               const struct cql_context *context,
-                               const struct cql_describe_facts *facts, struct cql_result *out,
-                               struct base_err *err);
+BASE_MUST int cql_execute_describe(struct base_arena *arena, const struct cql_statement *statement,
+                                   const struct cql_context *context,
+                                   const struct cql_describe_cluster_info *facts,
+                                   struct cql_result *out, struct base_err *err);
 
 extern const struct cql_limits cql_limits_default;
 /* Checks a write timestamp against Cassandra's maximum_timestamp and minimum_timestamp guardrails.

@@ -85,22 +85,22 @@ int driver_wait(struct driver_connection *const *cql, size_t count, int timeout_
 static int connect_one(struct driver_connection *c, const struct addrinfo *address,
                        int64_t until_ms, struct base_err *err)
 {
-    int failed = 0, one = 1;
-    socklen_t len = sizeof failed;
+    int error_code = 0, one = 1;
+    socklen_t len = sizeof error_code;
     int fd = socket(address->ai_family, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0);
     if (fd < 0)
         return base_err_set(err, BASE_E_IO, "socket: %s", strerror(errno));
     int rc = BASE_OK;
     if (connect(fd, address->ai_addr, address->ai_addrlen) != 0) {
-        failed = errno;
-        if (failed == EINPROGRESS) {
+        error_code = errno;
+        if (error_code == EINPROGRESS) {
             rc = wait_for(c, fd, POLLOUT, until_ms, err);
-            if (rc == BASE_OK && getsockopt(fd, SOL_SOCKET, SO_ERROR, &failed, &len) != 0)
-                failed = errno;
+            if (rc == BASE_OK && getsockopt(fd, SOL_SOCKET, SO_ERROR, &error_code, &len) != 0)
+                error_code = errno;
         }
-        if (rc == BASE_OK && failed)
+        if (rc == BASE_OK && error_code)
             rc = base_err_set(err, BASE_E_UNAVAILABLE, "connect to %s:%u: %s", c->config.host,
-                              c->config.port, strerror(failed));
+                              c->config.port, strerror(error_code));
     }
     if (rc != BASE_OK) {
         close(fd);
@@ -117,10 +117,10 @@ static int connect_any(struct driver_connection *c, int64_t until_ms, struct bas
     char port[8];
     struct addrinfo hints = {.ai_socktype = SOCK_STREAM}, *list;
     snprintf(port, sizeof port, "%u", c->config.port);
-    int failed = getaddrinfo(c->config.host, port, &hints, &list);
-    if (failed)
+    int error_code = getaddrinfo(c->config.host, port, &hints, &list);
+    if (error_code)
         return base_err_set(err, BASE_E_UNAVAILABLE, "%s: %s", c->config.host,
-                            gai_strerror(failed));
+                            gai_strerror(error_code));
     int rc = BASE_E_UNAVAILABLE;
     for (const struct addrinfo *a = list; a && rc != BASE_OK && rc != BASE_E_INTERRUPTED;
          a = a->ai_next)
@@ -176,11 +176,11 @@ static int read_once(struct driver_connection *c, struct base_err *err)
     int rc = base_buf_reserve(&c->received, required_size);
     if (rc != BASE_OK)
         return base_err_set(err, rc, "cannot allocate %zu bytes for a response", required_size);
-    uint8_t *place = c->received.data + c->received.len;
+    uint8_t *dest = c->received.data + c->received.len;
     size_t size = c->received.cap - c->received.len;
     ssize_t n;
     do
-        n = c->tls ? net_tls_client_read(c->tls, place, size) : recv(c->fd, place, size, 0);
+        n = c->tls ? net_tls_client_read(c->tls, dest, size) : recv(c->fd, dest, size, 0);
     while (n < 0 && errno == EINTR);
     if (n > 0) {
         c->received.len += (size_t)n;
@@ -207,8 +207,8 @@ int driver_read(struct driver_connection *c, struct base_err *err)
     return rc;
 }
 
-enum cql_wire_step driver_next(struct driver_connection *c, struct cql_message *message,
-                               struct base_err *err)
+enum cql_wire_step driver_next_message(struct driver_connection *c, struct cql_message *message,
+                                       struct base_err *err)
 {
     size_t used = 0;
     struct base_slice rest =
@@ -242,7 +242,7 @@ static int receive(struct driver_connection *c, int64_t until_ms, struct cql_mes
                    struct base_err *err)
 {
     for (;;) {
-        enum cql_wire_step step = driver_next(c, message, err);
+        enum cql_wire_step step = driver_next_message(c, message, err);
         if (step == CQL_WIRE_BAD)
             return base_err_wrap(err, BASE_E_INVALID, "%s:%u", c->config.host, c->config.port);
         if (step == CQL_WIRE_MESSAGE) {
@@ -293,21 +293,21 @@ static int send_and_receive(struct driver_connection *c, int rc, int timeout_ms,
 static int check_result(const struct driver_connection *c, const struct cql_result_info *result,
                         bool may_skip_metadata, struct base_err *err)
 {
-    const char *fault = NULL;
+    const char *problem = NULL;
     if (result->kind == CQL_RESULT_ROWS && result->row_count && !result->column_count)
-        fault = "rows without columns";
+        problem = "rows without columns";
     else if (result->kind == CQL_RESULT_ROWS && result->no_metadata && !may_skip_metadata)
-        fault = "rows without their metadata";
+        problem = "rows without their metadata";
     else if (result->prepared.bind_count && !result->prepared.binds)
-        fault = "bind markers without their metadata";
-    return fault ? base_err_set(err, BASE_E_INVALID, "%s:%u sent a malformed result: %s",
-                                c->config.host, c->config.port, fault)
-                 : BASE_OK;
+        problem = "bind markers without their metadata";
+    return problem ? base_err_set(err, BASE_E_INVALID, "%s:%u sent a malformed result: %s",
+                                  c->config.host, c->config.port, problem)
+                   : BASE_OK;
 }
 
-static int take_reply(struct driver_connection *c, struct base_arena *arena,
-                      struct cql_message *message, bool may_skip_metadata,
-                      struct driver_reply *reply, struct base_err *err)
+static int decode_reply(struct driver_connection *c, struct base_arena *arena,
+                        struct cql_message *message, bool may_skip_metadata,
+                        struct driver_reply *reply, struct base_err *err)
 {
     int rc = base_arena_copy(arena, message->body, &message->body);
     if (rc != BASE_OK)
@@ -328,21 +328,22 @@ static int take_reply(struct driver_connection *c, struct base_arena *arena,
     }
 }
 
-int driver_take(struct driver_connection *c, struct base_arena *arena, struct cql_message *message,
-                struct driver_reply *reply, struct base_err *err)
+int driver_decode_reply(struct driver_connection *c, struct base_arena *arena,
+                        struct cql_message *message, struct driver_reply *reply,
+                        struct base_err *err)
 {
-    return take_reply(c, arena, message, false, reply, err);
+    return decode_reply(c, arena, message, false, reply, err);
 }
 
 /* Sends the request being built and decodes its response. `rc` is the result of encoding its
  * body. */
-static int call(struct driver_connection *c, struct base_arena *arena, int rc,
-                struct driver_reply *reply, struct base_err *err)
+static int complete_call(struct driver_connection *c, struct base_arena *arena, int rc,
+                         struct driver_reply *reply, struct base_err *err)
 {
     struct cql_message message;
     memset(reply, 0, sizeof *reply);
     rc = send_and_receive(c, rc, c->config.request_timeout_ms, &message, err);
-    return rc == BASE_OK ? driver_take(c, arena, &message, reply, err) : rc;
+    return rc == BASE_OK ? driver_decode_reply(c, arena, &message, reply, err) : rc;
 }
 
 int driver_query(struct driver_connection *c, struct base_arena *arena,
@@ -352,7 +353,7 @@ int driver_query(struct driver_connection *c, struct base_arena *arena,
     int rc = begin_request(c, CQL_OPCODE_QUERY, tracing ? CQL_FLAG_TRACING : 0);
     if (rc != BASE_OK)
         return base_err_set(err, rc, "cannot allocate memory for a request");
-    return call(c, arena, cql_put_query(&c->out.bytes, c->version, query), reply, err);
+    return complete_call(c, arena, cql_put_query(&c->out.bytes, c->version, query), reply, err);
 }
 
 int driver_prepare(struct driver_connection *c, struct base_arena *arena, struct base_slice text,
@@ -362,7 +363,7 @@ int driver_prepare(struct driver_connection *c, struct base_arena *arena, struct
     int rc = begin_request(c, CQL_OPCODE_PREPARE, 0);
     if (rc != BASE_OK)
         return base_err_set(err, rc, "cannot allocate memory for a request");
-    rc = call(c, arena, cql_put_prepare(&c->out.bytes, c->version, &request), reply, err);
+    rc = complete_call(c, arena, cql_put_prepare(&c->out.bytes, c->version, &request), reply, err);
     if (rc == BASE_OK && !reply->is_error && reply->result.kind != CQL_RESULT_PREPARED)
         return base_err_set(err, BASE_E_INVALID,
                             "%s:%u responded to PREPARE with an unexpected result of kind %d",
@@ -386,7 +387,7 @@ int driver_execute_end(struct driver_connection *c, struct base_arena *arena,
     struct cql_message message;
     memset(reply, 0, sizeof *reply);
     int rc = receive(c, now_ms() + c->config.request_timeout_ms, &message, err);
-    return rc == BASE_OK ? take_reply(c, arena, &message, true, reply, err) : rc;
+    return rc == BASE_OK ? decode_reply(c, arena, &message, true, reply, err) : rc;
 }
 
 int driver_batch(struct driver_connection *c, struct base_arena *arena,
@@ -396,11 +397,11 @@ int driver_batch(struct driver_connection *c, struct base_arena *arena,
     int rc = begin_request(c, CQL_OPCODE_BATCH, 0);
     if (rc != BASE_OK)
         return base_err_set(err, rc, "cannot allocate memory for a request");
-    return call(c, arena, cql_put_batch(&c->out.bytes, c->version, batch), reply, err);
+    return complete_call(c, arena, cql_put_batch(&c->out.bytes, c->version, batch), reply, err);
 }
 
-int driver_simple(struct driver_connection *c, struct base_arena *arena, const char *text,
-                  struct driver_reply *reply, struct base_err *err)
+int driver_simple_query(struct driver_connection *c, struct base_arena *arena, const char *text,
+                        struct driver_reply *reply, struct base_err *err)
 {
     struct cql_query query = {
         .text = base_slice_str(text),
@@ -500,8 +501,8 @@ static int decode_setup_error(struct driver_connection *c, struct base_arena *ar
                         BASE_SLICE_ARG(error.message));
 }
 
-static int unexpected(const struct driver_connection *c, const struct cql_message *message,
-                      struct base_err *err)
+static int unexpected_response_error(const struct driver_connection *c,
+                                     const struct cql_message *message, struct base_err *err)
 {
     return base_err_set(err, BASE_E_INVALID,
                         "%s:%u sent an unexpected response during the handshake (opcode %u)",
@@ -532,7 +533,7 @@ static int request_options(struct driver_connection *c, struct base_arena *arena
     if (message.opcode == CQL_OPCODE_ERROR)
         return decode_setup_error(c, arena, &message, err);
     if (message.opcode != CQL_OPCODE_SUPPORTED)
-        return unexpected(c, &message, err);
+        return unexpected_response_error(c, &message, err);
     struct cql_wire_entry *entries;
     size_t count;
     struct base_reader r = base_reader(message.body);
@@ -549,7 +550,7 @@ static int request_options(struct driver_connection *c, struct base_arena *arena
 }
 
 /* Authenticates with SASL PLAIN. */
-static int log_in(struct driver_connection *c, struct base_arena *arena, struct base_err *err)
+static int authenticate(struct driver_connection *c, struct base_arena *arena, struct base_err *err)
 {
     struct cql_message message;
     struct base_buf token;
@@ -579,13 +580,14 @@ static int log_in(struct driver_connection *c, struct base_arena *arena, struct 
         return rc;
     if (message.opcode == CQL_OPCODE_ERROR)
         return decode_setup_error(c, arena, &message, err);
-    return message.opcode == CQL_OPCODE_AUTH_SUCCESS ? BASE_OK : unexpected(c, &message, err);
+    return message.opcode == CQL_OPCODE_AUTH_SUCCESS ? BASE_OK
+                                                     : unexpected_response_error(c, &message, err);
 }
 
 /* Sends STARTUP, switches to the negotiated framing and compression, and authenticates if the node
  * requires it. */
-static int start_up(struct driver_connection *c, struct base_arena *arena, bool lz4,
-                    struct base_err *err)
+static int send_startup(struct driver_connection *c, struct base_arena *arena, bool lz4,
+                        struct base_err *err)
 {
     struct cql_message message;
     struct cql_wire_pair pairs[4] = {
@@ -607,11 +609,11 @@ static int start_up(struct driver_connection *c, struct base_arena *arena, bool 
     if (message.opcode == CQL_OPCODE_ERROR)
         return decode_setup_error(c, arena, &message, err);
     if (message.opcode != CQL_OPCODE_READY && message.opcode != CQL_OPCODE_AUTHENTICATE)
-        return unexpected(c, &message, err);
+        return unexpected_response_error(c, &message, err);
     c->in.segments = c->out.segments = c->version >= 5;
     c->in.compression = c->out.compression = lz4 ? CQL_WIRE_LZ4 : CQL_WIRE_PLAIN;
     c->compressed = lz4;
-    return message.opcode == CQL_OPCODE_READY ? BASE_OK : log_in(c, arena, err);
+    return message.opcode == CQL_OPCODE_READY ? BASE_OK : authenticate(c, arena, err);
 }
 
 static int start_tls(struct driver_connection *c, int64_t until_ms, struct base_err *err)
@@ -643,7 +645,7 @@ static int try_version(struct driver_connection *c, uint8_t version, struct base
     if (rc == BASE_OK)
         rc = request_options(c, &arena, &lz4, err);
     if (rc == BASE_OK)
-        rc = start_up(c, &arena, lz4 && c->config.lz4, err);
+        rc = send_startup(c, &arena, lz4 && c->config.lz4, err);
     base_arena_fini(&arena);
     if (rc != BASE_OK)
         driver_close(c);

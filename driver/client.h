@@ -3,7 +3,7 @@
  * version that both sides support.
  *
  * There are two interfaces. Blocking calls such as driver_query() run one request at a time, as the
- * shell does. driver_write(), driver_read() and driver_next() keep many requests in flight without
+ * shell does. driver_write(), driver_read() and driver_next_message() keep many requests in flight without
  * blocking, driven by socket readiness, as stress does. Only one thread may use a connection at a
  * time. */
 #ifndef DRIVER_CLIENT_H
@@ -94,8 +94,9 @@ BASE_MUST int driver_wait(struct driver_connection *const *cql, size_t count, in
                           size_t *first, struct base_err *err);
 /* Executes `text` at consistency level ONE, without bind values or paging. An error response is
  * returned as INVALID with the node's message. */
-BASE_MUST int driver_simple(struct driver_connection *c, struct base_arena *arena, const char *text,
-                            struct driver_reply *reply, struct base_err *err);
+BASE_MUST int driver_simple_query(struct driver_connection *c, struct base_arena *arena,
+                                  const char *text, struct driver_reply *reply,
+                                  struct base_err *err);
 /* Returns the description of a protocol error code, as the Python driver prints it. */
 const char *driver_error_description(int32_t code);
 
@@ -109,11 +110,11 @@ BASE_MUST int driver_write(struct driver_connection *c, struct base_err *err);
  * NOMEM. */
 BASE_MUST int driver_read(struct driver_connection *c, struct base_err *err);
 /* Decodes the next message from the received data. Its body stays valid until the next call. */
-enum cql_wire_step driver_next(struct driver_connection *c, struct cql_message *message,
-                               struct base_err *err);
+enum cql_wire_step driver_next_message(struct driver_connection *c, struct cql_message *message,
+                                       struct base_err *err);
 /* Decodes an ERROR or RESULT message into `reply`, which must be zeroed. Allocates from `arena`. */
-BASE_MUST int driver_take(struct driver_connection *c, struct base_arena *arena,
-                          struct cql_message *message, struct driver_reply *reply,
-                          struct base_err *err);
+BASE_MUST int driver_decode_reply(struct driver_connection *c, struct base_arena *arena,
+                                  struct cql_message *message, struct driver_reply *reply,
+                                  struct base_err *err);
 
 #endif

@@ -35,14 +35,15 @@ void driver_cluster_init(struct driver_cluster *cluster)
 void driver_cluster_fini(struct driver_cluster *cluster)
 {
     driver_metadata_free(cluster->metadata);
-    free(cluster->host_of);
+    free(cluster->host_by_node);
     free(cluster->hosts);
     driver_cluster_init(cluster);
 }
 
 /* Hosts. */
 
-size_t driver_cluster_find(const struct driver_cluster *cluster, const char *name, uint16_t port)
+size_t driver_cluster_find_host(const struct driver_cluster *cluster, const char *name,
+                                uint16_t port)
 {
     for (size_t i = 0; i < cluster->host_count; i++)
         if (cluster->hosts[i].port == port && strcmp(cluster->hosts[i].name, name) == 0)
@@ -50,8 +51,8 @@ size_t driver_cluster_find(const struct driver_cluster *cluster, const char *nam
     return DRIVER_NO_HOST;
 }
 
-int driver_cluster_add(struct driver_cluster *cluster, const char *name, uint16_t port,
-                       struct base_err *err)
+int driver_cluster_add_host(struct driver_cluster *cluster, const char *name, uint16_t port,
+                            struct base_err *err)
 {
     if (cluster->host_count == DRIVER_HOSTS_MAX)
         return base_err_set(err, BASE_E_LIMIT, "too many cluster nodes seen (limit %d)",
@@ -65,15 +66,15 @@ int driver_cluster_add(struct driver_cluster *cluster, const char *name, uint16_
     return BASE_OK;
 }
 
-void driver_host_found(struct driver_host *host)
+void driver_host_on_probe_success(struct driver_host *host)
 {
     host->is_up = true;
-    host->is_probed = false;
+    host->is_probe_in_flight = false;
 }
 
-void driver_host_up(struct driver_host *host)
+void driver_host_on_connected(struct driver_host *host)
 {
-    driver_host_found(host);
+    driver_host_on_probe_success(host);
     host->misses = 0;
 }
 
@@ -84,29 +85,31 @@ void driver_host_mark_down(struct driver_host *host, uint64_t now_ms)
     host->is_up = false;
 }
 
-void driver_host_missed(struct driver_host *host, uint64_t now_ms)
+void driver_host_on_failure(struct driver_host *host, uint64_t now_ms)
 {
-    uint64_t wait = DRIVER_RETRY_MIN_MS;
-    for (unsigned i = 0; i < host->misses && wait < DRIVER_RETRY_MAX_MS; i++)
+    uint64_t wait = DRIVER_PROBE_BACKOFF_MIN_MS;
+    for (unsigned i = 0; i < host->misses && wait < DRIVER_PROBE_BACKOFF_MAX_MS; i++)
         wait *= 2;
     host->misses++;
-    host->is_up = host->is_probed = false;
-    host->next_ms = now_ms + (wait < DRIVER_RETRY_MAX_MS ? wait : DRIVER_RETRY_MAX_MS);
+    host->is_up = host->is_probe_in_flight = false;
+    host->next_ms =
+        now_ms + (wait < DRIVER_PROBE_BACKOFF_MAX_MS ? wait : DRIVER_PROBE_BACKOFF_MAX_MS);
 }
 
 /* Returns true if the policy allows sending requests to `host`. */
 static bool is_eligible(const struct driver_cluster *cluster, const struct driver_host *host)
 {
-    return !cluster->metadata || (host->is_member && (host->is_near || cluster->remote_max));
+    return !cluster->metadata || (host->is_member && (host->is_local_dc || cluster->remote_max));
 }
 
-size_t driver_cluster_due(struct driver_cluster *cluster, uint64_t now_ms)
+size_t driver_cluster_next_host_to_probe(struct driver_cluster *cluster, uint64_t now_ms)
 {
     for (size_t i = 0; i < cluster->host_count; i++) {
         struct driver_host *host = &cluster->hosts[i];
-        if (host->is_up || host->is_probed || host->next_ms > now_ms || !is_eligible(cluster, host))
+        if (host->is_up || host->is_probe_in_flight || host->next_ms > now_ms ||
+            !is_eligible(cluster, host))
             continue;
-        host->is_probed = true;
+        host->is_probe_in_flight = true;
         return i;
     }
     return DRIVER_NO_HOST;
@@ -152,50 +155,50 @@ static void restrict_to_dc(struct driver_replication *replication, struct base_s
     replication->dc_count = at < replication->dc_count;
 }
 
-int driver_cluster_learn(struct driver_cluster *cluster, size_t contacted,
-                         struct driver_metadata *metadata, struct base_err *err)
+int driver_cluster_set_metadata(struct driver_cluster *cluster, size_t contacted,
+                                struct driver_metadata *metadata, struct base_err *err)
 {
     const struct driver_ring *ring = &metadata->ring;
-    uint16_t near = 0, *host_of = malloc((ring->node_count + 1) * sizeof *host_of);
+    uint16_t local_dc = 0, *host_by_node = malloc((ring->node_count + 1) * sizeof *host_by_node);
     uint16_t port = cluster->hosts[contacted].port;
-    int rc = host_of ? find_local_dc(cluster, ring, &near, err)
-                     : base_err_set(err, BASE_E_NOMEM,
-                                    "cannot allocate memory for the list of cluster nodes");
+    int rc = host_by_node ? find_local_dc(cluster, ring, &local_dc, err)
+                          : base_err_set(err, BASE_E_NOMEM,
+                                         "cannot allocate memory for the list of cluster nodes");
     for (size_t i = 0; rc == BASE_OK && i < ring->node_count; i++) {
         const struct driver_ring_node *node = &ring->nodes[i];
-        uint16_t its_port = node->port ? node->port : port;
-        size_t host = i ? driver_cluster_find(cluster, node->host, its_port) : contacted;
+        uint16_t node_port = node->port ? node->port : port;
+        size_t host = i ? driver_cluster_find_host(cluster, node->host, node_port) : contacted;
         if (host == DRIVER_NO_HOST) {
             host = cluster->host_count;
-            rc = driver_cluster_add(cluster, node->host, its_port, err);
+            rc = driver_cluster_add_host(cluster, node->host, node_port, err);
         }
-        host_of[i] = (uint16_t)host;
+        host_by_node[i] = (uint16_t)host;
     }
     if (rc != BASE_OK) {
-        free(host_of);
+        free(host_by_node);
         driver_metadata_free(metadata);
         return rc;
     }
     for (size_t i = 0; i < cluster->host_count; i++)
         cluster->hosts[i].is_member = false;
     for (size_t i = 0; i < ring->node_count; i++) {
-        struct driver_host *host = &cluster->hosts[host_of[i]];
+        struct driver_host *host = &cluster->hosts[host_by_node[i]];
         host->is_member = true;
         host->dc = ring->nodes[i].dc_number;
-        host->is_near = host->dc == near;
+        host->is_local_dc = host->dc == local_dc;
     }
     for (size_t i = 0; i < metadata->keyspace_count; i++)
         restrict_to_dc(metadata->keyspaces[i].replication, base_slice_str(cluster->dc));
-    free(cluster->host_of);
+    free(cluster->host_by_node);
     driver_metadata_free(cluster->metadata);
-    cluster->host_of = host_of;
+    cluster->host_by_node = host_by_node;
     cluster->metadata = metadata;
     return BASE_OK;
 }
 
 /* Routing. */
 
-bool driver_cluster_is_tried(const struct driver_route *route, size_t host)
+bool driver_route_has_tried(const struct driver_query_plan *route, size_t host)
 {
     for (size_t i = 0; i < route->tried_count; i++)
         if (route->tried[i] == host)
@@ -203,8 +206,8 @@ bool driver_cluster_is_tried(const struct driver_route *route, size_t host)
     return false;
 }
 
-static const struct driver_replication *replication_of(const struct driver_metadata *metadata,
-                                                       struct base_slice keyspace)
+static const struct driver_replication *find_replication(const struct driver_metadata *metadata,
+                                                         struct base_slice keyspace)
 {
     size_t low = 0, high = metadata->keyspace_count;
     while (low < high) {
@@ -221,20 +224,21 @@ static const struct driver_replication *replication_of(const struct driver_metad
 }
 
 /* Returns a live, untried replica in the local data center, or DRIVER_NO_HOST. */
-static size_t next_replica(const struct driver_cluster *cluster, const struct driver_route *route)
+static size_t next_replica(const struct driver_cluster *cluster,
+                           const struct driver_query_plan *route)
 {
     const struct driver_metadata *metadata = cluster->metadata;
     const struct driver_replication *replication =
-        route->has_token && metadata ? replication_of(metadata, route->keyspace) : NULL;
+        route->has_token && metadata ? find_replication(metadata, route->keyspace) : NULL;
     uint16_t replicas[32];
     if (!replication)
         return DRIVER_NO_HOST;
     size_t count = driver_ring_replicas(&metadata->ring, replication, route->token, replicas,
                                         BASE_COUNT(replicas));
     for (size_t i = 0; i < count; i++) {
-        size_t at = cluster->host_of[replicas[(cluster->round_robin + i) % count]];
+        size_t at = cluster->host_by_node[replicas[(cluster->round_robin + i) % count]];
         const struct driver_host *host = &cluster->hosts[at];
-        if (host->is_up && host->is_near && !driver_cluster_is_tried(route, at))
+        if (host->is_up && host->is_local_dc && !driver_route_has_tried(route, at))
             return at;
     }
     return DRIVER_NO_HOST;
@@ -245,7 +249,7 @@ uint64_t driver_cluster_hash_down_replicas(const struct driver_cluster *cluster,
 {
     const struct driver_metadata *metadata = cluster->metadata;
     const struct driver_replication *replication =
-        metadata ? replication_of(metadata, keyspace) : NULL;
+        metadata ? find_replication(metadata, keyspace) : NULL;
     uint16_t replicas[32];
     if (!replication)
         return 0;
@@ -253,7 +257,7 @@ uint64_t driver_cluster_hash_down_replicas(const struct driver_cluster *cluster,
         driver_ring_replicas(&metadata->ring, replication, token, replicas, BASE_COUNT(replicas));
     uint64_t hash = 0;
     for (size_t i = 0; i < count; i++) {
-        const uint16_t host = cluster->host_of[replicas[i]];
+        const uint16_t host = cluster->host_by_node[replicas[i]];
         if (!cluster->hosts[host].is_up)
             hash += base_checksum(&host, sizeof host); /* a sum, because the order is irrelevant */
     }
@@ -261,7 +265,7 @@ uint64_t driver_cluster_hash_down_replicas(const struct driver_cluster *cluster,
 }
 
 /* Returns true if host `at` is among the first `remote_max` live members of its data center. */
-static bool is_remote_choice(const struct driver_cluster *cluster, size_t at)
+static bool is_usable_remote_host(const struct driver_cluster *cluster, size_t at)
 {
     unsigned before = 0;
     for (size_t i = 0; i < at; i++)
@@ -270,30 +274,30 @@ static bool is_remote_choice(const struct driver_cluster *cluster, size_t at)
     return before < cluster->remote_max;
 }
 
-/* Returns a live, untried host in the local data center if `near` is set and otherwise in a remote
+/* Returns a live, untried host in the local data center if `local_dc` is set and otherwise in a remote
  * one, or DRIVER_NO_HOST. */
 static size_t next_round_robin(const struct driver_cluster *cluster,
-                               const struct driver_route *route, bool near)
+                               const struct driver_query_plan *route, bool local_dc)
 {
     for (size_t i = 0; i < cluster->host_count; i++) {
         size_t at = (cluster->round_robin + i) % cluster->host_count;
         const struct driver_host *host = &cluster->hosts[at];
-        if (!host->is_up || driver_cluster_is_tried(route, at))
+        if (!host->is_up || driver_route_has_tried(route, at))
             continue;
-        if (!cluster->metadata ||
-            (host->is_member && host->is_near == near && (near || is_remote_choice(cluster, at))))
+        if (!cluster->metadata || (host->is_member && host->is_local_dc == local_dc &&
+                                   (local_dc || is_usable_remote_host(cluster, at))))
             return at;
     }
     return DRIVER_NO_HOST;
 }
 
-size_t driver_cluster_next(struct driver_cluster *cluster, struct driver_route *route)
+size_t driver_cluster_next_host(struct driver_cluster *cluster, struct driver_query_plan *route)
 {
     if (route->tried_count == DRIVER_TRIES_MAX)
         return DRIVER_NO_HOST;
     cluster->round_robin += route->tried_count == 0;
     size_t host = route->has_first && cluster->hosts[route->first].is_up &&
-                          !driver_cluster_is_tried(route, route->first)
+                          !driver_route_has_tried(route, route->first)
                       ? route->first
                       : next_replica(cluster, route);
     if (host == DRIVER_NO_HOST)
@@ -305,16 +309,17 @@ size_t driver_cluster_next(struct driver_cluster *cluster, struct driver_route *
     return host;
 }
 
-size_t driver_cluster_down(const struct driver_cluster *cluster, const struct driver_route *route,
-                           uint16_t *out, size_t max)
+size_t driver_cluster_list_fallback_hosts(const struct driver_cluster *cluster,
+                                          const struct driver_query_plan *route, uint16_t *out,
+                                          size_t max)
 {
     size_t count = 0;
     for (size_t i = 0; i < cluster->host_count && count < max; i++) {
         size_t at = (cluster->round_robin + i) % cluster->host_count;
         const struct driver_host *host = &cluster->hosts[at];
         if (is_eligible(cluster, host) &&
-            (!cluster->metadata || host->is_near || !route->is_local) &&
-            !driver_cluster_is_tried(route, at))
+            (!cluster->metadata || host->is_local_dc || !route->is_local) &&
+            !driver_route_has_tried(route, at))
             out[count++] = (uint16_t)at;
     }
     return count;

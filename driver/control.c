@@ -1,6 +1,6 @@
 /* The control connection (control.h).
  *
- * 1. Control requests use stream ids above those of blocking calls. Each has a bit in `awaited`.
+ * 1. Control requests use stream ids above those of blocking calls. Each has a bit in `pending_requests`.
  * 2. Metadata refreshes are debounced. A burst of events, such as nodes starting or a schema being
  *    created, causes one refresh a second later, by which time gossip has also reached the other
  *    nodes. */
@@ -8,12 +8,12 @@
 
 enum request { REGISTER, LOCAL, PEERS, KEYSPACES, VERSION };
 enum {
-    STREAM = DRIVER_CALL_STREAM_MAX + 1,
+    FIRST_STREAM = DRIVER_CALL_STREAM_MAX + 1,
     REFRESH_DELAY_MS = 1000,
     MESSAGES_MAX = 1000 /* per poll */
 };
 
-static const char *const texts[] = {
+static const char *const queries[] = {
     [LOCAL] = "SELECT * FROM system.local WHERE key = 'local'",
     [KEYSPACES] = "SELECT keyspace_name, replication FROM system_schema.keyspaces",
     [VERSION] = "SELECT schema_version FROM system.local WHERE key = 'local'",
@@ -38,28 +38,28 @@ static void queue_request(struct driver_control *control, enum request request, 
 {
     struct driver_connection *cql = control->cql;
     enum cql_opcode opcode = request == REGISTER ? CQL_OPCODE_REGISTER : CQL_OPCODE_QUERY;
-    if (cql_wire_begin(&cql->out, opcode, (int16_t)(STREAM + request), 0) != BASE_OK)
+    if (cql_wire_begin(&cql->out, opcode, (int16_t)(FIRST_STREAM + request), 0) != BASE_OK)
         return;
     if (put_body(cql, request, text) != BASE_OK || cql_wire_end(&cql->out) != BASE_OK) {
         cql_wire_abandon(&cql->out);
         return;
     }
-    control->awaited |= 1u << request;
+    control->pending_requests |= 1u << request;
     control->requested_ms = now_ms;
 }
 
 static void request_metadata(struct driver_control *control, uint64_t now_ms)
 {
     control->metadata = driver_metadata_new();
-    control->again_ms = 0;
+    control->refresh_at_ms = 0;
     if (!control->metadata) {
-        control->again_ms = now_ms + REFRESH_DELAY_MS;
+        control->refresh_at_ms = now_ms + REFRESH_DELAY_MS;
         return;
     }
     control->has_peers_v2 = true;
-    queue_request(control, LOCAL, texts[LOCAL], now_ms);
+    queue_request(control, LOCAL, queries[LOCAL], now_ms);
     queue_request(control, PEERS, "SELECT * FROM system.peers_v2", now_ms);
-    queue_request(control, KEYSPACES, texts[KEYSPACES], now_ms);
+    queue_request(control, KEYSPACES, queries[KEYSPACES], now_ms);
 }
 
 void driver_control_begin(struct driver_control *control, struct driver_connection *cql,
@@ -67,7 +67,7 @@ void driver_control_begin(struct driver_control *control, struct driver_connecti
 {
     *control = (struct driver_control){.cql = cql, .host = host};
     queue_request(control, REGISTER, NULL, now_ms);
-    queue_request(control, VERSION, texts[VERSION], now_ms);
+    queue_request(control, VERSION, queries[VERSION], now_ms);
     request_metadata(control, now_ms);
 }
 
@@ -82,26 +82,26 @@ struct driver_connection *driver_control_end(struct driver_control *control)
 /* Responses. */
 
 /* Builds the metadata from the three completed responses and hands it to the caller in `news`. */
-static int take_cluster(struct driver_control *control, struct driver_news *news,
-                        struct base_err *err)
+static int publish_metadata(struct driver_control *control, struct driver_control_event *news,
+                            struct base_err *err)
 {
     struct driver_metadata *metadata = control->metadata;
-    int rc = driver_ring_take(&metadata->ring, &metadata->arena, control->cql->config.host,
-                              &control->local.result, &control->peers.result, control->has_peers_v2,
-                              err);
+    int rc = driver_ring_from_results(&metadata->ring, &metadata->arena, control->cql->config.host,
+                                      &control->local.result, &control->peers.result,
+                                      control->has_peers_v2, err);
     if (rc == BASE_OK)
-        rc = driver_keyspaces_take(metadata, &control->keyspaces.result, err);
+        rc = driver_metadata_parse_keyspaces(metadata, &control->keyspaces.result, err);
     if (rc != BASE_OK)
         return rc;
     control->metadata = NULL;
-    *news = (struct driver_news){.kind = DRIVER_NEWS_CLUSTER, .metadata = metadata};
+    *news = (struct driver_control_event){.kind = DRIVER_EVENT_METADATA, .metadata = metadata};
     return BASE_OK;
 }
 
 /* Saves the schema version in `reply`, and reports a schema change if it differs from the last
  * one. */
-static int take_version(struct driver_control *control, const struct driver_reply *reply,
-                        struct driver_news *news)
+static int handle_schema_version(struct driver_control *control, const struct driver_reply *reply,
+                                 struct driver_control_event *news)
 {
     struct base_reader rows = base_reader(reply->result.rows);
     struct cql_value cell;
@@ -109,28 +109,28 @@ static int take_version(struct driver_control *control, const struct driver_repl
         cell.bytes.len != sizeof control->schema_version)
         return BASE_OK;
     if (memcmp(control->schema_version, cell.bytes.data, cell.bytes.len) != 0)
-        news->kind = DRIVER_NEWS_SCHEMA;
+        news->kind = DRIVER_EVENT_SCHEMA_CHANGED;
     memcpy(control->schema_version, cell.bytes.data, cell.bytes.len);
     return BASE_OK;
 }
 
 static int handle_response(struct driver_control *control, struct cql_message *message,
-                           uint64_t now_ms, struct driver_news *news, struct base_err *err)
+                           uint64_t now_ms, struct driver_control_event *news, struct base_err *err)
 {
-    struct base_arena own;
+    struct base_arena scratch;
     struct driver_reply reply = {0};
-    int request = message->stream - STREAM;
-    if (request < REGISTER || request > VERSION || !(control->awaited & 1u << request))
+    int request = message->stream - FIRST_STREAM;
+    if (request < REGISTER || request > VERSION || !(control->pending_requests & 1u << request))
         return BASE_OK; /* response to an abandoned call */
-    control->awaited &= ~(1u << request);
+    control->pending_requests &= ~(1u << request);
     if (request == REGISTER) { /* without events, the node is polled every second */
         control->has_events = message->opcode == CQL_OPCODE_READY;
         return BASE_OK;
     }
-    bool of_cluster = request != VERSION;
-    base_arena_init(&own);
-    int rc = driver_take(control->cql, of_cluster ? &control->metadata->arena : &own, message,
-                         &reply, err);
+    bool is_metadata = request != VERSION;
+    base_arena_init(&scratch);
+    int rc = driver_decode_reply(control->cql, is_metadata ? &control->metadata->arena : &scratch,
+                                 message, &reply, err);
     if (rc == BASE_OK && request == PEERS && reply.is_error && control->has_peers_v2) {
         control->has_peers_v2 = false; /* the table does not exist before Cassandra 4.0 */
         queue_request(control, PEERS, "SELECT * FROM system.peers", now_ms);
@@ -138,23 +138,23 @@ static int handle_response(struct driver_control *control, struct cql_message *m
         rc = base_err_set(err, BASE_E_INVALID, "%s:%u: %.*s", control->cql->config.host,
                           control->cql->config.port, BASE_SLICE_ARG(reply.error.message));
     } else if (rc == BASE_OK && request == VERSION) {
-        rc = take_version(control, &reply, news);
+        rc = handle_schema_version(control, &reply, news);
     } else if (rc == BASE_OK) {
         *(request == LOCAL   ? &control->local
           : request == PEERS ? &control->peers
                              : &control->keyspaces) = reply;
     }
-    base_arena_fini(&own);
+    base_arena_fini(&scratch);
     unsigned cluster = 1u << LOCAL | 1u << PEERS | 1u << KEYSPACES;
-    return rc == BASE_OK && of_cluster && !(control->awaited & cluster)
-               ? take_cluster(control, news, err)
+    return rc == BASE_OK && is_metadata && !(control->pending_requests & cluster)
+               ? publish_metadata(control, news, err)
                : rc;
 }
 
 /* Reports a schema or status event in `news`. Schedules a metadata refresh, unless the event is a
  * schema change below the keyspace level. */
-static int take_event(struct driver_control *control, const struct cql_message *message,
-                      uint64_t now_ms, struct driver_news *news, struct base_err *err)
+static int handle_event(struct driver_control *control, const struct cql_message *message,
+                        uint64_t now_ms, struct driver_control_event *news, struct base_err *err)
 {
     struct cql_event event;
     int rc = cql_get_event(message->body, &event, err);
@@ -162,30 +162,31 @@ static int take_event(struct driver_control *control, const struct cql_message *
         return rc;
     bool is_schema = event.kind == CQL_EVENT_SCHEMA_CHANGE;
     if (!is_schema || base_slice_equal(event.target, BASE_SLICE_LIT("KEYSPACE")))
-        control->again_ms = control->again_ms ? control->again_ms : now_ms + REFRESH_DELAY_MS;
+        control->refresh_at_ms =
+            control->refresh_at_ms ? control->refresh_at_ms : now_ms + REFRESH_DELAY_MS;
     if (is_schema) {
-        news->kind = DRIVER_NEWS_SCHEMA;
+        news->kind = DRIVER_EVENT_SCHEMA_CHANGED;
     } else if (event.kind == CQL_EVENT_STATUS_CHANGE &&
                driver_address_print(event.address, news->name)) {
         news->port = (uint16_t)event.port;
-        news->kind = base_slice_equal(event.change, BASE_SLICE_LIT("UP")) ? DRIVER_NEWS_UP
-                                                                          : DRIVER_NEWS_DOWN;
+        news->kind = base_slice_equal(event.change, BASE_SLICE_LIT("UP")) ? DRIVER_EVENT_HOST_UP
+                                                                          : DRIVER_EVENT_HOST_DOWN;
     }
     return BASE_OK;
 }
 
 /* Processes one incoming message. Returns OK if there was one, or BUSY if none is available. */
-static int take_next(struct driver_control *control, uint64_t now_ms, struct driver_news *news,
-                     struct base_err *err)
+static int process_next_message(struct driver_control *control, uint64_t now_ms,
+                                struct driver_control_event *news, struct base_err *err)
 {
     struct cql_message message;
     for (;;) {
-        enum cql_wire_step step = driver_next(control->cql, &message, err);
+        enum cql_wire_step step = driver_next_message(control->cql, &message, err);
         if (step == CQL_WIRE_BAD)
             return BASE_E_INVALID;
         if (step == CQL_WIRE_MESSAGE)
             return message.opcode == CQL_OPCODE_EVENT
-                       ? take_event(control, &message, now_ms, news, err)
+                       ? handle_event(control, &message, now_ms, news, err)
                        : handle_response(control, &message, now_ms, news, err);
         int rc = driver_read(control->cql, err);
         if (rc != BASE_OK)
@@ -193,27 +194,30 @@ static int take_next(struct driver_control *control, uint64_t now_ms, struct dri
     }
 }
 
-void driver_control_next(struct driver_control *control, uint64_t now_ms, struct driver_news *news,
-                         struct base_err *err)
+void driver_control_next(struct driver_control *control, uint64_t now_ms,
+                         struct driver_control_event *news, struct base_err *err)
 {
     struct driver_connection *cql = control->cql;
     int rc = BASE_OK;
-    *news = (struct driver_news){0};
-    for (int i = 0; i < MESSAGES_MAX && rc == BASE_OK && news->kind == DRIVER_NEWS_NONE; i++)
-        rc = take_next(control, now_ms, news, err);
+    *news = (struct driver_control_event){0};
+    for (int i = 0; i < MESSAGES_MAX && rc == BASE_OK && news->kind == DRIVER_EVENT_NONE; i++)
+        rc = process_next_message(control, now_ms, news, err);
     if (rc == BASE_OK)
         return;
-    uint64_t quiet = control->has_events ? DRIVER_CONTROL_QUIET_MS : REFRESH_DELAY_MS;
-    if (rc == BASE_E_BUSY && control->awaited &&
-        now_ms - control->requested_ms > DRIVER_CONTROL_RESPONSE_MS)
+    uint64_t poll_interval_ms =
+        control->has_events ? DRIVER_CONTROL_HEARTBEAT_MS : REFRESH_DELAY_MS;
+    if (rc == BASE_E_BUSY && control->pending_requests &&
+        now_ms - control->requested_ms > DRIVER_CONTROL_TIMEOUT_MS)
         rc = base_err_set(err, BASE_E_TIMEOUT, "timed out waiting for a response from %s:%u",
                           cql->config.host, cql->config.port);
-    if (rc == BASE_E_BUSY && control->again_ms && now_ms >= control->again_ms && !control->metadata)
+    if (rc == BASE_E_BUSY && control->refresh_at_ms && now_ms >= control->refresh_at_ms &&
+        !control->metadata)
         request_metadata(control, now_ms);
-    if (rc == BASE_E_BUSY && !control->awaited && now_ms - control->requested_ms > quiet)
-        queue_request(control, VERSION, texts[VERSION], now_ms);
+    if (rc == BASE_E_BUSY && !control->pending_requests &&
+        now_ms - control->requested_ms > poll_interval_ms)
+        queue_request(control, VERSION, queries[VERSION], now_ms);
     if (rc == BASE_E_BUSY && cql->out.bytes.len)
         rc = driver_write(cql, err);
     if (rc != BASE_OK && rc != BASE_E_BUSY)
-        news->kind = DRIVER_NEWS_LOST;
+        news->kind = DRIVER_EVENT_CONNECTION_LOST;
 }

@@ -8,17 +8,17 @@
 #include "driver/cluster.h"
 
 enum {
-    DRIVER_CONTROL_QUIET_MS = 30000, /* heartbeat interval, as in the Cassandra drivers */
+    DRIVER_CONTROL_HEARTBEAT_MS = 30000, /* heartbeat interval, as in the Cassandra drivers */
     /* timeout of a control request */
-    DRIVER_CONTROL_RESPONSE_MS = 5000
+    DRIVER_CONTROL_TIMEOUT_MS = 5000
 };
 
 struct driver_control {
     struct driver_connection *cql; /* NULL if not connected */
     size_t host;                   /* host index in the cluster */
-    unsigned awaited;              /* bit mask of the outstanding requests */
+    unsigned pending_requests;     /* bit mask of the outstanding requests */
     uint64_t requested_ms;         /* time of the last request */
-    uint64_t again_ms;             /* time of the next metadata refresh; 0 if none is scheduled */
+    uint64_t refresh_at_ms;        /* time of the next metadata refresh; 0 if none is scheduled */
     bool has_events;               /* the node accepted REGISTER and will push events */
     uint8_t schema_version[16];    /* the last version seen, to detect schema changes */
     struct driver_metadata *metadata; /* being assembled from the replies below */
@@ -26,18 +26,18 @@ struct driver_control {
     bool has_peers_v2; /* `peers` comes from system.peers_v2 */
 };
 
-enum driver_news_kind {
-    DRIVER_NEWS_NONE,    /* nothing new for now */
-    DRIVER_NEWS_CLUSTER, /* new metadata, which the caller now owns */
-    DRIVER_NEWS_SCHEMA,  /* the schema changed */
-    DRIVER_NEWS_UP,      /* the node at name:port is up */
-    DRIVER_NEWS_DOWN,    /* the node at name:port is down */
+enum driver_control_event_kind {
+    DRIVER_EVENT_NONE,           /* nothing new for now */
+    DRIVER_EVENT_METADATA,       /* new metadata, which the caller now owns */
+    DRIVER_EVENT_SCHEMA_CHANGED, /* the schema changed */
+    DRIVER_EVENT_HOST_UP,        /* the node at name:port is up */
+    DRIVER_EVENT_HOST_DOWN,      /* the node at name:port is down */
     /* The node timed out or sent an invalid response. *err has the cause; call
      * driver_control_end(). */
-    DRIVER_NEWS_LOST
+    DRIVER_EVENT_CONNECTION_LOST
 };
-struct driver_news {
-    enum driver_news_kind kind;
+struct driver_control_event {
+    enum driver_control_event_kind kind;
     struct driver_metadata *metadata;
     char name[64];
     uint16_t port;
@@ -49,9 +49,9 @@ struct driver_news {
 void driver_control_begin(struct driver_control *control, struct driver_connection *cql,
                           size_t host, uint64_t now_ms);
 /* Polls the connection and stores the next event in `news`. Call it until it yields
- * DRIVER_NEWS_NONE. */
-void driver_control_next(struct driver_control *control, uint64_t now_ms, struct driver_news *news,
-                         struct base_err *err);
+ * DRIVER_EVENT_NONE. */
+void driver_control_next(struct driver_control *control, uint64_t now_ms,
+                         struct driver_control_event *news, struct base_err *err);
 /* Resets `control` and returns its connection, which the caller must close. */
 struct driver_connection *driver_control_end(struct driver_control *control);
 

@@ -10,8 +10,8 @@
 
 #include "cql/wire/wire.h"
 
-static bool begin_one(struct driver_probes *probes, const struct addrinfo *address, uint16_t host,
-                      uint64_t until_ms)
+static bool probe_address(struct driver_probes *probes, const struct addrinfo *address,
+                          uint16_t host, uint64_t until_ms)
 {
     int fd = probes->count < DRIVER_PROBES_MAX
                  ? socket(address->ai_family, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0)
@@ -37,7 +37,7 @@ bool driver_probes_begin(struct driver_probes *probes, uint16_t host, const char
     if (getaddrinfo(name, service, &hints, &list) != 0)
         return false;
     for (const struct addrinfo *a = list; a; a = a->ai_next)
-        begun |= begin_one(probes, a, host, until_ms);
+        begun |= probe_address(probes, a, host, until_ms);
     freeaddrinfo(list);
     return begun;
 }
@@ -63,7 +63,7 @@ static int advance_probe(struct driver_probe *probe, short events, bool is_tls)
     char byte;
     if (!events)
         return UNDECIDED;
-    if (probe->is_pending) {
+    if (probe->is_options_sent) {
         ssize_t n = recv(probe->fd, &byte, 1, 0);
         return n == 1 ? 0 : n == 0 ? ECONNRESET : errno;
     }
@@ -71,7 +71,7 @@ static int advance_probe(struct driver_probe *probe, short events, bool is_tls)
         return errno;
     if (failed || is_tls)
         return failed;
-    probe->is_pending = true;
+    probe->is_options_sent = true;
     return send(probe->fd, options, sizeof options, MSG_NOSIGNAL) == sizeof options ? UNDECIDED
                                                                                     : EPIPE;
 }
@@ -82,7 +82,7 @@ bool driver_probes_next(struct driver_probes *probes, uint64_t now_ms, int wait_
     struct pollfd fds[DRIVER_PROBES_MAX];
     for (size_t i = 0; i < probes->count; i++)
         fds[i] = (struct pollfd){.fd = probes->items[i].fd,
-                                 .events = probes->items[i].is_pending ? POLLIN : POLLOUT};
+                                 .events = probes->items[i].is_options_sent ? POLLIN : POLLOUT};
     if (!probes->count || poll(fds, probes->count, wait_ms) < 0)
         return false;
     for (size_t i = 0; i < probes->count; i++) {

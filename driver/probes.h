@@ -8,13 +8,13 @@
 
 enum { DRIVER_PROBES_MAX = 16 };
 
-/* The probes in flight, one per address. In each, `until_ms` is the deadline, and `is_pending` is
+/* The probes in flight, one per address. In each, `until_ms` is the deadline, and `is_options_sent` is
  * set once the connection is established and the response to OPTIONS is awaited. */
 struct driver_probes {
     struct driver_probe {
         int fd;
         uint16_t host; /* the caller's host index */
-        bool is_pending;
+        bool is_options_sent;
         uint64_t until_ms;
     } items[DRIVER_PROBES_MAX];
     size_t count;

@@ -7,7 +7,7 @@
 struct cql_error;
 
 enum driver_retry {
-    DRIVER_RETRY_NOT,  /* return the error to the caller */
+    DRIVER_RETRY_NONE, /* return the error to the caller */
     DRIVER_RETRY_SAME, /* retry on the same node */
     DRIVER_RETRY_NEXT  /* retry on another node */
 };

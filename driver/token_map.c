@@ -95,7 +95,7 @@ int driver_ring_build(struct driver_ring *ring, struct base_arena *arena, struct
 
 /* Replication settings. */
 
-static enum driver_replication_kind kind_of(struct base_slice class)
+static enum driver_replication_kind parse_strategy_class(struct base_slice class)
 {
     static const struct {
         const char *name;
@@ -117,7 +117,7 @@ static enum driver_replication_kind kind_of(struct base_slice class)
 }
 
 /* Parses a replication factor: "3", or "3/1" with transient replicas. */
-static unsigned factor_of(struct base_slice text)
+static unsigned parse_replication_factor(struct base_slice text)
 {
     unsigned n = 0;
     for (size_t i = 0; i < text.len && text.data[i] >= '0' && text.data[i] <= '9' && n < 10000; i++)
@@ -139,12 +139,12 @@ int driver_replication_parse(struct base_slice map, struct driver_replication *o
         if (!cql_wire_get_bytes(&r, &key, &no_key) || !cql_wire_get_bytes(&r, &value, &no_value))
             return base_err_set(err, BASE_E_INVALID, "malformed replication settings");
         if (base_slice_equal(key, BASE_SLICE_LIT("class"))) {
-            out->kind = kind_of(value);
+            out->kind = parse_strategy_class(value);
         } else if (base_slice_equal(key, BASE_SLICE_LIT("replication_factor"))) {
-            out->factor = factor_of(value);
+            out->factor = parse_replication_factor(value);
         } else if (out->dc_count < DRIVER_RING_DCS_MAX) {
             out->dcs[out->dc_count].dc = key;
-            out->dcs[out->dc_count++].factor = factor_of(value);
+            out->dcs[out->dc_count++].factor = parse_replication_factor(value);
         }
     }
     return BASE_OK;
@@ -188,8 +188,8 @@ static bool has_rack(const struct driver_ring *ring, const struct replica_list *
 
 /* Adds distinct nodes, going clockwise from token index `from`, until the list has `factor`
  * nodes. */
-static void walk_all(const struct driver_ring *ring, size_t from, size_t factor,
-                     struct replica_list *list)
+static void add_simple_replicas(const struct driver_ring *ring, size_t from, size_t factor,
+                                struct replica_list *list)
 {
     for (size_t i = 0; i < ring->token_count && list->count < factor && list->count < list->max;
          i++) {
@@ -201,8 +201,8 @@ static void walk_all(const struct driver_ring *ring, size_t from, size_t factor,
 
 /* Adds up to `factor` nodes of data center `dc`, going clockwise from token index `from` and
  * following rule 3 above. */
-static void walk_dc(const struct driver_ring *ring, size_t from, uint16_t dc, size_t factor,
-                    struct replica_list *list)
+static void add_dc_replicas(const struct driver_ring *ring, size_t from, uint16_t dc, size_t factor,
+                            struct replica_list *list)
 {
     size_t first = list->count, nodes = ring->dcs[dc].nodes, racks = ring->dcs[dc].racks;
     factor = factor < nodes ? factor : nodes;
@@ -233,20 +233,20 @@ size_t driver_ring_replicas(const struct driver_ring *ring,
     case DRIVER_REPLICATION_NONE:
         break;
     case DRIVER_REPLICATION_LOCAL:
-        walk_all(ring, from, 1, &list);
+        add_simple_replicas(ring, from, 1, &list);
         break;
     case DRIVER_REPLICATION_EVERYWHERE:
-        walk_all(ring, from, ring->node_count, &list);
+        add_simple_replicas(ring, from, ring->node_count, &list);
         break;
     case DRIVER_REPLICATION_SIMPLE:
-        walk_all(ring, from, replication->factor, &list);
+        add_simple_replicas(ring, from, replication->factor, &list);
         break;
     case DRIVER_REPLICATION_TOPOLOGY:
         for (size_t d = 0; d < replication->dc_count; d++)
             for (size_t i = 0; i < ring->node_count; i++)
                 if (base_slice_equal(ring->nodes[i].dc, replication->dcs[d].dc)) {
-                    walk_dc(ring, from, ring->nodes[i].dc_number, replication->dcs[d].factor,
-                            &list);
+                    add_dc_replicas(ring, from, ring->nodes[i].dc_number,
+                                    replication->dcs[d].factor, &list);
                     break;
                 }
         break;

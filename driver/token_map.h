@@ -82,10 +82,10 @@ bool driver_address_print(struct base_slice bytes, char out[64]);
 /* Builds the ring from the results of SELECT * on system.local and on system.peers_v2 or
  * system.peers. The results must outlive the ring. `contacted` is the host name of the node that
  * returned them. */
-BASE_MUST int driver_ring_take(struct driver_ring *ring, struct base_arena *arena,
-                               const char *contacted, const struct cql_result_info *local,
-                               const struct cql_result_info *peers, bool is_v2,
-                               struct base_err *err);
+BASE_MUST int driver_ring_from_results(struct driver_ring *ring, struct base_arena *arena,
+                                       const char *contacted, const struct cql_result_info *local,
+                                       const struct cql_result_info *peers, bool is_v2,
+                                       struct base_err *err);
 /* Queries the system tables over `cql` and builds the ring in `arena`. Blocks until done. */
 BASE_MUST int driver_ring_load(struct driver_ring *ring, struct base_arena *arena,
                                struct driver_connection *cql, struct base_err *err);

@@ -10,8 +10,8 @@
 
 /* Returns a row's value for column `name`, or an empty slice if it is null or there is no such
  * column. */
-static struct base_slice cell(const struct cql_result_info *result, const struct cql_value *cells,
-                              const char *name)
+static struct base_slice column_value(const struct cql_result_info *result,
+                                      const struct cql_value *cells, const char *name)
 {
     for (size_t i = 0; i < result->column_count; i++)
         if (base_slice_equal(result->columns[i].name, base_slice_str(name)))
@@ -25,7 +25,7 @@ bool driver_address_print(struct base_slice bytes, char out[64])
     return (bytes.len == 4 || bytes.len == 16) && inet_ntop(family, bytes.data, out, 64) != NULL;
 }
 
-static uint16_t port_of(struct base_slice bytes)
+static uint16_t parse_port(struct base_slice bytes)
 {
     uint32_t port = bytes.len == 4 ? base_get_be32(bytes.data) : 0;
     return port <= UINT16_MAX ? (uint16_t)port : 0;
@@ -33,19 +33,19 @@ static uint16_t port_of(struct base_slice bytes)
 
 /* Fills `node` from a system table row. If its client address is a wildcard, uses its internode
  * address instead. For the queried node, falls back to `contacted`, the name used to reach it. */
-static void take_node(const struct cql_result_info *result, const struct cql_value *cells,
-                      const char *address, const char *port, const char *contacted,
-                      struct driver_ring_node *node)
+static void parse_node_row(const struct cql_result_info *result, const struct cql_value *cells,
+                           const char *address, const char *port, const char *contacted,
+                           struct driver_ring_node *node)
 {
-    struct base_slice id = cell(result, cells, "host_id");
-    *node = (struct driver_ring_node){.port = port_of(cell(result, cells, port)),
-                                      .dc = cell(result, cells, "data_center"),
-                                      .rack = cell(result, cells, "rack"),
-                                      .tokens = cell(result, cells, "tokens")};
-    if (!driver_address_print(cell(result, cells, address), node->host))
+    struct base_slice id = column_value(result, cells, "host_id");
+    *node = (struct driver_ring_node){.port = parse_port(column_value(result, cells, port)),
+                                      .dc = column_value(result, cells, "data_center"),
+                                      .rack = column_value(result, cells, "rack"),
+                                      .tokens = column_value(result, cells, "tokens")};
+    if (!driver_address_print(column_value(result, cells, address), node->host))
         node->host[0] = 0;
     if (node->host[0] && net_address_is_wildcard(node->host) &&
-        !driver_address_print(cell(result, cells, contacted ? "broadcast_address" : "peer"),
+        !driver_address_print(column_value(result, cells, contacted ? "broadcast_address" : "peer"),
                               node->host))
         node->host[0] = 0;
     if (!node->host[0] && contacted)
@@ -55,7 +55,7 @@ static void take_node(const struct cql_result_info *result, const struct cql_val
 }
 
 /* Appends a node to the ring for each row of `result`. Skips rows without an address. */
-static int take_rows(struct driver_ring *ring, struct base_arena *arena,
+static int add_nodes(struct driver_ring *ring, struct base_arena *arena,
                      const struct cql_result_info *result, const char *address, const char *port,
                      const char *contacted, struct base_err *err)
 {
@@ -74,7 +74,7 @@ static int take_rows(struct driver_ring *ring, struct base_arena *arena,
     ring->nodes = nodes;
     while (ring->node_count < required_size && cql_next_row(&rows, cells, result->column_count)) {
         struct driver_ring_node *node = &ring->nodes[ring->node_count];
-        take_node(result, cells, address, port, contacted, node);
+        parse_node_row(result, cells, address, port, contacted, node);
         ring->node_count += node->host[0] != 0;
     }
     return BASE_OK;
@@ -87,22 +87,22 @@ static bool is_murmur(const struct cql_result_info *local, struct base_arena *ar
     struct base_reader rows = base_reader(local->rows);
     if (!cells || !cql_next_row(&rows, cells, local->column_count))
         return false;
-    struct base_slice its = cell(local, cells, "partitioner");
-    return its.len >= murmur.len &&
-           memcmp(its.data + its.len - murmur.len, murmur.data, murmur.len) == 0;
+    struct base_slice partitioner = column_value(local, cells, "partitioner");
+    return partitioner.len >= murmur.len &&
+           memcmp(partitioner.data + partitioner.len - murmur.len, murmur.data, murmur.len) == 0;
 }
 
-int driver_ring_take(struct driver_ring *ring, struct base_arena *arena, const char *contacted,
-                     const struct cql_result_info *local, const struct cql_result_info *peers,
-                     bool is_v2, struct base_err *err)
+int driver_ring_from_results(struct driver_ring *ring, struct base_arena *arena,
+                             const char *contacted, const struct cql_result_info *local,
+                             const struct cql_result_info *peers, bool is_v2, struct base_err *err)
 {
     memset(ring, 0, sizeof *ring);
     if (local->row_count != 1)
         return base_err_set(err, BASE_E_INVALID, "%s: system.local has %u rows, expected 1",
                             contacted, local->row_count);
-    int rc = take_rows(ring, arena, local, "rpc_address", "rpc_port", contacted, err);
+    int rc = add_nodes(ring, arena, local, "rpc_address", "rpc_port", contacted, err);
     if (rc == BASE_OK)
-        rc = take_rows(ring, arena, peers, is_v2 ? "native_address" : "rpc_address", "native_port",
+        rc = add_nodes(ring, arena, peers, is_v2 ? "native_address" : "rpc_address", "native_port",
                        NULL, err);
     if (rc == BASE_OK && !is_murmur(local, arena))
         for (size_t i = 0; i < ring->node_count; i++)
@@ -115,16 +115,16 @@ int driver_ring_load(struct driver_ring *ring, struct base_arena *arena,
 {
     struct driver_reply local, peers;
     struct base_err no_v2 = {0};
-    int rc =
-        driver_simple(cql, arena, "SELECT * FROM system.local WHERE key = 'local'", &local, err);
+    int rc = driver_simple_query(cql, arena, "SELECT * FROM system.local WHERE key = 'local'",
+                                 &local, err);
     if (rc != BASE_OK)
         return rc;
     bool has_v2 =
-        driver_simple(cql, arena, "SELECT * FROM system.peers_v2", &peers, &no_v2) == BASE_OK;
+        driver_simple_query(cql, arena, "SELECT * FROM system.peers_v2", &peers, &no_v2) == BASE_OK;
     if (!has_v2)
-        rc = driver_simple(cql, arena, "SELECT * FROM system.peers", &peers, err);
-    return rc == BASE_OK ? driver_ring_take(ring, arena, cql->config.host, &local.result,
-                                            &peers.result, has_v2, err)
+        rc = driver_simple_query(cql, arena, "SELECT * FROM system.peers", &peers, err);
+    return rc == BASE_OK ? driver_ring_from_results(ring, arena, cql->config.host, &local.result,
+                                                    &peers.result, has_v2, err)
                          : rc;
 }
 
@@ -159,8 +159,8 @@ static int by_name(const void *a, const void *b)
     return base_slice_compare(x->name, y->name);
 }
 
-int driver_keyspaces_take(struct driver_metadata *metadata, const struct cql_result_info *result,
-                          struct base_err *err)
+int driver_metadata_parse_keyspaces(struct driver_metadata *metadata,
+                                    const struct cql_result_info *result, struct base_err *err)
 {
     struct base_reader rows = base_reader(result->rows);
     struct cql_value cells[2];

@@ -3,7 +3,7 @@
  * also discards token ranges, and quarantines SSTables ("sets them aside") by hard-linking them
  * into LSM_SET_ASIDE_DIR.
  *
- * Invariant: a node calls lsm_table_own before it accepts rows for a newly acquired range. The
+ * Invariant: a node calls lsm_table_set_owned_ranges before it accepts rows for a newly acquired range. The
  * owned ranges that a compaction reads after choosing its inputs therefore cover all owned rows in
  * those inputs. */
 #include "lsm/store_private.h"
@@ -18,7 +18,7 @@
 #include "base/row/read.h"
 #include "lsm/sstable/format.h"
 
-struct lsmi_owned *lsmi_owned_new(const struct lsm_tokens *tokens, size_t count)
+struct lsmi_owned *lsmi_owned_new(const struct lsm_token_range *tokens, size_t count)
 {
     struct lsmi_owned *owned =
         count == LSM_TOKENS_ALL ? NULL : malloc(sizeof *owned + count * sizeof *tokens);
@@ -57,7 +57,8 @@ static struct lsmi_owned *swap_owned(struct lsm_table *table, struct lsmi_owned 
     return old;
 }
 
-void lsm_table_own(struct lsm_table *table, const struct lsm_tokens *tokens, size_t count)
+void lsm_table_set_owned_ranges(struct lsm_table *table, const struct lsm_token_range *tokens,
+                                size_t count)
 {
     lsmi_owned_release(swap_owned(table, lsmi_owned_new(tokens, count)));
 }
@@ -117,8 +118,8 @@ static int schedule_cleanup(struct lsm_table *table, struct base_err *err)
     table->compact.job.requested += stats.memtable_rows == 0;
     pthread_mutex_unlock(&table->lock);
     if (stats.memtable_rows > 0)
-        return lsmi_table_switch(table, NULL, err);
-    lsmi_compact_poke(table);
+        return lsmi_table_switch_memtable(table, NULL, err);
+    lsmi_compact_schedule(table);
     return BASE_OK;
 }
 
@@ -155,7 +156,7 @@ int lsm_cleanup(struct lsm_store *store, struct lsm_table *table, const struct l
 #define DISCARD_ATTEMPTS_MAX 4
 
 /* Sets *found to whether the table has data in any of these token ranges. */
-static int find_rows(struct lsm_table *table, const struct lsm_tokens *tokens, size_t count,
+static int find_rows(struct lsm_table *table, const struct lsm_token_range *tokens, size_t count,
                      bool *found, struct base_err *err)
 {
     int rc = BASE_OK;
@@ -166,13 +167,13 @@ static int find_rows(struct lsm_table *table, const struct lsm_tokens *tokens, s
 }
 
 /* Returns the set of all tokens outside the given ranges, or NULL if memory runs out. */
-static struct lsmi_owned *new_complement(const struct lsm_tokens *tokens, size_t count)
+static struct lsmi_owned *new_complement(const struct lsm_token_range *tokens, size_t count)
 {
-    struct lsm_tokens *others = malloc((count + 1) * sizeof *others);
+    struct lsm_token_range *others = malloc((count + 1) * sizeof *others);
     size_t n = 0;
     for (size_t i = 0; others && i <= count; i++) {
-        others[n] = (struct lsm_tokens){i > 0 ? tokens[i - 1].upto : INT64_MIN,
-                                        i < count ? tokens[i].after : INT64_MAX};
+        others[n] = (struct lsm_token_range){i > 0 ? tokens[i - 1].upto : INT64_MIN,
+                                             i < count ? tokens[i].after : INT64_MAX};
         n += others[n].after < others[n].upto;
     }
     struct lsmi_owned *owned = others ? lsmi_owned_new(others, n) : NULL;
@@ -180,7 +181,7 @@ static struct lsmi_owned *new_complement(const struct lsm_tokens *tokens, size_t
     return owned;
 }
 
-int lsm_table_discard(struct lsm_table *table, const struct lsm_tokens *tokens, size_t count,
+int lsm_table_discard(struct lsm_table *table, const struct lsm_token_range *tokens, size_t count,
                       struct base_err *err)
 {
     bool found;
@@ -223,7 +224,7 @@ static int link_sstable(struct lsm_store *store, const struct lsm_sstable *sst, 
     snprintf(to, sizeof to, "%s%s", dir, strrchr(from, '/'));
     int rc = base_fs_link(store->options.fs, from, to, err);
     /* An existing link is from an interrupted attempt, because SSTable IDs are not reused. */
-    if (rc != BASE_E_EXISTS && (rc != BASE_E_NOTFOUND || lsmi_sstable_health(sst) == LSMI_SOUND))
+    if (rc != BASE_E_EXISTS && (rc != BASE_E_NOTFOUND || lsmi_sstable_health(sst) == LSMI_INTACT))
         return rc;
     base_err_clear(err);
     return BASE_OK;
@@ -252,15 +253,15 @@ static int link_sstables(struct lsm_table *table, struct lsm_sstable *const *sst
     return rc == BASE_OK ? rc : base_err_wrap(err, rc, "quarantine data in %s", dir);
 }
 
-int lsm_table_set_aside(struct lsm_table *table, const struct lsm_tokens *tokens, size_t count,
+int lsm_table_set_aside(struct lsm_table *table, const struct lsm_token_range *tokens, size_t count,
                         bool *linked, struct base_err *err)
 {
     int rc = find_rows(table, tokens, count, linked, err);
     if (rc != BASE_OK || !*linked || (rc = lsm_flush(table->store, table, NULL, err)) != BASE_OK)
         return rc;
-    struct lsmi_version *view = lsmi_version_acquire(table);
-    rc = link_sstables(table, view->sstables, view->sstable_count, err);
-    lsmi_version_release(view);
+    struct lsmi_version *version = lsmi_version_acquire(table);
+    rc = link_sstables(table, version->sstables, version->sstable_count, err);
+    lsmi_version_release(version);
     return rc;
 }
 

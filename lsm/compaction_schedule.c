@@ -85,34 +85,34 @@ static int64_t overlap_ts(void *ctx, struct base_slice pkey)
     /* Older data may come back from a replica, or be in a block that a salvage has yet to find. */
     if (table->compact.salvage || lsm_is_fenced(table->store, table->id, token, token))
         return INT64_MIN;
-    struct lsmi_version *view = lsmi_version_acquire(table);
+    struct lsmi_version *version = lsmi_version_acquire(table);
     int64_t ts_min = INT64_MAX;
-    for (size_t i = 0; i < view->memtable_count && ts_min > INT64_MIN; i++) {
-        if (lsmi_memtable_size(view->memtables[i]) == 0)
+    for (size_t i = 0; i < version->memtable_count && ts_min > INT64_MIN; i++) {
+        if (lsmi_memtable_size(version->memtables[i]) == 0)
             continue;
-        int64_t ts = memtable_ts_min(view->memtables[i], pkey);
+        int64_t ts = memtable_ts_min(version->memtables[i], pkey);
         ts_min = ts < ts_min ? ts : ts_min;
     }
-    for (size_t i = 0; i < view->sstable_count; i++) {
-        struct lsm_sstable *sst = view->sstables[i];
+    for (size_t i = 0; i < version->sstable_count; i++) {
+        struct lsm_sstable *sst = version->sstables[i];
         if (is_input(&table->compact, sst) || lsmi_sst_info(sst)->ts_min >= ts_min)
             continue;
         if (lsmi_sst_may_contain(sst, pkey))
             ts_min = lsmi_sst_info(sst)->ts_min;
     }
-    lsmi_version_release(view);
+    lsmi_version_release(version);
     return ts_min;
 }
 
 /* Salvage. */
 
 /* Returns an SSTable whose rewrite is due, or NULL. */
-static struct lsm_sstable *find_salvage(const struct lsmi_version *view)
+static struct lsm_sstable *find_sstable_to_salvage(const struct lsmi_version *version)
 {
-    for (size_t i = 0; i < view->sstable_count; i++) {
-        enum lsmi_health health = lsmi_sstable_health(view->sstables[i]);
-        if (health == LSMI_SUSPECT || health == LSMI_DOOMED)
-            return view->sstables[i];
+    for (size_t i = 0; i < version->sstable_count; i++) {
+        enum lsmi_health health = lsmi_sstable_health(version->sstables[i]);
+        if (health == LSMI_SUSPECT || health == LSMI_SALVAGE_PERMITTED)
+            return version->sstables[i];
     }
     return NULL;
 }
@@ -129,7 +129,7 @@ static int record_loss(void *ctx, const struct base_key_range *keys, const struc
     if (lsmi_fence_sstable(table, c->inputs[0], fence.first, fence.last, cause) != BASE_OK ||
         lsmi_fences_add(table->store, &c->lost, fence) != BASE_OK)
         return base_err_no_memory(err, "salvage");
-    if (atomic_compare_exchange_strong(&c->inputs[0]->health, &suspect, LSMI_LOSSY))
+    if (atomic_compare_exchange_strong(&c->inputs[0]->health, &suspect, LSMI_SALVAGE_BLOCKED))
         return base_err_set(err, BASE_E_INTERRUPTED, "%s", base_err_text(cause));
     return BASE_OK;
 }
@@ -147,27 +147,27 @@ static int open_salvage(struct lsm_table *table, struct lsm_sstable *sst, struct
 }
 
 /* Tests whether an ordinary compaction must be abandoned because of a corrupt SSTable. */
-static bool yields_to_salvage(struct lsm_table *table)
+static bool must_yield_to_salvage(struct lsm_table *table)
 {
-    struct lsmi_version *view = lsmi_version_acquire(table);
-    bool yields = !table->compact.salvage && find_salvage(view);
-    lsmi_version_release(view);
+    struct lsmi_version *version = lsmi_version_acquire(table);
+    bool yields = !table->compact.salvage && find_sstable_to_salvage(version);
+    lsmi_version_release(version);
     return yields;
 }
 
-/* Like lsmi_groups_get, but a corrupt SSTable is in no group. */
-static void get_groups(struct lsm_table *table, const struct lsmi_version *view, uint8_t *groups)
+/* Like lsmi_get_repair_groups, but a corrupt SSTable is in no group. */
+static void get_groups(struct lsm_table *table, const struct lsmi_version *version, uint8_t *groups)
 {
-    lsmi_groups_get(table, view, groups);
-    for (size_t i = 0; i < view->sstable_count; i++)
-        if (lsmi_sstable_health(view->sstables[i]) != LSMI_SOUND)
+    lsmi_get_repair_groups(table, version, groups);
+    for (size_t i = 0; i < version->sstable_count; i++)
+        if (lsmi_sstable_health(version->sstables[i]) != LSMI_INTACT)
             groups[i] = UINT8_MAX;
 }
 
 /* Choosing the inputs. */
 
 /* Publishes the size of the running compaction for progress reports. */
-static void set_size(struct lsm_table *table, uint64_t size, uint64_t inputs)
+static void publish_task_size(struct lsm_table *table, uint64_t size, uint64_t inputs)
 {
     pthread_mutex_lock(&table->lock);
     table->compact_size = size;
@@ -199,69 +199,70 @@ static void compact_reset(struct lsm_table *table)
     c->desc = NULL;
     lsmi_owned_release(c->owned);
     c->owned = NULL;
-    lsmi_version_release(c->view);
-    c->view = NULL;
+    lsmi_version_release(c->version);
+    c->version = NULL;
     c->job.phase = LSMI_PICK;
-    set_size(table, 0, 0);
+    publish_task_size(table, 0, 0);
 }
 
 /* Runs the strategy on the SSTables of one group. Stores the indexes of the chosen SSTables within
- * the version in `chosen`, and returns their number. `infos` and `of` are scratch arrays. */
-static size_t choose_in_group(const struct lsmi_version *view, const struct lsm_compaction *by,
-                              const uint8_t *groups, unsigned group, struct lsm_sstable_info *infos,
-                              size_t *of, size_t *chosen)
+ * the version in `chosen`, and returns their number. `infos` and `positions` are scratch arrays. */
+static size_t choose_in_group(const struct lsmi_version *version,
+                              const struct lsm_compaction *settings, const uint8_t *groups,
+                              unsigned group, struct lsm_sstable_info *infos, size_t *positions,
+                              size_t *chosen)
 {
     size_t n = 0;
-    for (size_t i = 0; i < view->sstable_count; i++) {
+    for (size_t i = 0; i < version->sstable_count; i++) {
         if (groups[i] != group)
             continue;
-        infos[n] = *lsmi_sst_info(view->sstables[i]);
-        of[n++] = i;
+        infos[n] = *lsmi_sst_info(version->sstables[i]);
+        positions[n++] = i;
     }
-    size_t count = n > 1 ? by->strategy->pick(infos, n, by->options, chosen) : 0;
+    size_t count = n > 1 ? settings->strategy->pick(infos, n, settings->options, chosen) : 0;
     for (size_t i = 0; i < count; i++)
-        chosen[i] = of[chosen[i]];
+        chosen[i] = positions[chosen[i]];
     return count;
 }
 
 /* Runs the table's strategy on each group until it chooses some SSTables. Returns their indexes in
  * *chosen, which the caller frees, and their number in *count. Fails only with NOMEM. */
-static int choose_sstables(struct lsm_table *table, const struct lsmi_version *view,
+static int choose_sstables(struct lsm_table *table, const struct lsmi_version *version,
                            const struct lsmi_desc *desc, size_t **chosen, size_t *count)
 {
-    size_t n = view->sstable_count;
+    size_t n = version->sstable_count;
     *count = 0;
     *chosen = malloc((n + 1) * sizeof **chosen);
     struct lsm_sstable_info *infos = malloc((n + 1) * sizeof *infos);
-    size_t *of = malloc((n + 1) * sizeof *of);
+    size_t *positions = malloc((n + 1) * sizeof *positions);
     uint8_t *groups = malloc(n + 1);
-    int rc = *chosen && infos && of && groups ? BASE_OK : BASE_E_NOMEM;
+    int rc = *chosen && infos && positions && groups ? BASE_OK : BASE_E_NOMEM;
     if (rc == BASE_OK && desc->desc.compaction_enabled && n > 1) {
-        get_groups(table, view, groups);
+        get_groups(table, version, groups);
         for (unsigned group = 0; group < LSMI_GROUP_COUNT && !*count; group++)
-            *count =
-                choose_in_group(view, &desc->desc.compaction, groups, group, infos, of, *chosen);
+            *count = choose_in_group(version, &desc->desc.compaction, groups, group, infos,
+                                     positions, *chosen);
     }
     free(infos);
-    free(of);
+    free(positions);
     free(groups);
     return rc;
 }
 
 /* Selects all SSTables of the next non-empty group for a major compaction. Even a single SSTable is
  * rewritten, because it may contain purgeable data. */
-static int pick_major(struct lsm_table *table)
+static int pick_major_inputs(struct lsm_table *table)
 {
     struct lsmi_compact *c = &table->compact;
-    size_t n = c->view->sstable_count;
+    size_t n = c->version->sstable_count;
     uint8_t *groups = malloc(n + 1);
     if (!groups)
         return BASE_E_NOMEM;
-    get_groups(table, c->view, groups);
+    get_groups(table, c->version, groups);
     for (;; c->group++) {
         for (size_t i = 0; i < n; i++)
             if (groups[i] == c->group)
-                c->inputs[c->input_count++] = c->view->sstables[i];
+                c->inputs[c->input_count++] = c->version->sstables[i];
         if (c->input_count || c->group == LSMI_GROUP_COUNT)
             break;
     }
@@ -284,17 +285,17 @@ static void finish_major(struct lsm_table *table)
 static int pick(struct lsm_table *table, struct base_err *err)
 {
     struct lsmi_compact *c = &table->compact;
-    size_t n = c->view->sstable_count, *chosen = NULL, count = 0;
+    size_t n = c->version->sstable_count, *chosen = NULL, count = 0;
     c->inputs = malloc((n + 1) * sizeof(struct lsm_sstable *));
     int rc = c->inputs ? BASE_OK : BASE_E_NOMEM;
     if (rc == BASE_OK && c->major)
-        rc = pick_major(table);
+        rc = pick_major_inputs(table);
     if (rc == BASE_OK && c->major && !c->input_count) /* all groups are done */
         finish_major(table);
     if (rc == BASE_OK && !c->major) {
-        rc = choose_sstables(table, c->view, c->desc, &chosen, &count);
+        rc = choose_sstables(table, c->version, c->desc, &chosen, &count);
         for (; c->input_count < count; c->input_count++)
-            c->inputs[c->input_count] = c->view->sstables[chosen[c->input_count]];
+            c->inputs[c->input_count] = c->version->sstables[chosen[c->input_count]];
     }
     free(chosen);
     return rc == BASE_OK ? rc : base_err_set(err, rc, "compaction: out of memory");
@@ -314,20 +315,20 @@ static int compaction_open(struct lsm_table *table, struct base_err *err)
         .input_count = c->input_count,
         .salvage = c->salvage,
         .now_s = desc->keep_expired_cells ? now_s - desc->gc_grace_s : now_s,
-        .gc_before_s = lsmi_gc_before(table, desc->gc_grace_s, now_s),
+        .gc_before_s = lsmi_get_gc_before(table, desc->gc_grace_s, now_s),
         .overlap_ts = overlap_ts,
         .ctx = table,
-        .gone = desc->gone,
-        .gone_count = desc->gone_count,
+        .drop_filters = desc->drop_filters,
+        .drop_filter_count = desc->drop_filter_count,
         .tokens = c->owned ? c->owned->tokens : NULL,
         .token_count = c->owned ? c->owned->count : 0,
     };
     config.out.commitlog_from = UINT64_MAX;
     c->id = config.out.id;
-    c->size_in = 0;
+    c->input_bytes = 0;
     for (size_t i = 0; i < c->input_count; i++) {
         const struct lsm_sstable_info *info = lsmi_sst_info(c->inputs[i]);
-        c->size_in += info->file_size;
+        c->input_bytes += info->file_size;
         config.out.partition_count_hint += /* the placeholder for an unreadable file has no count */
             info->partition_count ? info->partition_count : info->file_size / 32;
         if (info->commitlog_from < config.out.commitlog_from)
@@ -348,7 +349,7 @@ static int compaction_open(struct lsm_table *table, struct base_err *err)
         int rc = lsmi_index_build_open(&index, &c->index, err);
         if (rc != BASE_OK)
             return rc;
-        config.beside = lsmi_index_build_sink(c->index);
+        config.extra_sink = lsmi_index_build_sink(c->index);
     }
     return lsmi_compaction_open(&config, &c->compaction, err);
 }
@@ -361,14 +362,14 @@ static int compact_pick(struct lsm_table *table, struct base_err *err)
     int rc = lsmi_fences_save(table, err);
     if (rc != BASE_OK)
         return rc;
-    c->view = lsmi_version_acquire(table);
+    c->version = lsmi_version_acquire(table);
     c->desc = lsmi_desc_acquire(table);
     c->owned = lsmi_owned_acquire(table); /* must follow the version; see cleanup.c */
     pthread_mutex_lock(&table->lock);
     if (!c->major && c->job.requested > c->job.done)
         c->major = c->job.requested;
     pthread_mutex_unlock(&table->lock);
-    struct lsm_sstable *corrupt = find_salvage(c->view);
+    struct lsm_sstable *corrupt = find_sstable_to_salvage(c->version);
     rc = corrupt ? open_salvage(table, corrupt, err) : pick(table, err);
     if (rc == BASE_OK && c->input_count == 0)
         return BASE_OK;
@@ -377,10 +378,10 @@ static int compact_pick(struct lsm_table *table, struct base_err *err)
     if (rc == BASE_OK) {
         base_log_of(BASE_LOG_OF_lsm_compaction, table->store->options.log, BASE_LOG_TRACE,
                     "%s: compacting %zu of %zu SSTables%s: %llu bytes", c->desc->desc.name,
-                    c->input_count, c->view->sstable_count, c->major ? ", as requested" : "",
-                    (unsigned long long)c->size_in);
+                    c->input_count, c->version->sstable_count, c->major ? ", as requested" : "",
+                    (unsigned long long)c->input_bytes);
         c->job.phase = LSMI_COPY;
-        set_size(table, c->size_in, c->input_count);
+        publish_task_size(table, c->input_bytes, c->input_count);
     }
     return rc;
 }
@@ -393,8 +394,8 @@ static bool has_live_inputs(struct lsm_table *table)
     struct lsmi_compact *c = &table->compact;
     pthread_mutex_lock(&table->lock);
     size_t found = 0;
-    for (size_t i = 0; i < table->view->sstable_count && !table->dropped; i++)
-        found += is_input(c, table->view->sstables[i]);
+    for (size_t i = 0; i < table->version->sstable_count && !table->dropped; i++)
+        found += is_input(c, table->version->sstables[i]);
     pthread_mutex_unlock(&table->lock);
     return found == c->input_count;
 }
@@ -406,17 +407,17 @@ static int compact_copy(struct lsm_table *table, struct base_err *err)
     struct lsmi_compact *c = &table->compact;
     bool done = false;
     struct lsm_sstable_info info;
-    if (!has_live_inputs(table) /* truncated or dropped */ || yields_to_salvage(table)) {
+    if (!has_live_inputs(table) /* truncated or dropped */ || must_yield_to_salvage(table)) {
         compact_reset(table);
         return BASE_OK;
     }
     int rc = lsmi_compaction_step(c->compaction, LSMI_STEP_BYTES, &done, &info, err);
-    if (rc == BASE_E_INTERRUPTED || (rc == BASE_E_CORRUPT && yields_to_salvage(table))) {
+    if (rc == BASE_E_INTERRUPTED || (rc == BASE_E_CORRUPT && must_yield_to_salvage(table))) {
         compact_reset(table);
         return BASE_OK;
     }
     pthread_mutex_lock(&table->lock);
-    c->job.fraction = rc == BASE_OK ? lsmi_compaction_fraction(c->compaction) : 0;
+    c->job.fraction = rc == BASE_OK ? lsmi_compaction_get_progress(c->compaction) : 0;
     pthread_mutex_unlock(&table->lock);
     if (rc != BASE_OK || !done)
         return rc;
@@ -434,39 +435,40 @@ static int compact_copy(struct lsm_table *table, struct base_err *err)
 
 /* Returns a copy of the version with the output in place of the inputs, or NULL if memory runs
  * out. */
-static struct lsmi_version *view_after(const struct lsmi_version *view,
-                                       const struct lsmi_compact *c)
+static struct lsmi_version *build_next_version(const struct lsmi_version *version,
+                                               const struct lsmi_compact *c)
 {
-    struct lsm_sstable **sstables = malloc((view->sstable_count + 1) * sizeof *sstables);
+    struct lsm_sstable **sstables = malloc((version->sstable_count + 1) * sizeof *sstables);
     if (!sstables)
         return NULL;
     size_t n = 0;
-    for (size_t i = 0; i < view->sstable_count; i++)
-        if (!is_input(c, view->sstables[i]))
-            sstables[n++] = view->sstables[i];
+    for (size_t i = 0; i < version->sstable_count; i++)
+        if (!is_input(c, version->sstables[i]))
+            sstables[n++] = version->sstables[i];
     if (c->sstable)
         sstables[n++] = c->sstable;
     struct lsmi_version *next =
-        lsmi_version_new(view->memtables, view->memtable_count, sstables, n);
+        lsmi_version_new(version->memtables, version->memtable_count, sstables, n);
     free(sstables);
     return next;
 }
 
 /* Builds the manifest edit that replaces the inputs by the output. Sets *added as
- * lsmi_repaired_merge does. */
-static int edit_make(struct lsm_table *table, const struct lsmi_fences *salvaged,
-                     struct base_buf *edit, uint64_t *added)
+ * lsmi_repaired_prepare_merge does. */
+static int build_edit(struct lsm_table *table, const struct lsmi_fences *salvaged,
+                      struct base_buf *edit, uint64_t *added)
 {
     const struct lsmi_compact *c = &table->compact;
     int rc = BASE_OK;
     for (size_t i = 0; i < c->input_count && rc == BASE_OK; i++)
         rc = lsmi_edit_remove(edit, lsmi_sst_info(c->inputs[i])->id);
     if (rc == BASE_OK && c->salvage)
-        rc = lsmi_fences_edit(table, salvaged, edit);
+        rc = lsmi_fences_append_edit(table, salvaged, edit);
     if (rc == BASE_OK && c->sstable) {
         rc = lsmi_edit_add_file(edit, lsmi_sst_info(c->sstable));
         if (rc == BASE_OK)
-            rc = lsmi_repaired_merge(table->store, c->inputs, c->input_count, c->id, edit, added);
+            rc = lsmi_repaired_prepare_merge(table->store, c->inputs, c->input_count, c->id, edit,
+                                             added);
     }
     return rc;
 }
@@ -485,17 +487,17 @@ static int commit_locked(struct lsm_table *table, struct lsmi_fences *salvaged,
     if (lsmi_manifest_find(&store->manifest,
                            lsmi_sst_info(c->inputs[0])->id)) { /* else already committed */
         uint64_t added = 0;
-        rc = edit_make(table, salvaged, &edit, &added);
+        rc = build_edit(table, salvaged, &edit, &added);
         rc = rc == BASE_OK ? lsmi_manifest_commit(&store->manifest, base_buf_view(&edit), err)
                            : base_err_set(err, rc, "compaction: out of memory");
         if (rc == BASE_OK)
-            lsmi_repaired_merged(table, c->id, added);
+            lsmi_repaired_finish_merge(table, c->id, added);
     }
     base_buf_fini(&edit);
     if (rc != BASE_OK)
         return rc;
     lsmi_lock_exclusive(store);
-    struct lsmi_version *next = view_after(table->view, c);
+    struct lsmi_version *next = build_next_version(table->version, c);
     if (next) {
         for (size_t i = 0; i < c->input_count; i++)
             lsmi_sst_mark_removed(c->inputs[i]);
@@ -527,7 +529,7 @@ static int compact_commit(struct lsm_table *table, struct base_err *err)
             lsmi_sst_mark_removed(c->sstable);
     } else {
         struct lsmi_fences salvaged = {0};
-        if (c->salvage && lsmi_fences_unite(table, &c->lost, &salvaged) != BASE_OK)
+        if (c->salvage && lsmi_fences_union(table, &c->lost, &salvaged) != BASE_OK)
             rc = base_err_no_memory(err, "salvage");
         else
             rc = commit_locked(table, &salvaged, &old, err);
@@ -544,26 +546,26 @@ static int compact_commit(struct lsm_table *table, struct base_err *err)
             c->desc->desc.name, c->inputs[0]->path, c->lost.count);
     if (rc == BASE_OK && old) {
         atomic_fetch_add(&store->compactions, 1);
-        atomic_fetch_add(&store->compacted_read, c->size_in);
-        atomic_fetch_add(&table->compacted_bytes, c->size_in);
+        atomic_fetch_add(&store->compacted_read, c->input_bytes);
+        atomic_fetch_add(&table->compacted_bytes, c->input_bytes);
         uint64_t left = c->sstable ? lsmi_sst_info(c->sstable)->file_size : 0;
         atomic_fetch_add(&store->compacted_written, left);
         base_log_of(BASE_LOG_OF_lsm_compaction, store->options.log, BASE_LOG_TRACE,
                     "%s: compaction finished, %llu of %llu bytes remain", c->desc->desc.name,
-                    (unsigned long long)left, (unsigned long long)c->size_in);
+                    (unsigned long long)left, (unsigned long long)c->input_bytes);
     }
     if (rc == BASE_OK) {
         compact_reset(table);
-        lsmi_index_poke(table);
+        lsmi_index_schedule_build(table);
     }
     return rc;
 }
 
 /* The job. */
 
-static uint64_t compact_moved(struct lsm_table *table)
+static uint64_t get_bytes_processed(struct lsm_table *table)
 {
-    return lsmi_compaction_bytes_moved(table->compact.compaction);
+    return lsmi_compaction_get_bytes_read(table->compact.compaction);
 }
 
 void lsmi_compact_init(struct lsm_table *table)
@@ -576,7 +578,7 @@ void lsmi_compact_init(struct lsm_table *table)
                   [LSMI_COPY] = compact_copy,
                   [LSMI_COMMIT] = compact_commit},
         .reset = compact_reset,
-        .bytes_moved = compact_moved,
+        .bytes_moved = get_bytes_processed,
     };
     lsmi_table_job_init(&table->compact.job, table, &ops);
 }
@@ -585,25 +587,25 @@ void lsmi_compact_init(struct lsm_table *table)
  * store with nothing to compact starts no thread. */
 static bool is_compaction_due(struct lsm_table *table)
 {
-    struct lsmi_version *view = lsmi_version_acquire(table);
+    struct lsmi_version *version = lsmi_version_acquire(table);
     struct lsmi_desc *desc = lsmi_desc_acquire(table);
     size_t *chosen = NULL, count;
-    bool due = find_salvage(view) ||
-               choose_sstables(table, view, desc, &chosen, &count) != BASE_OK || count > 0;
+    bool due = find_sstable_to_salvage(version) ||
+               choose_sstables(table, version, desc, &chosen, &count) != BASE_OK || count > 0;
     free(chosen);
     lsmi_desc_release(desc);
-    lsmi_version_release(view);
+    lsmi_version_release(version);
     return due;
 }
 
-void lsmi_compact_poke(struct lsm_table *table)
+void lsmi_compact_schedule(struct lsm_table *table)
 {
     struct lsmi_table_job *job = &table->compact.job;
     pthread_mutex_lock(&table->lock);
     bool requested = job->requested > job->done || table->fences_unsaved;
     pthread_mutex_unlock(&table->lock);
     if (requested || is_compaction_due(table))
-        lsmi_table_job_poke(job);
+        lsmi_table_job_schedule(job);
 }
 
 int lsm_compact(struct lsm_store *store, struct lsm_table *table, const struct lsm_wait *wait,
@@ -620,7 +622,7 @@ int lsm_compact(struct lsm_store *store, struct lsm_table *table, const struct l
         pthread_mutex_lock(&tables[i]->lock);
         tables[i]->compact.job.requested++;
         pthread_mutex_unlock(&tables[i]->lock);
-        lsmi_compact_poke(tables[i]);
+        lsmi_compact_schedule(tables[i]);
         rc = lsmi_table_job_wait(&tables[i]->compact.job, wait, err);
     }
     if (!table) {

@@ -3,19 +3,19 @@
  *
  * The disk counts as full if a write was recently rejected for lack of space and none has succeeded
  * since, or if a flush, compaction or index build is waiting to retry after NOSPACE. A rejection
- * expires after REFUSED_LATELY_NS because clients may have stopped writing, and only the next write
+ * expires after REJECTION_EXPIRY_NS because clients may have stopped writing, and only the next write
  * can show whether the disk is still full. */
 #include "base/health/degraded.h"
 #include "base/log.h"
 #include "lsm/commitlog/commitlog.h"
 #include "lsm/store_private.h"
 
-#define REFUSED_LATELY_NS UINT64_C(30000000000)
+#define REJECTION_EXPIRY_NS UINT64_C(30000000000)
 
-static bool refused_lately(struct lsm_store *store)
+static bool has_recent_rejection(struct lsm_store *store)
 {
     uint64_t at = atomic_load(&store->refused_ns);
-    return at && lsmi_now_ns(store) - (at - 1) < REFUSED_LATELY_NS;
+    return at && lsmi_now_ns(store) - (at - 1) < REJECTION_EXPIRY_NS;
 }
 
 /* Returns true if a background job of any table last failed with `code` (BASE_OK: with any code),
@@ -24,13 +24,13 @@ static bool find_failing_job(struct lsm_store *store, int code, struct base_err 
 {
     size_t count;
     struct lsm_table **tables = lsmi_tables_snapshot(store, &count);
-    bool waits = false;
+    bool found = false;
     for (size_t i = 0; i < count; i++) {
-        waits |= lsmi_table_is_failing(tables[i], code, err);
+        found |= lsmi_table_is_failing(tables[i], code, err);
         lsmi_table_release(tables[i]);
     }
     free(tables);
-    return waits;
+    return found;
 }
 
 void lsmi_space_note_job_error(struct lsm_store *store, int rc, const struct base_err *err)
@@ -53,7 +53,7 @@ void lsmi_space_note_success(struct lsm_store *store, bool by_write)
 {
     if (by_write)
         atomic_store(&store->refused_ns, 0);
-    if (atomic_load(&store->full_logged) && !refused_lately(store) &&
+    if (atomic_load(&store->full_logged) && !has_recent_rejection(store) &&
         !find_failing_job(store, BASE_E_NOSPACE, NULL) &&
         atomic_exchange(&store->full_logged, false))
         base_logf(store->options.log, BASE_LOG_INFO, "disk space is available again");
@@ -62,7 +62,7 @@ void lsmi_space_note_success(struct lsm_store *store, bool by_write)
 void lsmi_space_get_stats(struct lsm_store *store, struct lsm_stats *stats)
 {
     stats->writes_refused_full = atomic_load(&store->refused);
-    stats->refuses_writes = refused_lately(store);
+    stats->refuses_writes = has_recent_rejection(store);
     stats->disk_full = stats->refuses_writes || find_failing_job(store, BASE_E_NOSPACE, NULL);
 }
 
@@ -75,7 +75,7 @@ void lsm_report_degraded(struct lsm_store *store, struct base_degraded *report)
     if (log.stopped)
         base_degraded_add(report, BASE_DEGRADED_STORE_STOPPED,
                           "the store stopped writing after a failed write; see the log");
-    if (refused_lately(store))
+    if (has_recent_rejection(store))
         base_degraded_add(
             report, BASE_DEGRADED_DISK_FULL,
             "the disk is full: writes are rejected until space is freed, reads continue");

@@ -14,12 +14,12 @@ struct lsmi_export {
     struct lsmi_export *next;
     atomic_int refs; /* one for the store and one for each running call */
     uint64_t number; /* identifies the export in calls */
-    struct lsm_tokens *tokens;
+    struct lsm_token_range *tokens;
     size_t token_count, file_count;
     struct lsm_sstable *files[];
 };
 
-static void release(struct lsmi_export *export)
+static void release_export(struct lsmi_export *export)
 {
     if (!export || atomic_fetch_sub(&export->refs, 1) > 1)
         return;
@@ -31,36 +31,36 @@ static void release(struct lsmi_export *export)
 
 /* Creates an export of the table's SSTables that have data in the token ranges. Returns NULL if
  * memory runs out. */
-static struct lsmi_export *export_new(struct lsm_table *table, const struct lsm_tokens *tokens,
+static struct lsmi_export *export_new(struct lsm_table *table, const struct lsm_token_range *tokens,
                                       size_t count, struct lsm_export_info *info)
 {
-    struct lsmi_version *view = lsmi_version_acquire(table);
+    struct lsmi_version *version = lsmi_version_acquire(table);
     struct lsmi_export *export =
-        calloc(1, sizeof *export + view->sstable_count * sizeof *export->files);
+        calloc(1, sizeof *export + version->sstable_count * sizeof *export->files);
     if (export)
         export->tokens = malloc((count + 1) * sizeof *tokens);
     if (export && export->tokens) {
         atomic_init(&export->refs, 1);
         memcpy(export->tokens, tokens, count * sizeof *tokens);
         export->token_count = count;
-        for (size_t i = 0; i < view->sstable_count; i++) {
-            uint64_t size = lsmi_runs_size(view->sstables[i], tokens, count);
+        for (size_t i = 0; i < version->sstable_count; i++) {
+            uint64_t size = lsmi_runs_estimate_size(version->sstables[i], tokens, count);
             if (size == 0)
                 continue;
             info->size_bytes += size;
-            export->files[export->file_count++] = lsmi_sst_acquire(view->sstables[i]);
+            export->files[export->file_count++] = lsmi_sst_acquire(version->sstables[i]);
         }
         info->files = export->file_count;
     } else {
         free(export);
         export = NULL;
     }
-    lsmi_version_release(view);
+    lsmi_version_release(version);
     return export;
 }
 
 int lsm_export_open(struct lsm_store *store, struct base_uuid table_id,
-                    const struct lsm_tokens *tokens, size_t count, const struct lsm_wait *wait,
+                    const struct lsm_token_range *tokens, size_t count, const struct lsm_wait *wait,
                     struct lsm_export_info *out, struct base_err *err)
 {
     struct lsm_table *table = lsmi_table_acquire(store, table_id);
@@ -76,7 +76,7 @@ int lsm_export_open(struct lsm_store *store, struct base_uuid table_id,
     /* A corrupt file may have been replaced meanwhile by a copy that lacks some data. The lost
      * range is then recorded as a fence (lsm/fence.h), so check again. */
     if (export && (rc = lsmi_fences_check(table, tokens, count, err)) != BASE_OK) {
-        release(export);
+        release_export(export);
         *out = (struct lsm_export_info){0};
     }
     lsmi_table_release(table);
@@ -89,21 +89,21 @@ int lsm_export_open(struct lsm_store *store, struct base_uuid table_id,
     for (const struct lsmi_export *other = store->exports; other; other = other->next)
         open++;
     if (open < EXPORTS_MAX) {
-        out->number = export->number = ++store->last_transfer;
+        out->number = export->number = ++store->last_transfer_number;
         export->next = store->exports;
         store->exports = export;
     }
     pthread_mutex_unlock(&store->transfers_lock);
     if (open < EXPORTS_MAX)
         return BASE_OK;
-    release(export);
+    release_export(export);
     *out = (struct lsm_export_info){0};
     return base_err_set(err, BASE_E_LIMIT,
                         "too many open exports (limit %d); wait for one to finish", EXPORTS_MAX);
 }
 
 /* Returns a reference to the open export with this number, or NULL. */
-static struct lsmi_export *acquire(struct lsm_store *store, uint64_t number)
+static struct lsmi_export *acquire_export(struct lsm_store *store, uint64_t number)
 {
     pthread_mutex_lock(&store->transfers_lock);
     struct lsmi_export *export = store->exports;
@@ -145,7 +145,7 @@ static int encode_cursor(uint64_t file, const struct lsmi_run_position *place, s
 int lsm_export_read(struct lsm_store *store, uint64_t number, struct base_slice at, size_t size_max,
                     struct base_buf *piece, struct base_buf *next, struct base_err *err)
 {
-    struct lsmi_export *export = acquire(store, number);
+    struct lsmi_export *export = acquire_export(store, number);
     if (!export)
         return base_err_set(err, BASE_E_NOTFOUND, "export %llu no longer exists",
                             (unsigned long long)number);
@@ -158,8 +158,8 @@ int lsm_export_read(struct lsm_store *store, uint64_t number, struct base_slice 
                  ? BASE_OK
                  : base_err_set(err, BASE_E_INVALID, "invalid export position");
     while (rc == BASE_OK && file < export->file_count && piece->len < size_max) {
-        rc = lsmi_runs_read(export->files[file], file, export->tokens, export->token_count,
-                            size_max, &place, piece, err);
+        rc = lsmi_runs_export(export->files[file], file, export->tokens, export->token_count,
+                              size_max, &place, piece, err);
         if (rc != BASE_OK || place.span < export->token_count)
             break;
         file++;
@@ -169,7 +169,7 @@ int lsm_export_read(struct lsm_store *store, uint64_t number, struct base_slice 
     if (rc == BASE_OK && file < export->file_count && encode_cursor(file, &place, next) != BASE_OK)
         rc = base_err_no_memory(err, "export");
     base_buf_fini(&key);
-    release(export);
+    release_export(export);
     return rc;
 }
 
@@ -183,7 +183,7 @@ void lsm_export_close(struct lsm_store *store, uint64_t number)
     if (export)
         *at = export->next;
     pthread_mutex_unlock(&store->transfers_lock);
-    release(export);
+    release_export(export);
 }
 
 void lsmi_exports_close(struct lsm_store *store)

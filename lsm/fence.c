@@ -88,7 +88,7 @@ void lsmi_fences_fini(struct lsmi_fences *fences)
     *fences = (struct lsmi_fences){0};
 }
 
-int lsmi_fences_unite(struct lsm_table *table, const struct lsmi_fences *lost,
+int lsmi_fences_union(struct lsm_table *table, const struct lsmi_fences *lost,
                       struct lsmi_fences *next)
 {
     *next = (struct lsmi_fences){0};
@@ -132,11 +132,11 @@ void lsmi_fences_replace(struct lsm_table *table, struct lsmi_fences *next)
     publish_fences(table);
 }
 
-static struct lsm_sstable *find_sstable(const struct lsmi_version *view, uint64_t id)
+static struct lsm_sstable *find_sstable(const struct lsmi_version *version, uint64_t id)
 {
-    for (size_t i = 0; i < view->sstable_count; i++)
-        if (lsmi_sst_info(view->sstables[i])->id == id)
-            return view->sstables[i];
+    for (size_t i = 0; i < version->sstable_count; i++)
+        if (lsmi_sst_info(version->sstables[i])->id == id)
+            return version->sstables[i];
     return NULL;
 }
 
@@ -145,7 +145,7 @@ void lsmi_fences_prune(struct lsm_table *table)
     struct lsmi_fences *pending = &table->pending;
     size_t before = pending->count;
     for (size_t i = before; i-- > 0;)
-        if (!find_sstable(table->view, pending->items[i].sstable_id))
+        if (!find_sstable(table->version, pending->items[i].sstable_id))
             pending->items[i] = pending->items[--pending->count];
     if (pending->count == before)
         return;
@@ -182,7 +182,7 @@ int lsmi_fence_error(struct lsm_store *store, const char *table_name, const stru
                         table_name, fence->first, fence->last, *path ? " in " : "", path);
 }
 
-int lsmi_fences_check(struct lsm_table *table, const struct lsm_tokens *tokens, size_t count,
+int lsmi_fences_check(struct lsm_table *table, const struct lsm_token_range *tokens, size_t count,
                       struct base_err *err)
 {
     struct lsm_fence fence;
@@ -216,14 +216,14 @@ static bool is_covered(const struct lsmi_fences *fences, const struct lsm_fence 
 }
 
 /* Implements lsmi_fence_sstable, except that it starts no job. */
-static int add_pending(struct lsm_table *table, struct lsm_sstable *sst, int64_t first,
-                       int64_t last, const struct base_err *cause)
+static int add_pending_fence(struct lsm_table *table, struct lsm_sstable *sst, int64_t first,
+                             int64_t last, const struct base_err *cause)
 {
     struct lsm_fence fence =
         lsmi_fence_make(table->id, base_key_range_from_tokens(first, last), sst->info.id);
-    int sound = LSMI_SOUND, rc = BASE_OK;
+    int sound = LSMI_INTACT, rc = BASE_OK;
     pthread_mutex_lock(&table->lock);
-    bool is_live = find_sstable(table->view, fence.sstable_id) == sst;
+    bool is_live = find_sstable(table->version, fence.sstable_id) == sst;
     bool is_new = is_live && atomic_compare_exchange_strong(&sst->health, &sound, LSMI_SUSPECT);
     if (is_live && first <= last && !is_covered(&table->pending, &fence)) {
         rc = lsmi_fences_add(table->store, &table->pending, fence);
@@ -244,16 +244,16 @@ static int add_pending(struct lsm_table *table, struct lsm_sstable *sst, int64_t
 int lsmi_fence_sstable(struct lsm_table *table, struct lsm_sstable *sst, int64_t first,
                        int64_t last, const struct base_err *cause)
 {
-    int rc = add_pending(table, sst, first, last, cause);
+    int rc = add_pending_fence(table, sst, first, last, cause);
     if (table->store->replayed)
-        lsmi_compact_poke(table);
+        lsmi_compact_schedule(table);
     return rc;
 }
 
-/* Handles a corruption report from lsmi_sst_report: fences the tokens and adds the fence's message
+/* Handles a corruption report from lsmi_sst_report_corruption: fences the tokens and adds the fence's message
  * to `err`. If there is no memory for the fence, the next read reports the block again. */
-static void handle_report(void *owner, struct lsm_sstable *sst, int64_t first, int64_t last,
-                          struct base_err *err)
+static void handle_corruption_report(void *owner, struct lsm_sstable *sst, int64_t first,
+                                     int64_t last, struct base_err *err)
 {
     struct lsm_table *table = lsmi_table_acquire(owner, sst->info.table_id);
     if (!table)
@@ -272,7 +272,7 @@ static void handle_report(void *owner, struct lsm_sstable *sst, int64_t first, i
 
 void lsmi_sstable_watch(struct lsm_store *store, struct lsm_sstable *sst)
 {
-    sst->on_corrupt = handle_report;
+    sst->on_corrupt = handle_corruption_report;
     sst->owner = store;
 }
 
@@ -285,37 +285,39 @@ struct probe {
 };
 
 /* Marks the probed SSTable as suspect and fences the tokens [first, last], if there are any. */
-static int fence_probed(struct probe *probe, int64_t first, int64_t last,
-                        const struct base_err *cause, struct base_err *err)
+static int fence_probed_tokens(struct probe *probe, int64_t first, int64_t last,
+                               const struct base_err *cause, struct base_err *err)
 {
-    int rc = add_pending(probe->table, probe->sst, first, last, cause);
+    int rc = add_pending_fence(probe->table, probe->sst, first, last, cause);
     return rc == BASE_OK ? rc : base_err_no_memory(err, "fence");
 }
 
 /* Fences the tokens of an unreadable block that the walk has skipped. */
-static int fence_loss(void *ctx, const struct base_key_range *keys, const struct base_err *cause,
-                      struct base_err *err)
+static int fence_unreadable_block(void *ctx, const struct base_key_range *keys,
+                                  const struct base_err *cause, struct base_err *err)
 {
-    return fence_probed(ctx, base_key_bound_get_token(&keys->first),
-                        base_key_bound_get_token(&keys->last), cause, err);
+    return fence_probed_tokens(ctx, base_key_bound_get_token(&keys->first),
+                               base_key_bound_get_token(&keys->last), cause, err);
 }
 
 /* Reads the blocks of a recorded pending fence again, since the file may have been restored. */
-static int probe_fence(struct lsm_table *table, const struct lsm_fence *fence, struct base_err *err)
+static int recheck_pending_fence(struct lsm_table *table, const struct lsm_fence *fence,
+                                 struct base_err *err)
 {
-    struct probe probe = {table, find_sstable(table->view, fence->sstable_id)};
+    struct probe probe = {table, find_sstable(table->version, fence->sstable_id)};
     struct lsmi_block *block = NULL;
     struct lsmi_walk walk;
     table->fences_unsaved = true;
     if (!probe.sst)
         return BASE_OK;
-    int rc = lsmi_walk_init(&walk, probe.sst, (struct lsmi_loss_sink){fence_loss, &probe}, err);
+    int rc = lsmi_walk_init(&walk, probe.sst,
+                            (struct lsmi_loss_sink){fence_unreadable_block, &probe}, err);
     walk.first = fence->first;
     walk.last = fence->last;
     while (rc == BASE_OK && (rc = lsmi_walk_next(&walk, &block, err)) == BASE_OK && block)
         lsmi_block_unpin(block);
     if (rc == BASE_OK && walk.fault.code)
-        rc = fence_probed(&probe, INT64_MAX, INT64_MIN, &walk.fault, err);
+        rc = fence_probed_tokens(&probe, INT64_MAX, INT64_MIN, &walk.fault, err);
     lsmi_walk_fini(&walk);
     return rc;
 }
@@ -324,17 +326,17 @@ int lsmi_fences_load(struct lsm_table *table, struct base_err *err)
 {
     const struct lsmi_manifest *m = &table->store->manifest;
     int rc = BASE_OK;
-    for (size_t i = 0; i < table->view->sstable_count && rc == BASE_OK; i++) {
-        struct probe probe = {table, table->view->sstables[i]};
+    for (size_t i = 0; i < table->version->sstable_count && rc == BASE_OK; i++) {
+        struct probe probe = {table, table->version->sstables[i]};
         const struct lsm_sstable_info *info = &probe.sst->info;
-        if (lsmi_sstable_health(probe.sst) != LSMI_SOUND)
-            rc = fence_probed(&probe, info->token_min, info->token_max, NULL, err);
+        if (lsmi_sstable_health(probe.sst) != LSMI_INTACT)
+            rc = fence_probed_tokens(&probe, info->token_min, info->token_max, NULL, err);
     }
     for (size_t i = 0; i < m->fence_count && rc == BASE_OK; i++) {
         if (!base_uuid_equal(m->fences[i].table_id, table->id))
             continue;
         if (m->fences[i].sstable_id)
-            rc = probe_fence(table, &m->fences[i], err);
+            rc = recheck_pending_fence(table, &m->fences[i], err);
         else if (lsmi_fences_add(table->store, &table->salvaged, m->fences[i]) != BASE_OK)
             rc = base_err_no_memory(err, "fence");
     }
@@ -344,8 +346,8 @@ int lsmi_fences_load(struct lsm_table *table, struct base_err *err)
     return rc;
 }
 
-int lsmi_fences_edit(struct lsm_table *table, const struct lsmi_fences *salvaged,
-                     struct base_buf *edit)
+int lsmi_fences_append_edit(struct lsm_table *table, const struct lsmi_fences *salvaged,
+                            struct base_buf *edit)
 {
     int rc = lsmi_edit_unfence(edit, &table->store->manifest, table->id);
     for (size_t i = 0; i < salvaged->count && rc == BASE_OK; i++)
@@ -355,7 +357,7 @@ int lsmi_fences_edit(struct lsm_table *table, const struct lsmi_fences *salvaged
         const struct lsm_fence *fence = &table->pending.items[i];
         /* The placeholder for an unreadable file has no blocks. Its fence is not recorded, because
          * the fault is found again when the table is opened. */
-        if (find_sstable(table->view, fence->sstable_id)->info.block_count)
+        if (find_sstable(table->version, fence->sstable_id)->info.block_count)
             rc = lsmi_edit_fence(edit, fence);
     }
     pthread_mutex_unlock(&table->lock);
@@ -369,10 +371,10 @@ static int commit_fences(struct lsm_table *table, const struct lsmi_fences *salv
 {
     struct base_buf edit;
     base_buf_init(&edit, (size_t)1 << 28);
-    int rc = lsmi_fences_edit(table, salvaged, &edit);
+    int rc = lsmi_fences_append_edit(table, salvaged, &edit);
     if (rc == BASE_OK && cleared)
-        rc = lsmi_repaired_cut(table, base_key_bound_get_token(&cleared->first),
-                               base_key_bound_get_token(&cleared->last), &edit);
+        rc = lsmi_repaired_remove_range(table, base_key_bound_get_token(&cleared->first),
+                                        base_key_bound_get_token(&cleared->last), &edit);
     if (rc != BASE_OK)
         base_err_no_memory(err, "fence");
     else if (edit.len)
@@ -457,17 +459,17 @@ void lsm_fences_salvage(struct lsm_store *store, struct base_uuid table_id, bool
     if (!table)
         return;
     pthread_mutex_lock(&table->lock);
-    for (size_t i = 0; i < table->view->sstable_count; i++) {
-        struct lsm_sstable *sst = table->view->sstables[i];
-        if (lsmi_sstable_health(sst) == LSMI_SOUND)
+    for (size_t i = 0; i < table->version->sstable_count; i++) {
+        struct lsm_sstable *sst = table->version->sstables[i];
+        if (lsmi_sstable_health(sst) == LSMI_INTACT)
             continue;
         if (keep)
             atomic_store(&sst->keep, true);
-        due |= atomic_exchange(&sst->health, LSMI_DOOMED) != LSMI_DOOMED;
+        due |= atomic_exchange(&sst->health, LSMI_SALVAGE_PERMITTED) != LSMI_SALVAGE_PERMITTED;
     }
     pthread_mutex_unlock(&table->lock);
     if (due && store->replayed)
-        lsmi_table_job_poke(&table->compact.job);
+        lsmi_table_job_schedule(&table->compact.job);
     lsmi_table_release(table);
 }
 
@@ -481,8 +483,8 @@ int lsmi_table_acquire_writable(struct lsm_store *store, struct base_uuid id, co
     return *out ? BASE_OK : base_err_set(err, BASE_E_NOTFOUND, "%s: no such table", operation);
 }
 
-int lsm_fence_raise(struct lsm_store *store, struct base_uuid table_id, int64_t first, int64_t last,
-                    struct base_err *err)
+int lsm_fence_add(struct lsm_store *store, struct base_uuid table_id, int64_t first, int64_t last,
+                  struct base_err *err)
 {
     struct lsm_table *table;
     if (first > last)
@@ -500,13 +502,13 @@ int lsm_fence_raise(struct lsm_store *store, struct base_uuid table_id, int64_t 
     pthread_mutex_unlock(&store->manifest_lock);
     rc = rc == BASE_OK ? lsmi_fences_save(table, err) : base_err_no_memory(err, "raise a fence");
     if (rc != BASE_OK && store->replayed)
-        lsmi_compact_poke(table);
+        lsmi_compact_schedule(table);
     lsmi_table_release(table);
     return rc;
 }
 
 /* Returns the index of the fence, or the count if there is none. */
-static size_t find_id(const struct lsmi_fences *fences, uint64_t id)
+static size_t find_fence_index(const struct lsmi_fences *fences, uint64_t id)
 {
     size_t i = 0;
     while (i < fences->count && fences->items[i].id != id)
@@ -542,16 +544,16 @@ static int clear_fence(struct lsm_table *table, uint64_t id, const struct base_k
                        struct base_err *err)
 {
     struct lsmi_fences next;
-    size_t at = find_id(&table->salvaged, id);
+    size_t at = find_fence_index(&table->salvaged, id);
     if (at == table->salvaged.count) {
         pthread_mutex_lock(&table->lock);
-        bool is_pending = find_id(&table->pending, id) < table->pending.count;
+        bool is_pending = find_fence_index(&table->pending, id) < table->pending.count;
         pthread_mutex_unlock(&table->lock);
         return is_pending ? base_err_set(err, BASE_E_BUSY, "its SSTable has not been salvaged yet")
                           : base_err_set(err, BASE_E_NOTFOUND,
                                          "the fence has changed or no longer exists");
     }
-    if (lsmi_fences_unite(table, &(struct lsmi_fences){0}, &next) != BASE_OK)
+    if (lsmi_fences_union(table, &(struct lsmi_fences){0}, &next) != BASE_OK)
         return base_err_no_memory(err, NULL);
     if (!keys)
         keys = &table->salvaged.items[at].keys;
@@ -559,7 +561,7 @@ static int clear_fence(struct lsm_table *table, uint64_t id, const struct base_k
     if (rc == BASE_OK)
         rc = commit_fences(table, &next, keys, err);
     if (rc == BASE_OK) {
-        lsmi_marks_publish(table);
+        lsmi_repair_state_publish(table);
         pthread_mutex_lock(&table->lock);
         lsmi_fences_replace(table, &next);
         pthread_mutex_unlock(&table->lock);

@@ -69,8 +69,8 @@ void lsm_fences_salvage(struct lsm_store *store, struct base_uuid table_id, bool
  * success. If only the manifest could not be written (NOSPACE, IO), the fence holds in memory and
  * is written in the background. Other errors: NOTFOUND (no such table), INVALID (first > last),
  * READONLY, NOMEM. */
-BASE_MUST int lsm_fence_raise(struct lsm_store *store, struct base_uuid table_id, int64_t first,
-                              int64_t last, struct base_err *err);
+BASE_MUST int lsm_fence_add(struct lsm_store *store, struct base_uuid table_id, int64_t first,
+                            int64_t last, struct base_err *err);
 
 /* Makes all earlier writes to the table durable, then durably removes `keys` from the salvaged
  * fence `id` and marks their tokens as unrepaired. `keys` lies within the fence; NULL means all of

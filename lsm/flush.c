@@ -26,9 +26,9 @@ static bool memtable_is_empty(struct lsmi_memtable *mt)
 }
 
 /* Installs a new active memtable for the table's current indexes. An empty memtable is replaced
- * only if `renew` is set. If the indexes changed concurrently, does nothing and sets *stale. */
-static int switch_once(struct lsm_table *table, bool renew, bool *switched, bool *stale,
-                       struct base_err *err)
+ * only if `force` is set. If the indexes changed concurrently, does nothing and sets *stale. */
+static int try_switch_memtable(struct lsm_table *table, bool force, bool *switched, bool *stale,
+                               struct base_err *err)
 {
     struct lsm_store *store = table->store;
     struct lsmi_desc *desc = lsmi_desc_acquire(table);
@@ -45,19 +45,20 @@ static int switch_once(struct lsm_table *table, bool renew, bool *switched, bool
     lsmi_lock_exclusive(store);
     rc = lsmi_apply_unapplied(store, err);
     pthread_mutex_lock(&table->lock);
-    struct lsmi_version *view = table->view;
+    struct lsmi_version *version = table->version;
     bool empty = memtable_is_empty(table->memtable);
     *stale = table->desc->desc.indexer != desc->desc.indexer;
-    if (rc == BASE_OK && !*stale && !table->dropped && !table->truncating && (!empty || renew)) {
+    if (rc == BASE_OK && !*stale && !table->dropped && !table->truncating && (!empty || force)) {
         size_t kept = empty ? 1 : 0; /* an empty memtable is dropped */
-        struct lsmi_memtable **memtables = malloc((view->memtable_count + 1) * sizeof *memtables);
+        struct lsmi_memtable **memtables =
+            malloc((version->memtable_count + 1) * sizeof *memtables);
         struct lsmi_version *next = NULL;
         if (memtables) {
             memtables[0] = fresh;
-            memcpy(memtables + 1, view->memtables + kept,
-                   (view->memtable_count - kept) * sizeof *memtables);
-            next = lsmi_version_new(memtables, view->memtable_count + 1 - kept, view->sstables,
-                                    view->sstable_count);
+            memcpy(memtables + 1, version->memtables + kept,
+                   (version->memtable_count - kept) * sizeof *memtables);
+            next = lsmi_version_new(memtables, version->memtable_count + 1 - kept,
+                                    version->sstables, version->sstable_count);
             free(memtables);
         }
         if (next) {
@@ -84,36 +85,37 @@ static int switch_once(struct lsm_table *table, bool renew, bool *switched, bool
     return rc;
 }
 
-int lsmi_table_switch(struct lsm_table *table, bool *switched, struct base_err *err)
+int lsmi_table_switch_memtable(struct lsm_table *table, bool *switched, struct base_err *err)
 {
-    bool own, stale;
-    switched = switched ? switched : &own;
+    bool ignored, stale;
+    switched = switched ? switched : &ignored;
     *switched = false;
     int rc;
     do
-        rc = switch_once(table, false, switched, &stale, err);
+        rc = try_switch_memtable(table, false, switched, &stale, err);
     while (rc == BASE_OK && stale);
     return rc;
 }
 
-int lsmi_table_renew(struct lsm_table *table, struct base_err *err)
+int lsmi_table_force_memtable_switch(struct lsm_table *table, struct base_err *err)
 {
     bool switched, stale;
     /* The indexes cannot change here, because the caller holds manifest_lock. */
-    return switch_once(table, true, &switched, &stale, err);
+    return try_switch_memtable(table, true, &switched, &stale, err);
 }
 
-uint64_t lsmi_log_low(struct lsm_store *store, const struct lsmi_memtable *except,
-                      const struct lsm_table *gone)
+uint64_t lsmi_find_oldest_needed_position(struct lsm_store *store,
+                                          const struct lsmi_memtable *except,
+                                          const struct lsm_table *except_table)
 {
     uint64_t low = lsmi_store_position(store);
     for (size_t i = 0; i < store->table_cap; i++) {
         struct lsm_table *table = store->tables[i];
-        if (!table || table == gone)
+        if (!table || table == except_table)
             continue;
         pthread_mutex_lock(&table->lock);
-        for (size_t k = 0; k < table->view->memtable_count; k++) {
-            struct lsmi_memtable *mt = table->view->memtables[k];
+        for (size_t k = 0; k < table->version->memtable_count; k++) {
+            struct lsmi_memtable *mt = table->version->memtables[k];
             if (mt != except && atomic_load(&mt->log_from) < low)
                 low = atomic_load(&mt->log_from);
         }
@@ -157,7 +159,7 @@ void lsmi_flush_randomize_threshold(struct lsm_store *store)
 {
     uint64_t half = store->options.memtable_size_max / 2, spread = half / 4;
     uint64_t above = base_random_u64(store->options.random) % (spread + 1);
-    atomic_store(&store->flush_at, half - spread / 2 + above);
+    atomic_store(&store->flush_threshold, half - spread / 2 + above);
 }
 
 void lsmi_flush_for_space(struct lsm_store *store)
@@ -167,7 +169,7 @@ void lsmi_flush_for_space(struct lsm_store *store)
     for (int i = 0; i < 64; i++) { /* only a safety bound: every iteration makes progress */
         uint64_t used = atomic_load(&store->memtable_bytes),
                  flushing = atomic_load(&store->flushing_bytes);
-        bool memory = used > flushing && used - flushing > atomic_load(&store->flush_at);
+        bool memory = used > flushing && used - flushing > atomic_load(&store->flush_threshold);
         bool log =
             store->replayed && lsmi_log_size(store->log) > store->options.commitlog_total_size;
         struct lsm_table *table = memory ? choose_table(store, false)
@@ -176,7 +178,7 @@ void lsmi_flush_for_space(struct lsm_store *store)
         if (!table)
             break;
         bool switched;
-        int rc = lsmi_table_switch(table, &switched, NULL);
+        int rc = lsmi_table_switch_memtable(table, &switched, NULL);
         lsmi_table_release(table);
         if (rc != BASE_OK || !switched)
             break;
@@ -207,8 +209,8 @@ static void flush_reset(struct lsm_table *table)
     f->sstable = NULL;
     f->memtable = NULL;
     f->in_partition = false;
-    lsmi_version_release(f->view);
-    f->view = NULL;
+    lsmi_version_release(f->version);
+    f->version = NULL;
     f->job.phase = LSMI_PICK;
 }
 
@@ -247,12 +249,12 @@ static int writer_open(struct lsm_table *table, uint64_t partitions, struct base
 static int flush_pick(struct lsm_table *table, struct base_err *err)
 {
     struct lsmi_flush *f = &table->flush;
-    f->view = lsmi_version_acquire(table);
-    if (f->view->memtable_count == 1) {
+    f->version = lsmi_version_acquire(table);
+    if (f->version->memtable_count == 1) {
         flush_reset(table);
         return BASE_OK;
     }
-    f->memtable = f->view->memtables[f->view->memtable_count - 1];
+    f->memtable = f->version->memtables[f->version->memtable_count - 1];
     uint64_t partitions, rows;
     lsmi_memtable_count(f->memtable, &partitions, &rows);
     f->cmd = BASE_READ_INIT;
@@ -342,20 +344,21 @@ static int flush_finish(struct lsm_table *table, struct base_err *err)
 
 /* Returns a copy of the version with the new SSTable in place of the flushed memtable, or NULL if
  * memory runs out. */
-static struct lsmi_version *view_after(const struct lsmi_version *view, const struct lsmi_flush *f)
+static struct lsmi_version *build_next_version(const struct lsmi_version *version,
+                                               const struct lsmi_flush *f)
 {
-    size_t n = view->memtable_count, m = view->sstable_count;
+    size_t n = version->memtable_count, m = version->sstable_count;
     struct lsmi_memtable **memtables = malloc(n * sizeof *memtables);
     struct lsm_sstable **sstables = malloc((m + 1) * sizeof *sstables);
     struct lsmi_version *next = NULL;
     if (memtables && sstables) {
         size_t kept = 0;
         for (size_t i = 0; i < n; i++)
-            if (view->memtables[i] != f->memtable)
-                memtables[kept++] = view->memtables[i];
+            if (version->memtables[i] != f->memtable)
+                memtables[kept++] = version->memtables[i];
         BASE_ASSERT(kept == n - 1);
         if (m)
-            memcpy(sstables, view->sstables, m * sizeof *sstables);
+            memcpy(sstables, version->sstables, m * sizeof *sstables);
         if (f->sstable)
             sstables[m++] = f->sstable;
         next = lsmi_version_new(memtables, kept, sstables, m);
@@ -367,7 +370,7 @@ static struct lsmi_version *view_after(const struct lsmi_version *view, const st
 
 /* Builds the manifest edit that adds the SSTable, advances the table's replay position, and records
  * that the commit log is needed from position `low` on. */
-static int edit_make(struct lsm_table *table, uint64_t low, struct base_buf *edit)
+static int build_edit(struct lsm_table *table, uint64_t low, struct base_buf *edit)
 {
     const struct lsmi_flush *f = &table->flush;
     int rc = lsmi_edit_flushed(edit, table->id, f->memtable->log_upto);
@@ -377,7 +380,7 @@ static int edit_make(struct lsm_table *table, uint64_t low, struct base_buf *edi
 }
 
 /* Installs the version `next` and removes the flushed memtable from the memory accounting. */
-static void flush_swap(struct lsm_table *table, struct lsmi_version *next)
+static void install_version(struct lsm_table *table, struct lsmi_version *next)
 {
     struct lsm_store *store = table->store;
     struct lsmi_flush *f = &table->flush;
@@ -397,15 +400,15 @@ static void flush_swap(struct lsm_table *table, struct lsmi_version *next)
 static bool is_memtable_live(struct lsm_table *table, const struct lsmi_memtable *mt)
 {
     pthread_mutex_lock(&table->lock);
-    bool there = false;
-    for (size_t i = 0; i < table->view->memtable_count && !table->dropped; i++)
-        there |= table->view->memtables[i] == mt;
+    bool found = false;
+    for (size_t i = 0; i < table->version->memtable_count && !table->dropped; i++)
+        found |= table->version->memtables[i] == mt;
     pthread_mutex_unlock(&table->lock);
-    return there;
+    return found;
 }
 
 /* Syncs the log, commits the manifest edit, installs the new version and releases the log space. */
-static int commit(struct lsm_table *table, struct base_err *err)
+static int commit_sstable(struct lsm_table *table, struct base_err *err)
 {
     struct lsm_store *store = table->store;
     struct lsmi_flush *f = &table->flush;
@@ -432,11 +435,11 @@ static int commit(struct lsm_table *table, struct base_err *err)
             lsmi_sst_mark_removed(f->sstable);
     } else {
         lsmi_lock_exclusive(store);
-        low = lsmi_log_low(store, f->memtable, NULL);
+        low = lsmi_find_oldest_needed_position(store, f->memtable, NULL);
         lsmi_unlock_exclusive(store);
         /* A version's SSTables change only under manifest_lock, but memtables may be added until
          * the swap, so the new version is built only then. */
-        rc = edit_make(table, low, &edit);
+        rc = build_edit(table, low, &edit);
         if (rc != BASE_OK)
             base_err_set(err, rc, "flush: out of memory");
         bool committed = f->sstable && lsmi_manifest_find(&store->manifest, f->id);
@@ -446,9 +449,9 @@ static int commit(struct lsm_table *table, struct base_err *err)
             /* The edit is durable. If the new version cannot be allocated, the step is retried, and
              * `committed` then skips the commit. */
             lsmi_lock_exclusive(store);
-            next = view_after(table->view, f);
+            next = build_next_version(table->version, f);
             if (next)
-                flush_swap(table, next);
+                install_version(table, next);
             lsmi_unlock_exclusive(store);
             if (next && f->sstable)
                 lsmi_index_prune(table, f->sstable);
@@ -504,15 +507,15 @@ static int flush_index(struct lsm_table *table, struct base_err *err)
 
 static int flush_commit(struct lsm_table *table, struct base_err *err)
 {
-    int rc = commit(table, err);
+    int rc = commit_sstable(table, err);
     if (rc == BASE_OK) {
         flush_reset(table);
         pthread_mutex_lock(&table->lock);
         table->compact.job.requested += table->clean_after_flush;
         table->clean_after_flush = false;
         pthread_mutex_unlock(&table->lock);
-        lsmi_compact_poke(table);
-        lsmi_index_poke(table);
+        lsmi_compact_schedule(table);
+        lsmi_index_schedule_build(table);
     }
     return rc;
 }
@@ -539,7 +542,7 @@ int lsm_flush(struct lsm_store *store, struct lsm_table *table, const struct lsm
         return base_err_no_memory(err, "flush");
     int rc = BASE_OK;
     for (size_t i = 0; i < count && rc == BASE_OK; i++)
-        rc = lsmi_table_switch(tables[i], NULL, err);
+        rc = lsmi_table_switch_memtable(tables[i], NULL, err);
     for (size_t i = 0; i < count && rc == BASE_OK; i++)
         rc = lsmi_table_job_wait(&tables[i]->flush.job, wait, err);
     if (!table) {

@@ -14,14 +14,14 @@ struct lsmi_import {
     struct lsmi_import *next;
     uint64_t number;
     struct lsm_table *table; /* holds a reference */
-    struct lsm_tokens *tokens;
+    struct lsm_token_range *tokens;
     size_t token_count;
     struct lsmi_sst_writer *writer; /* NULL between files */
     uint64_t id, file;              /* the current file's local id and its number at the sender */
-    struct lsmi_runs_in in;         /* validates the blocks of the current file */
-    /* `failed`: an error occurred, so the import can only be closed. `named`: the manifest may
+    struct lsmi_run_importer in;    /* validates the blocks of the current file */
+    /* `failed`: an error occurred, so the import can only be closed. `may_be_committed`: the manifest may
      * reference the files, so they must not be removed. */
-    bool failed, named;
+    bool failed, may_be_committed;
     struct lsm_sstable **sstables; /* the finished files */
     size_t count, cap;
 };
@@ -29,9 +29,9 @@ struct lsmi_import {
 static void import_free(struct lsmi_import *import)
 {
     lsmi_sst_writer_abort(import->writer);
-    lsmi_runs_in_fini(&import->in);
+    lsmi_run_importer_fini(&import->in);
     for (size_t i = 0; i < import->count; i++) {
-        if (!import->named)
+        if (!import->may_be_committed)
             lsmi_sst_mark_removed(import->sstables[i]);
         lsmi_sst_release(import->sstables[i]);
     }
@@ -42,7 +42,7 @@ static void import_free(struct lsmi_import *import)
 }
 
 int lsm_import_open(struct lsm_store *store, struct base_uuid table_id,
-                    const struct lsm_tokens *tokens, size_t count, uint64_t *number,
+                    const struct lsm_token_range *tokens, size_t count, uint64_t *number,
                     struct base_err *err)
 {
     struct lsm_table *table = lsmi_table_acquire(store, table_id);
@@ -60,9 +60,9 @@ int lsm_import_open(struct lsm_store *store, struct base_uuid table_id,
     memcpy(import->tokens, tokens, count * sizeof *tokens);
     import->token_count = count;
     import->table = table;
-    lsmi_runs_in_init(&import->in, import->tokens, count);
+    lsmi_run_importer_init(&import->in, import->tokens, count);
     pthread_mutex_lock(&store->transfers_lock);
-    *number = import->number = ++store->last_transfer;
+    *number = import->number = ++store->last_transfer_number;
     import->next = store->imports;
     store->imports = import;
     pthread_mutex_unlock(&store->transfers_lock);
@@ -104,8 +104,8 @@ static int begin_file(struct lsmi_import *import, uint64_t file, struct base_err
     import->id = params.id;
     int rc = lsmi_sst_writer_open(&params, &import->writer, err);
     lsmi_desc_release(desc);
-    lsmi_runs_in_fini(&import->in);
-    lsmi_runs_in_init(&import->in, import->tokens, import->token_count);
+    lsmi_run_importer_fini(&import->in);
+    lsmi_run_importer_init(&import->in, import->tokens, import->token_count);
     import->file = file;
     return rc;
 }
@@ -143,7 +143,7 @@ static int import_piece(struct lsmi_import *import, struct base_slice piece, str
     int rc = BASE_OK;
     while (rc == BASE_OK && base_reader_left(&in)) {
         struct lsmi_run run;
-        rc = lsmi_run_get(&in, &run, err);
+        rc = lsmi_run_decode(&in, &run, err);
         if (rc == BASE_OK && import->writer && run.file != import->file)
             rc = end_file(import, err);
         if (rc == BASE_OK && !import->writer)
@@ -154,8 +154,8 @@ static int import_piece(struct lsmi_import *import, struct base_slice piece, str
     return rc;
 }
 
-int lsm_import_take(struct lsm_store *store, uint64_t number, struct base_slice piece,
-                    struct base_err *err)
+int lsm_import_add_piece(struct lsm_store *store, uint64_t number, struct base_slice piece,
+                         struct base_err *err)
 {
     struct lsmi_import *import = get_import(store, number, err);
     if (!import)
@@ -170,7 +170,7 @@ int lsm_import_take(struct lsm_store *store, uint64_t number, struct base_slice 
 
 /* Committing. */
 
-static int edit_make(const struct lsmi_import *import, struct base_buf *edit)
+static int build_edit(const struct lsmi_import *import, struct base_buf *edit)
 {
     int rc = BASE_OK;
     for (size_t i = 0; i < import->count && rc == BASE_OK; i++)
@@ -187,20 +187,20 @@ static int compare_ids(const void *a, const void *b)
 
 /* Returns a copy of the version with the imported SSTables added, or NULL if memory runs out. The
  * caller holds switch_lock. */
-static struct lsmi_version *view_after(const struct lsmi_version *view,
-                                       const struct lsmi_import *import)
+static struct lsmi_version *build_next_version(const struct lsmi_version *version,
+                                               const struct lsmi_import *import)
 {
-    size_t n = view->sstable_count;
+    size_t n = version->sstable_count;
     struct lsm_sstable **sstables = malloc((n + import->count) * sizeof *sstables);
     if (!sstables)
         return NULL;
     if (n)
-        memcpy(sstables, view->sstables, n * sizeof *sstables);
+        memcpy(sstables, version->sstables, n * sizeof *sstables);
     memcpy(sstables + n, import->sstables, import->count * sizeof *sstables);
     n += import->count;
     qsort(sstables, n, sizeof *sstables, compare_ids);
     struct lsmi_version *next =
-        lsmi_version_new(view->memtables, view->memtable_count, sstables, n);
+        lsmi_version_new(version->memtables, version->memtable_count, sstables, n);
     free(sstables);
     return next;
 }
@@ -218,8 +218,8 @@ static int commit_locked(struct lsmi_import *import, struct lsmi_version **old,
     base_buf_init(&edit, (size_t)1 << 24);
     int rc = BASE_OK;
     if (!lsmi_manifest_find(&store->manifest, lsmi_sst_info(import->sstables[0])->id)) {
-        rc = edit_make(import, &edit);
-        import->named |= rc == BASE_OK;
+        rc = build_edit(import, &edit);
+        import->may_be_committed |= rc == BASE_OK;
         rc = rc == BASE_OK ? lsmi_manifest_commit(&store->manifest, base_buf_view(&edit), err)
                            : base_err_no_memory(err, "import");
     } /* else an earlier attempt committed the edit but could not allocate the version */
@@ -227,7 +227,7 @@ static int commit_locked(struct lsmi_import *import, struct lsmi_version **old,
     if (rc != BASE_OK)
         return rc;
     lsmi_lock_exclusive(store);
-    struct lsmi_version *next = view_after(table->view, import);
+    struct lsmi_version *next = build_next_version(table->version, import);
     if (next) {
         pthread_mutex_lock(&table->lock);
         *old = lsmi_version_swap(table, next);
@@ -264,8 +264,8 @@ int lsm_import_commit(struct lsm_store *store, uint64_t number, uint64_t epoch,
     base_trace(store->options.log, "imported %zu SSTables", import->count);
     struct lsm_table *table = import->table;
     if (import->count) {
-        lsmi_compact_poke(table);
-        lsmi_index_poke(table);
+        lsmi_compact_schedule(table);
+        lsmi_index_schedule_build(table);
     }
     lsm_import_close(store, number);
     return BASE_OK;

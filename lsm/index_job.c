@@ -29,20 +29,20 @@ static bool needs_index_build(struct lsm_sstable *sst, const struct base_indexer
 
 /* Returns the largest intact SSTable that lacks an index, or NULL. Taking the largest first quickly
  * covers half of the table, at which point reads start to use the index (read_by_index.c). */
-static struct lsm_sstable *find_missing(const struct lsmi_version *view,
-                                        const struct base_indexer *indexer)
+static struct lsm_sstable *find_unindexed_sstable(const struct lsmi_version *version,
+                                                  const struct base_indexer *indexer)
 {
     struct lsm_sstable *largest = NULL;
-    for (size_t i = 0; i < view->sstable_count; i++) {
-        struct lsm_sstable *sst = view->sstables[i];
+    for (size_t i = 0; i < version->sstable_count; i++) {
+        struct lsm_sstable *sst = version->sstables[i];
         bool larger = !largest || lsmi_sst_info(sst)->file_size > lsmi_sst_info(largest)->file_size;
-        if (larger && lsmi_sstable_health(sst) == LSMI_SOUND && needs_index_build(sst, indexer))
+        if (larger && lsmi_sstable_health(sst) == LSMI_INTACT && needs_index_build(sst, indexer))
             largest = sst;
     }
     return largest;
 }
 
-static bool is_wanted(void *ctx, uint32_t index_id)
+static bool is_index_missing(void *ctx, uint32_t index_id)
 {
     return !lsmi_component_exists(ctx, index_id);
 }
@@ -60,25 +60,25 @@ static void job_reset(struct lsm_table *table)
     lsmi_index_build_close(j->build);
     j->build = NULL;
     j->sst = NULL;
-    lsmi_version_release(j->view);
-    j->view = NULL;
+    lsmi_version_release(j->version);
+    j->version = NULL;
     lsmi_desc_release(j->desc);
     j->desc = NULL;
     j->job.phase = LSMI_PICK;
     pthread_mutex_lock(&table->lock);
-    table->index_sst = 0;
+    table->indexing_sstable_id = 0;
     table->index_job.job.fraction = 0;
     pthread_mutex_unlock(&table->lock);
 }
 
 /* Chooses an SSTable that lacks an index, if there is one, and opens its scan and the build. */
-static int pick(struct lsm_table *table, struct base_err *err)
+static int pick_sstable(struct lsm_table *table, struct base_err *err)
 {
     struct lsm_store *store = table->store;
     struct lsmi_index_job *j = &table->index_job;
-    j->view = lsmi_version_acquire(table);
+    j->version = lsmi_version_acquire(table);
     j->desc = lsmi_desc_acquire(table);
-    j->sst = find_missing(j->view, j->desc->desc.indexer);
+    j->sst = find_unindexed_sstable(j->version, j->desc->desc.indexer);
     if (!j->sst)
         return BASE_OK;
     const struct lsm_sstable_info *info = lsmi_sst_info(j->sst);
@@ -97,7 +97,7 @@ static int pick(struct lsm_table *table, struct base_err *err)
                 .bloom_fp_chance = desc->bloom_fp_chance},
         .dir = dir,
         .indexer = desc->indexer,
-        .wanted = is_wanted,
+        .wanted = is_index_missing,
         .ctx = j->sst,
         .memory_max = store->options.index_build_size_max,
     };
@@ -111,14 +111,14 @@ static int pick(struct lsm_table *table, struct base_err *err)
     if (rc == BASE_OK)
         j->job.phase = LSMI_COPY;
     pthread_mutex_lock(&table->lock);
-    table->index_sst = info->id;
+    table->indexing_sstable_id = info->id;
     table->index_job.job.fraction = 0;
     pthread_mutex_unlock(&table->lock);
     return rc;
 }
 
 /* Passes about LSMI_STEP_BYTES of the SSTable's rows to the build. */
-static int scan(struct lsm_table *table, struct base_err *err)
+static int scan_rows(struct lsm_table *table, struct base_err *err)
 {
     struct lsmi_index_job *j = &table->index_job;
     struct base_source *source = &j->source.source;
@@ -154,7 +154,7 @@ static int scan(struct lsm_table *table, struct base_err *err)
 }
 
 /* Runs one step of writing the index files, and attaches them to the SSTable after the last one. */
-static int finish(struct lsm_table *table, struct base_err *err)
+static int finish_build(struct lsm_table *table, struct base_err *err)
 {
     struct lsmi_index_job *j = &table->index_job;
     bool done;
@@ -174,7 +174,7 @@ static int finish(struct lsm_table *table, struct base_err *err)
 
 /* The job. */
 
-static uint64_t bytes_read(struct lsm_table *table)
+static uint64_t get_bytes_read(struct lsm_table *table)
 {
     return lsmi_sst_source_position(&table->index_job.source);
 }
@@ -184,25 +184,25 @@ void lsmi_index_job_init(struct lsm_table *table)
     static const struct lsmi_table_job_ops ops = {
         .name = "index build",
         .lane = BASE_LANE_COMPACT,
-        .steps = {[LSMI_PICK] = pick, [LSMI_COPY] = scan, [LSMI_INDEX] = finish},
+        .steps = {[LSMI_PICK] = pick_sstable, [LSMI_COPY] = scan_rows, [LSMI_INDEX] = finish_build},
         .reset = job_reset,
-        .bytes_moved = bytes_read,
+        .bytes_moved = get_bytes_read,
     };
     lsmi_table_job_init(&table->index_job.job, table, &ops);
 }
 
-void lsmi_index_poke(struct lsm_table *table)
+void lsmi_index_schedule_build(struct lsm_table *table)
 {
     struct lsmi_desc *desc = lsmi_desc_acquire(table);
     bool due = false;
     if (desc->desc.indexer) {
-        struct lsmi_version *view = lsmi_version_acquire(table);
-        due = find_missing(view, desc->desc.indexer) != NULL;
-        lsmi_version_release(view);
+        struct lsmi_version *version = lsmi_version_acquire(table);
+        due = find_unindexed_sstable(version, desc->desc.indexer) != NULL;
+        lsmi_version_release(version);
     }
     lsmi_desc_release(desc);
     if (due)
-        lsmi_table_job_poke(&table->index_job.job);
+        lsmi_table_job_schedule(&table->index_job.job);
 }
 
 /* Components of a table. */
@@ -221,28 +221,28 @@ void lsmi_index_report_corrupt(struct lsm_table *table, struct lsm_sstable *sst,
     base_logf(table->store->options.log, BASE_LOG_ERROR,
               "index file %s is missing or corrupt and will be rebuilt", component->path);
     lsmi_component_drop(sst, component);
-    lsmi_index_poke(table);
+    lsmi_index_schedule_build(table);
 }
 
 /* Removing orphaned index files. */
 
-struct cleaning {
+struct orphan_scan {
     struct lsm_store *store;
     int rc;
     struct base_err *err;
 };
 
 /* Removes the file `name` if it is an index file whose SSTable or index no longer exists. */
-static int clean_one(void *ctx, const char *name)
+static int remove_if_orphaned(void *ctx, const char *name)
 {
-    struct cleaning *c = ctx;
+    struct orphan_scan *c = ctx;
     uint64_t sstable_id;
     uint32_t index_id;
     if (!lsmi_index_name_parse(name, &sstable_id, &index_id))
         return 0;
     const struct lsmi_manifest_sstable *sst = lsmi_manifest_find(&c->store->manifest, sstable_id);
     struct lsm_table *table = sst ? lsmi_table_lookup(c->store, sst->table_id) : NULL;
-    bool known = table && lsmi_indexer_has(table->desc->desc.indexer, index_id);
+    bool known = table && lsmi_indexer_has_index(table->desc->desc.indexer, index_id);
     if (known)
         return 0;
     char path[LSMI_PATH_MAX], dir[LSMI_PATH_MAX];
@@ -255,12 +255,12 @@ static int clean_one(void *ctx, const char *name)
     return c->rc != BASE_OK;
 }
 
-int lsmi_index_clean(struct lsm_store *store, struct base_err *err)
+int lsmi_index_remove_orphans(struct lsm_store *store, struct base_err *err)
 {
     char dir[LSMI_PATH_MAX];
-    struct cleaning c = {store, BASE_OK, err};
+    struct orphan_scan c = {store, BASE_OK, err};
     lsmi_sstable_dir(store, dir);
-    int rc = base_fs_list(store->options.fs, dir, clean_one, &c, err);
+    int rc = base_fs_list(store->options.fs, dir, remove_if_orphaned, &c, err);
     return rc == BASE_OK ? c.rc : rc;
 }
 
@@ -269,25 +269,25 @@ int lsmi_index_clean(struct lsm_store *store, struct base_err *err)
 size_t lsm_table_get_index_stats(struct lsm_table *table, struct lsm_index_stats *stats, size_t max)
 {
     struct lsmi_desc *desc = lsmi_desc_acquire(table);
-    struct lsmi_version *view = lsmi_version_acquire(table);
+    struct lsmi_version *version = lsmi_version_acquire(table);
     const struct base_indexer *indexer = desc->desc.indexer;
     size_t count = indexer ? base_indexer_count(indexer) : 0;
     pthread_mutex_lock(&table->lock);
-    uint64_t in_flight = table->index_sst;
+    uint64_t in_flight = table->indexing_sstable_id;
     double fraction = table->index_job.job.fraction;
     bool posted = table->index_job.job.posted;
     pthread_mutex_unlock(&table->lock);
     for (size_t i = 0; i < count && i < max; i++) {
         struct lsm_index_stats *s = &stats[i];
         *s = (struct lsm_index_stats){.id = base_indexer_id(indexer, i),
-                                      .sstable_count = view->sstable_count};
+                                      .sstable_count = version->sstable_count};
         bool memtables = true;
-        for (size_t k = 0; k < view->memtable_count; k++)
-            memtables &= lsmi_memtable_size(view->memtables[k]) == 0 ||
-                         lsmi_indexer_has(view->memtables[k]->indexer, s->id);
-        for (size_t k = 0; k < view->sstable_count; k++) {
-            const struct lsm_sstable_info *info = lsmi_sst_info(view->sstables[k]);
-            struct lsm_sstable *component = lsmi_component_find(view->sstables[k], s->id);
+        for (size_t k = 0; k < version->memtable_count; k++)
+            memtables &= lsmi_memtable_size(version->memtables[k]) == 0 ||
+                         lsmi_indexer_has_index(version->memtables[k]->indexer, s->id);
+        for (size_t k = 0; k < version->sstable_count; k++) {
+            const struct lsm_sstable_info *info = lsmi_sst_info(version->sstables[k]);
+            struct lsm_sstable *component = lsmi_component_find(version->sstables[k], s->id);
             s->bytes_total += info->file_size;
             if (component) {
                 s->sstables_built++;
@@ -303,7 +303,7 @@ size_t lsm_table_get_index_stats(struct lsm_table *table, struct lsm_index_stats
         s->is_building = posted && s->sstables_built < s->sstable_count;
         s->fraction = s->bytes_total ? (double)s->bytes_done / (double)s->bytes_total : 1;
     }
-    lsmi_version_release(view);
+    lsmi_version_release(version);
     lsmi_desc_release(desc);
     return count;
 }
@@ -312,7 +312,7 @@ size_t lsm_table_get_tasks(struct lsm_table *table, struct lsm_task tasks[LSM_TA
 {
     size_t n = 0;
     pthread_mutex_lock(&table->lock);
-    uint64_t in_flight = table->index_sst;
+    uint64_t in_flight = table->indexing_sstable_id;
     bool building = table->index_job.job.posted;
     double fraction = table->index_job.job.fraction;
     if (table->verification.total)
@@ -326,18 +326,18 @@ size_t lsm_table_get_tasks(struct lsm_table *table, struct lsm_task tasks[LSM_TA
     if (!building)
         return n;
     struct lsmi_desc *desc = lsmi_desc_acquire(table);
-    struct lsmi_version *view = lsmi_version_acquire(table);
+    struct lsmi_version *version = lsmi_version_acquire(table);
     struct lsm_task task = {.kind = LSM_TASK_INDEX_BUILD};
-    for (size_t i = 0; i < view->sstable_count; i++) {
-        const struct lsm_sstable_info *info = lsmi_sst_info(view->sstables[i]);
-        bool done = !needs_index_build(view->sstables[i], desc->desc.indexer);
+    for (size_t i = 0; i < version->sstable_count; i++) {
+        const struct lsm_sstable_info *info = lsmi_sst_info(version->sstables[i]);
+        bool done = !needs_index_build(version->sstables[i], desc->desc.indexer);
         task.total += info->file_size;
         task.sstables += !done;
         task.completed += done                    ? info->file_size
                           : info->id == in_flight ? (uint64_t)(fraction * (double)info->file_size)
                                                   : 0;
     }
-    lsmi_version_release(view);
+    lsmi_version_release(version);
     lsmi_desc_release(desc);
     if (task.sstables)
         tasks[n++] = task;

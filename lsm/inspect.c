@@ -32,14 +32,14 @@ int lsm_records_visit(struct base_fs *fs, const char *path,
     struct base_slice bytes;
     int rc = lsmi_record_file_open(&file, fs, path, err);
     if (rc == BASE_OK)
-        rc = lsmi_record_file_bytes(&file, 0, 64, &bytes, err);
+        rc = lsmi_record_file_read_bytes(&file, 0, 64, &bytes, err);
     if (rc == BASE_OK) {
         struct base_slice magic = base_slice(bytes.data, bytes.len < 8 ? bytes.len : 8);
         head.kind = bytes.len == 64 ? lsm_file_kind(magic, (struct base_slice){0}) : LSM_FILE_OTHER;
         if (head.kind == LSM_FILE_SEGMENT)
-            lsmi_segment_head(bytes, &head);
+            lsmi_segment_inspect_header(bytes, &head);
         else if (head.kind == LSM_FILE_MANIFEST)
-            lsmi_manifest_head(bytes, parse_manifest_number(path), &head);
+            lsmi_manifest_decode_header(bytes, parse_manifest_number(path), &head);
         else
             rc = base_err_set(err, BASE_E_CORRUPT,
                               "%s: neither a commit log segment nor a manifest", path);

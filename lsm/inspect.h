@@ -35,7 +35,7 @@ enum lsm_edit_kind {
     LSM_EDIT_FENCE = 16,   /* number (SSTable id if pending, else 0), table, first, last, keys */
     LSM_EDIT_UNFENCE = 17, /* table: all of its fences are removed */
     /* The kinds from here on carry a payload in `more`, so a reader can skip unknown ones. */
-    LSM_EDIT_LATER = 64,    /* any unknown kind, written by a later release */
+    LSM_EDIT_UNKNOWN = 64,  /* any unknown kind, written by a later release */
     LSM_EDIT_REPAIRED = 65, /* number (SSTable id), more (repair time, token ranges) */
     LSM_EDIT_BOUNDS = 80,   /* number (SSTable id), first, last */
 };
@@ -45,7 +45,7 @@ struct lsm_edit {
     struct base_uuid table;
     int64_t first, last; /* tokens, inclusive */
     struct base_key_range keys;
-    /* The undecoded payload of the kinds from LSM_EDIT_LATER on. It points into the edit. */
+    /* The undecoded payload of the kinds from LSM_EDIT_UNKNOWN on. It points into the edit. */
     struct base_slice more;
 };
 /* Decodes the next change of an edit. Returns false if it is corrupt or belongs to another format

@@ -84,9 +84,9 @@ struct lsm_table_desc lsm_table_desc(struct base_uuid id, const char *name);
 /* Converts CQL's `compaction` map into a strategy and its options, using defaults for missing
  * options. An unsupported class falls back to size-tiered compaction, which affects when and how
  * much is merged but never the result of a read. */
-void lsm_compaction_from(const struct base_options *options, struct lsm_compaction *out);
+void lsm_compaction_parse_options(const struct base_options *options, struct lsm_compaction *out);
 /* Returns a pointer to the named option, or NULL if the strategy has no such option. */
-double *lsm_compaction_option(struct lsm_compaction *compaction, const char *name);
+double *lsm_compaction_find_option(struct lsm_compaction *compaction, const char *name);
 
 /* Opens a store: reads the manifest and removes the files that it does not reference. The commit
  * log is not replayed until lsm_replay. Returns CORRUPT, with the file and offset in the message,
@@ -138,7 +138,7 @@ BASE_MUST int lsm_replay(struct lsm_store *store, struct base_err *err);
 BASE_MUST int lsm_catch_up(struct lsm_store *store, struct base_err *err);
 /* Stops the background jobs and closes the store. First flushes the tables that have unlogged
  * writes, or all tables if the next replay would read more than `flush_over_bytes`. Returns BUSY
- * and leaves the store open if a source from lsm_read still pins data (see lsm_read_park). After
+ * and leaves the store open if a source from lsm_read still pins data (see lsm_read_release_pins). After
  * any other error the store is closed; IO means that the latest writes may not be durable. */
 BASE_MUST int lsm_close(struct lsm_store *store, uint64_t flush_over_bytes, struct base_err *err);
 /* Performs the flush of lsm_close while the store is still in use, so that a following close is
@@ -181,7 +181,7 @@ BASE_MUST int lsm_sync(struct lsm_store *store, struct base_err *err);
 /* Opens a source (a partition iterator, base/row/merge.h) over a snapshot of the table. It merges
  * every memtable and SSTable that may hold data for `cmd`, and returns tombstones only with
  * `keep_tombstones`. The source pins what it reads and is not thread-safe. `cmd` and everything it
- * points to must stay valid until the source is closed or passed to lsm_read_park.
+ * points to must stay valid until the source is closed or passed to lsm_read_release_pins.
  *
  * The `extra` sources (an open transaction's writes) are merged in. The call takes ownership of
  * them, even on failure. `reuse` is NULL or a source from an earlier lsm_read of any table; that
@@ -198,8 +198,8 @@ BASE_MUST int lsm_read(struct lsm_table *table, const struct base_read *cmd, boo
  * results in counts[0..filter_count). UINT64_MAX means that no index serves the filter or that too
  * little of it is built. The estimates reflect this node's current data. They only serve to choose
  * among indexes and do not affect correctness. */
-BASE_MUST int lsm_index_counts(struct lsm_table *table, const struct base_read *cmd,
-                               uint64_t *counts, struct base_err *err);
+BASE_MUST int lsm_index_estimate_rows(struct lsm_table *table, const struct base_read *cmd,
+                                      uint64_t *counts, struct base_err *err);
 /* lsm_read_may_wait returns whether a read may block on the disk. It returns false only for a
  * single-row read that memtables and cached blocks can serve. The result is a hint for event loops.
  * Never blocks. [loop] */
@@ -208,7 +208,7 @@ bool lsm_read_may_wait(struct lsm_table *table, const struct base_read *cmd);
 /* Releases everything that a source from lsm_read pins (memtables, SSTables, blocks, extra sources)
  * but keeps its memory, so that it can be passed as `reuse` to a later lsm_read. The source returns
  * no more data afterwards. close() frees it. */
-void lsm_read_park(struct base_source *source);
+void lsm_read_release_pins(struct base_source *source);
 
 /* An overlay holds uncommitted mutations of any number of tables, so that their writer can read
  * them. A read returns only the rows of cmd->table_id. It is not thread-safe. */
@@ -219,7 +219,7 @@ BASE_MUST int lsm_overlay_apply(struct lsm_overlay *overlay, struct base_slice m
                                 struct base_err *err);
 /* Returns a savepoint. lsm_overlay_rollback undoes everything applied after it; sources that were
  * opened earlier still refer to valid memory. */
-uint64_t lsm_overlay_mark(const struct lsm_overlay *overlay);
+uint64_t lsm_overlay_get_savepoint(const struct lsm_overlay *overlay);
 void lsm_overlay_rollback(struct lsm_overlay *overlay, uint64_t mark);
 BASE_MUST int lsm_overlay_read(struct lsm_overlay *overlay, const struct base_read *cmd,
                                struct base_source **out, struct base_err *err);
@@ -242,7 +242,8 @@ BASE_MUST int lsm_quiesce(struct lsm_store *store, struct base_err *err);
 /* Sets the token ranges that this node owns (sorted, disjoint). Compaction may drop rows outside
  * them, so call this before writing to a newly acquired range. All tokens count as owned before the
  * first call, when `count` is LSM_TOKENS_ALL, and after an allocation failure. */
-void lsm_table_own(struct lsm_table *table, const struct lsm_tokens *tokens, size_t count);
+void lsm_table_set_owned_ranges(struct lsm_table *table, const struct lsm_token_range *tokens,
+                                size_t count);
 /* Retains tombstones created at or after `from_s` (seconds since 1970) even after gc_grace_seconds,
  * because some replicas may lack them. Before the first call, `keep_deletions` in the table's
  * description decides whether all tombstones are retained. */
@@ -262,10 +263,10 @@ void lsm_repair_begin(struct lsm_store *store, const struct base_uuid *tables, s
 BASE_MUST int lsm_repair_end(struct lsm_store *store, struct base_repair_watermark mark,
                              int64_t at_s, int64_t since_s, const struct base_repaired *repaired,
                              size_t count, struct base_err *err);
-/* Sets the token ranges (as for lsm_table_own) for which this node serves reads. All other ranges
+/* Sets the token ranges (as for lsm_table_set_owned_ranges) for which this node serves reads. All other ranges
  * lose their repaired state, and do not regain it if they return to this node. */
-void lsm_table_keep_repaired(struct lsm_table *table, const struct lsm_tokens *tokens,
-                             size_t count);
+void lsm_table_restrict_repaired(struct lsm_table *table, const struct lsm_token_range *tokens,
+                                 size_t count);
 /* Schedules a major compaction of every table that has rows outside its owned ranges. */
 BASE_MUST int lsm_schedule_cleanup(struct lsm_store *store, struct base_err *err);
 /* Flushes and compacts the table if it has rows outside its owned ranges. Waits as lsm_compact
@@ -275,18 +276,18 @@ BASE_MUST int lsm_cleanup(struct lsm_store *store, struct lsm_table *table,
 
 /* Removes the table's rows and tombstones in these token ranges (sorted, disjoint), durably and
  * without leaving tombstones. If there are any, it flushes the table and waits for a major
- * compaction. The caller must keep writes to these ranges away, and must not call lsm_table_own
+ * compaction. The caller must keep writes to these ranges away, and must not call lsm_table_set_owned_ranges
  * meanwhile. If corrupt SSTables are in the way, each corrupt file of the table is linked into
  * LSM_SET_ASIDE_DIR and replaced by a copy of its readable blocks; the lost key ranges stay
  * recorded as fences (lsm/fence.h). After a failure some of the rows may remain. */
-BASE_MUST int lsm_table_discard(struct lsm_table *table, const struct lsm_tokens *tokens,
+BASE_MUST int lsm_table_discard(struct lsm_table *table, const struct lsm_token_range *tokens,
                                 size_t count, struct base_err *err);
 /* Quarantine. If the table has data in these token ranges, lsm_table_set_aside flushes it and makes
  * durable hard links to all its SSTables in LSM_SET_ASIDE_DIR/KEYSPACE.TABLE under the store's
  * directory, so that an operator can recover the data later. The store never reads or removes the
  * links. Sets *linked to whether there was any data. Repeating the call is harmless. */
 #define LSM_SET_ASIDE_DIR "set_aside"
-BASE_MUST int lsm_table_set_aside(struct lsm_table *table, const struct lsm_tokens *tokens,
+BASE_MUST int lsm_table_set_aside(struct lsm_table *table, const struct lsm_token_range *tokens,
                                   size_t count, bool *linked, struct base_err *err);
 
 /* Streaming of whole SSTable blocks between the stores of two nodes (lsm/export.c, lsm/import.c).
@@ -300,7 +301,7 @@ struct lsm_export_info {
  * table first and waits for the flush. The SSTables are pinned until the export is closed. Returns
  * NOTFOUND if there is no such table, and LIMIT if too many exports are open. */
 BASE_MUST int lsm_export_open(struct lsm_store *store, struct base_uuid table_id,
-                              const struct lsm_tokens *tokens, size_t count,
+                              const struct lsm_token_range *tokens, size_t count,
                               const struct lsm_wait *wait, struct lsm_export_info *out,
                               struct base_err *err);
 /* Appends the next piece of an export, about size_max bytes (docs/formats/messages.md), to `piece`.
@@ -316,12 +317,12 @@ void lsm_export_close(struct lsm_store *store, uint64_t number); /* ignores an u
  * Data outside these token ranges (sorted, disjoint) is not imported. Calls for one import must not
  * overlap. */
 BASE_MUST int lsm_import_open(struct lsm_store *store, struct base_uuid table_id,
-                              const struct lsm_tokens *tokens, size_t count, uint64_t *number,
+                              const struct lsm_token_range *tokens, size_t count, uint64_t *number,
                               struct base_err *err);
 /* Adds the next piece to an import, validating it like data read from disk. After a failure the
  * import can only be closed. */
-BASE_MUST int lsm_import_take(struct lsm_store *store, uint64_t number, struct base_slice piece,
-                              struct base_err *err);
+BASE_MUST int lsm_import_add_piece(struct lsm_store *store, uint64_t number,
+                                   struct base_slice piece, struct base_err *err);
 /* Atomically makes all imported data durable and readable, and closes the import. After a failure
  * the import stays open and the call may be retried. Returns NOTFOUND if the table was dropped, and
  * STALE if it was truncated after `epoch`, the metadata epoch at which the export was requested. */

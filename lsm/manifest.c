@@ -1,12 +1,12 @@
 /* The manifest: a file of checksummed edits (lsm/core/record.h) that CURRENT points to, as in
- * LevelDB. The format is in docs/formats/manifest.md. The header takes `HEADER` bytes, and the
- * first record starts at offset `FIRST`.
+ * LevelDB. The format is in docs/formats/manifest.md. The header takes `HEADER_SIZE` bytes, and the
+ * first record starts at offset `FIRST_RECORD_OFFSET`.
  *
  * Invariants:
  *  1. An edit is synced before the next one is written, so only the last edit can be torn.
  *  2. After a committed edit is synced, a mark record (itself not synced) states the synced offset,
  *     so corruption of a synced edit is detected even in the last one. The snapshot with which
- *     rewrite() starts a file needs no mark: it is synced before CURRENT names the file, so load()
+ *     rewrite() starts a file needs no mark: it is synced before CURRENT names the file, so load_edits()
  *     treats any damage to it as corruption.
  *  3. After a failed write or sync, nothing more is appended. The next commit writes a new file and
  *     points CURRENT to it.
@@ -27,11 +27,11 @@
 #include "lsm/inspect.h"
 
 enum {
-    HEADER = 32,
-    FIRST = 64,
+    HEADER_SIZE = 32,
+    FIRST_RECORD_OFFSET = 64,
     VERSION = 2,
     VERSION_MIN = 1,
-    REWRITE_MIN = 1 << 16,
+    REWRITE_SIZE_MIN = 1 << 16,
     PATH_MAX_ = 4096
 };
 #define MAGIC UINT64_C(0x314e414d474e4952) /* "RINGMAN1" */
@@ -139,7 +139,7 @@ int lsmi_edit_log_low(struct base_buf *edit, uint64_t low)
 }
 
 int lsmi_edit_repaired(struct base_buf *edit, uint64_t id, int64_t at_s,
-                       const struct lsm_tokens *tokens, size_t count)
+                       const struct lsm_token_range *tokens, size_t count)
 {
     struct base_buf more;
     base_buf_init(&more, edit->len_max);
@@ -196,9 +196,9 @@ static bool get_fence(struct base_reader *in, struct lsm_edit *out)
            base_key_bound_compare(&out->keys.first, &out->keys.last) <= 0;
 }
 
-/* Tags from LSM_EDIT_LATER upwards have a length-prefixed payload, so that a reader can skip those
- * that a later release has added. Such an unknown change is returned as LSM_EDIT_LATER, which
- * apply() ignores. An unknown tag below that is an error. */
+/* Tags from LSM_EDIT_UNKNOWN upwards have a length-prefixed payload, so that a reader can skip those
+ * that a later release has added. Such an unknown change is returned as LSM_EDIT_UNKNOWN, which
+ * apply_edit() ignores. An unknown tag below that is an error. */
 bool lsm_edit_next(struct base_reader *edit, struct lsm_edit *out)
 {
     uint8_t tag;
@@ -212,8 +212,8 @@ bool lsm_edit_next(struct base_reader *edit, struct lsm_edit *out)
         struct base_reader more = base_reader(out->more);
         return get_tokens(&more, out);
     }
-    if (tag >= LSM_EDIT_LATER) {
-        out->kind = tag == LSM_EDIT_REPAIRED ? LSM_EDIT_REPAIRED : LSM_EDIT_LATER;
+    if (tag >= LSM_EDIT_UNKNOWN) {
+        out->kind = tag == LSM_EDIT_REPAIRED ? LSM_EDIT_REPAIRED : LSM_EDIT_UNKNOWN;
         return base_get_bytes(edit, &out->more);
     }
     out->kind = (enum lsm_edit_kind)tag;
@@ -230,7 +230,7 @@ bool lsm_edit_next(struct base_reader *edit, struct lsm_edit *out)
     case LSM_EDIT_LOG_LOW:
     case LSM_EDIT_NEXT_ID:
         return true;
-    case LSM_EDIT_LATER:
+    case LSM_EDIT_UNKNOWN:
     case LSM_EDIT_BOUNDS:
     case LSM_EDIT_REPAIRED:
         break;
@@ -255,7 +255,7 @@ uint64_t lsmi_manifest_flushed_upto(const struct lsmi_manifest *m, struct base_u
 }
 
 /* Reserves capacity for `more` changes, so that applying an edit cannot fail halfway. */
-static int reserve(struct lsmi_manifest *m, size_t more)
+static int reserve_changes(struct lsmi_manifest *m, size_t more)
 {
     int rc = base_array_reserve((void **)&m->sstables, &m->sstable_cap, m->sstable_count + more,
                                 sizeof *m->sstables);
@@ -369,7 +369,7 @@ static bool apply_repaired(struct lsmi_manifest *m, const struct lsm_edit *edit)
 
 /* Applies an encoded edit to `m`. Returns false if this format version cannot decode it or it
  * contradicts the current state. */
-static bool apply(struct lsmi_manifest *m, struct base_slice bytes)
+static bool apply_edit(struct lsmi_manifest *m, struct base_slice bytes)
 {
     struct base_reader in = base_reader(bytes);
     struct lsm_edit edit;
@@ -415,7 +415,7 @@ static bool apply(struct lsmi_manifest *m, struct base_slice bytes)
         case LSM_EDIT_UNFENCE:
             apply_unfence(m, edit.table);
             break;
-        case LSM_EDIT_LATER:
+        case LSM_EDIT_UNKNOWN:
             break;
         }
     }
@@ -451,7 +451,7 @@ static int record_append(struct lsmi_manifest *m, uint32_t kind, struct base_sli
 }
 
 /* Encodes the whole state as one edit. */
-static int snapshot(const struct lsmi_manifest *m, struct base_buf *out)
+static int encode_snapshot(const struct lsmi_manifest *m, struct base_buf *out)
 {
     int rc = put_tagged(out, LSM_EDIT_NEXT_ID, m->next_id);
     if (rc == BASE_OK)
@@ -471,7 +471,7 @@ static int snapshot(const struct lsmi_manifest *m, struct base_buf *out)
 }
 
 /* Atomically and durably points CURRENT to the manifest file with this number. */
-static int current_write(struct lsmi_manifest *m, uint64_t number, struct base_err *err)
+static int write_current_file(struct lsmi_manifest *m, uint64_t number, struct base_err *err)
 {
     char path[PATH_MAX_], temporary[PATH_MAX_], text[64];
     snprintf(path, sizeof path, "%s/CURRENT", m->dir);
@@ -511,16 +511,16 @@ static int rewrite(struct lsmi_manifest *m, struct base_err *err)
     file_path(m, next.number, path);
     uint64_t salt = base_random_u64(m->random);
     next.seed = base_checksum_seeded(&next.number, sizeof next.number, salt);
-    next.offset = FIRST;
+    next.offset = FIRST_RECORD_OFFSET;
     next.synced = 0;
     next.file = NULL;
-    uint8_t header[HEADER];
+    uint8_t header[HEADER_SIZE];
     base_put_le64(header, MAGIC);
     base_put_le32(header + 8, VERSION);
-    base_put_le32(header + 12, FIRST);
+    base_put_le32(header + 12, FIRST_RECORD_OFFSET);
     base_put_le64(header + 16, salt);
     base_put_le64(header + 24, base_checksum_seeded(header, 24, next.number));
-    int rc = snapshot(m, &edit);
+    int rc = encode_snapshot(m, &edit);
     if (rc == BASE_OK)
         rc = base_fs_open(m->fs, path, BASE_OPEN_READ | BASE_OPEN_WRITE | BASE_OPEN_CREATE,
                           &next.file, err);
@@ -532,16 +532,17 @@ static int rewrite(struct lsmi_manifest *m, struct base_err *err)
         rc = record_append(&next, LSM_RECORD_EDIT, base_buf_view(&edit), true, err);
     if (rc == BASE_OK)
         rc = base_fs_sync_dir(m->fs, m->dir, err);
-    bool named = rc == BASE_OK; /* from here on CURRENT may name the file, so it must be kept */
+    bool may_be_current =
+        rc == BASE_OK; /* from here on CURRENT may name the file, so it must be kept */
     if (rc == BASE_OK)
-        rc = current_write(m, next.number, err);
+        rc = write_current_file(m, next.number, err);
     base_buf_fini(&edit);
     if (rc != BASE_OK) {
         base_file_close(next.file);
-        if (!named)
+        if (!may_be_current)
             (void)!base_fs_remove(m->fs, path, NULL);
         m->rewrite = true;
-        m->attempts += named;
+        m->attempts += may_be_current;
         return base_err_wrap(err, rc, "manifest: rewrite");
     }
     file_path(m, m->number, path);
@@ -560,10 +561,10 @@ int lsmi_manifest_commit(struct lsmi_manifest *m, struct base_slice edit, struct
     BASE_ASSERT(edit.len > 0);
     struct base_err own = {0};
     err = err ? err : &own;
-    int rc = reserve(m, edit.len / 2);
+    int rc = reserve_changes(m, edit.len / 2);
     if (rc != BASE_OK)
         return base_err_set(err, rc, "manifest: out of memory");
-    bool large = m->offset > REWRITE_MIN && m->offset > 4 * m->live_size;
+    bool large = m->offset > REWRITE_SIZE_MIN && m->offset > 4 * m->live_size;
     if ((m->rewrite || m->has_cleared_fences || large) && (rc = rewrite(m, err)) != BASE_OK)
         return rc;
     rc = record_append(m, LSM_RECORD_EDIT, edit, true, err);
@@ -572,7 +573,7 @@ int lsmi_manifest_commit(struct lsmi_manifest *m, struct base_slice edit, struct
         return base_err_wrap(err, rc, "manifest");
     }
     m->synced = m->offset;
-    bool ok = apply(m, edit);
+    bool ok = apply_edit(m, edit);
     BASE_ASSERT(ok); /* the store built the edit from this same state */
     if (record_append(m, LSM_RECORD_MARK, (struct base_slice){0}, false, NULL) != BASE_OK)
         m->rewrite = true;
@@ -587,8 +588,8 @@ int lsmi_manifest_remove_cleared_fences(struct lsmi_manifest *m, struct base_err
 /* Reading. */
 
 /* Reads a file into *data, which has one spare byte at its end. The caller frees it. */
-static int read_whole(struct base_fs *fs, const char *path, uint8_t **data, size_t *len,
-                      struct base_err *err)
+static int read_file(struct base_fs *fs, const char *path, uint8_t **data, size_t *len,
+                     struct base_err *err)
 {
     struct base_file *file;
     uint64_t size;
@@ -612,13 +613,13 @@ static int read_whole(struct base_fs *fs, const char *path, uint8_t **data, size
 }
 
 /* Reads the manifest number from CURRENT. Returns NOTFOUND if there is no CURRENT. */
-static int current_read(struct lsmi_manifest *m, uint64_t *number, struct base_err *err)
+static int read_current_file(struct lsmi_manifest *m, uint64_t *number, struct base_err *err)
 {
     char path[PATH_MAX_];
     uint8_t *data;
     size_t len;
     snprintf(path, sizeof path, "%s/CURRENT", m->dir);
-    int rc = read_whole(m->fs, path, &data, &len, err);
+    int rc = read_file(m->fs, path, &data, &len, err);
     if (rc != BASE_OK)
         return rc;
     unsigned long long n = 0, sum = 0;
@@ -639,12 +640,12 @@ static int current_read(struct lsmi_manifest *m, uint64_t *number, struct base_e
 }
 
 /* Returns whether any later record proves that the file was synced past `offset`. */
-static bool synced_beyond(struct base_slice bytes, uint64_t seed, uint64_t offset)
+static bool is_synced_beyond(struct base_slice bytes, uint64_t seed, uint64_t offset)
 {
     for (uint64_t at = offset; at + LSMI_RECORD_HEADER <= bytes.len; at += LSMI_RECORD_ALIGN) {
         struct lsm_record record;
         struct base_slice rest = base_slice(bytes.data + at, bytes.len - (size_t)at);
-        if (lsmi_record_open(rest, seed, at, &record) && record.synced > offset)
+        if (lsmi_record_decode(rest, seed, at, &record) && record.synced > offset)
             return true;
     }
     return false;
@@ -658,17 +659,18 @@ static bool is_header_valid(struct base_slice bytes, uint64_t number)
 /* The manifest number is covered by the header's checksum but not stored in the header. A copy of
  * the file may have another name, so on a mismatch the number is found by brute force, at about 5
  * ns per candidate. */
-void lsmi_manifest_head(struct base_slice bytes, uint64_t number, struct lsm_records_head *out)
+void lsmi_manifest_decode_header(struct base_slice bytes, uint64_t number,
+                                 struct lsm_records_head *out)
 {
-    enum { NUMBERS = 1 << 20 };
+    enum { CANDIDATES_MAX = 1 << 20 };
     bool found = is_header_valid(bytes, number);
-    for (uint64_t n = 1; n < NUMBERS && !found; n++)
+    for (uint64_t n = 1; n < CANDIDATES_MAX && !found; n++)
         if ((found = is_header_valid(bytes, n)))
             number = n;
     uint64_t salt = base_get_le64(bytes.data + 16);
     *out = (struct lsm_records_head){.kind = LSM_FILE_MANIFEST,
                                      .version = base_get_le32(bytes.data + 8),
-                                     .first = FIRST,
+                                     .first = FIRST_RECORD_OFFSET,
                                      .number = number,
                                      .salt = salt,
                                      .seed = base_checksum_seeded(&number, sizeof number, salt),
@@ -677,44 +679,46 @@ void lsmi_manifest_head(struct base_slice bytes, uint64_t number, struct lsm_rec
 
 /* Checks the header of the manifest file `bytes` and applies its edits to `m`. A torn tail is
  * ignored, but an invalid record that had been synced is CORRUPT. */
-static int load(struct lsmi_manifest *m, const char *path, struct base_slice bytes,
-                struct base_err *err)
+static int load_edits(struct lsmi_manifest *m, const char *path, struct base_slice bytes,
+                      struct base_err *err)
 {
-    if (bytes.len < FIRST || base_get_le64(bytes.data) != MAGIC ||
+    if (bytes.len < FIRST_RECORD_OFFSET || base_get_le64(bytes.data) != MAGIC ||
         !is_header_valid(bytes, m->number))
         return base_err_set(err, BASE_E_CORRUPT, "%s: corrupt header at offset 0", path);
     uint32_t version = base_get_le32(bytes.data + 8);
-    if (version < VERSION_MIN || version > VERSION || base_get_le32(bytes.data + 12) != FIRST)
+    if (version < VERSION_MIN || version > VERSION ||
+        base_get_le32(bytes.data + 12) != FIRST_RECORD_OFFSET)
         return base_err_set(err, BASE_E_VERSION,
                             "%s: unsupported format version %u (latest supported: %d)", path,
                             version, VERSION);
     m->seed = base_checksum_seeded(&m->number, sizeof m->number, base_get_le64(bytes.data + 16));
-    uint64_t offset = FIRST, edits_end = FIRST, synced = 0;
+    uint64_t offset = FIRST_RECORD_OFFSET, edits_end = FIRST_RECORD_OFFSET, synced = 0;
     for (;;) {
         struct lsm_record record;
         struct base_slice rest = base_slice(bytes.data + offset, bytes.len - (size_t)offset);
-        uint64_t size = lsmi_record_open(rest, m->seed, offset, &record);
+        uint64_t size = lsmi_record_decode(rest, m->seed, offset, &record);
         if (size == 0)
             break;
         synced = record.synced > synced ? record.synced : synced;
-        int check_rc = lsmi_record_check(&record, err);
+        int check_rc = lsmi_record_check_supported(&record, err);
         if (check_rc != BASE_OK)
             return base_err_wrap(err, check_rc, "%s: offset %llu", path,
                                  (unsigned long long)offset);
         if (record.kind == LSM_RECORD_EDIT) {
-            if (offset > FIRST) /* the first was synced before CURRENT named the file */
+            if (offset >
+                FIRST_RECORD_OFFSET) /* the first was synced before CURRENT named the file */
                 edits_end = offset + size;
-            int rc = reserve(m, record.payload.len / 2 + 1);
+            int rc = reserve_changes(m, record.payload.len / 2 + 1);
             if (rc != BASE_OK)
                 return base_err_set(err, rc, "%s: out of memory", path);
-            if (!apply(m, record.payload))
+            if (!apply_edit(m, record.payload))
                 return base_err_set(err, BASE_E_CORRUPT, "%s: invalid edit at offset %llu", path,
                                     (unsigned long long)offset);
         }
         offset += size;
     }
     /* The first edit was synced before CURRENT named the file: it cannot be torn. */
-    if (offset == FIRST || synced_beyond(bytes, m->seed, offset))
+    if (offset == FIRST_RECORD_OFFSET || is_synced_beyond(bytes, m->seed, offset))
         return base_err_set(err, BASE_E_CORRUPT,
                             "%s: corrupt edit at offset %llu; restore the file, or rebuild this "
                             "node from its replicas",
@@ -733,15 +737,15 @@ static int load_current(struct lsmi_manifest *m, struct base_err *err)
     char path[PATH_MAX_];
     uint8_t *data = NULL;
     size_t len = 0;
-    int rc = current_read(m, &m->number, err);
+    int rc = read_current_file(m, &m->number, err);
     if (rc != BASE_OK)
         return rc;
     file_path(m, m->number, path);
-    rc = read_whole(m->fs, path, &data, &len, err);
+    rc = read_file(m->fs, path, &data, &len, err);
     if (rc == BASE_E_NOTFOUND)
         rc = base_err_set(err, BASE_E_CORRUPT, "%s is referenced by CURRENT but is missing", path);
     if (rc == BASE_OK)
-        rc = load(m, path, base_slice(data, len), err);
+        rc = load_edits(m, path, base_slice(data, len), err);
     m->loaded_size = len;
     free(data);
     return rc;
@@ -767,7 +771,7 @@ int lsmi_manifest_check_unchanged(struct lsmi_manifest *m, struct base_err *err)
     uint64_t size, number;
     int rc = base_file_size(m->file, &size, err);
     if (rc == BASE_OK)
-        rc = current_read(m, &number, err);
+        rc = read_current_file(m, &number, err);
     if (rc == BASE_OK && (size != m->loaded_size || number != m->number))
         rc = base_err_set(err, BASE_E_STALE, "the manifest of %s changed", m->dir);
     return rc;
@@ -778,7 +782,7 @@ static int rewrite_in_place(struct lsmi_manifest *m, const char *path, struct ba
 {
     uint8_t *data;
     size_t len;
-    int rc = read_whole(m->fs, path, &data, &len, err);
+    int rc = read_file(m->fs, path, &data, &len, err);
     if (rc == BASE_OK)
         rc = base_file_write(m->file, 0, data, len, err);
     free(data);

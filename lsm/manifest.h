@@ -22,7 +22,7 @@ struct lsmi_repaired {
     atomic_int refs;
     int64_t at_s; /* time of the earliest of those repairs, in seconds since 1970 */
     size_t count;
-    struct lsm_tokens tokens[]; /* sorted, disjoint */
+    struct lsm_token_range tokens[]; /* sorted, disjoint */
 };
 struct lsmi_manifest_sstable {
     uint64_t id, file_size;
@@ -103,7 +103,7 @@ BASE_MUST int lsmi_edit_drop(struct base_buf *edit, struct base_uuid table); /* 
 BASE_MUST int lsmi_edit_log_low(struct base_buf *edit, uint64_t low);
 /* Replaces the SSTable's repaired ranges. An empty list marks it as entirely unrepaired. */
 BASE_MUST int lsmi_edit_repaired(struct base_buf *edit, uint64_t id, int64_t at_s,
-                                 const struct lsm_tokens *tokens, size_t count);
+                                 const struct lsm_token_range *tokens, size_t count);
 /* Makes `edit` durable and then applies it to `m`. On failure the state in `m` is unchanged, but
  * the edit may have reached the disk. The caller must then keep the files that the edit references,
  * and commit it again or commit an edit that supersedes it. */
@@ -112,13 +112,14 @@ BASE_MUST int lsmi_manifest_commit(struct lsmi_manifest *m, struct base_slice ed
 
 /* Decodes the 32-byte header of a manifest file (lsm/inspect.h). `number` is the number in the
  * file's name, or 0 if the name has none. */
-void lsmi_manifest_head(struct base_slice bytes, uint64_t number, struct lsm_records_head *out);
+void lsmi_manifest_decode_header(struct base_slice bytes, uint64_t number,
+                                 struct lsm_records_head *out);
 
 /* Returns the entry of the SSTable with this id, or NULL. */
 const struct lsmi_manifest_sstable *lsmi_manifest_find(const struct lsmi_manifest *m, uint64_t id);
 /* Returns a new set of repaired ranges (repaired.c), or NULL if `count` is 0 or memory runs out. In
  * the latter case the next repair simply compares the ranges again. */
-struct lsmi_repaired *lsmi_repaired_new(int64_t at_s, const struct lsm_tokens *tokens,
+struct lsmi_repaired *lsmi_repaired_new(int64_t at_s, const struct lsm_token_range *tokens,
                                         size_t count);
 struct lsmi_repaired *lsmi_repaired_acquire(struct lsmi_repaired *repaired);
 void lsmi_repaired_release(struct lsmi_repaired *repaired); /* accepts NULL */

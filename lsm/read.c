@@ -20,18 +20,18 @@
 
 #include <math.h>
 
-static void unpin(struct lsmi_read *s)
+static void release_version(struct lsmi_read *s)
 {
-    if (!s->view)
+    if (!s->version)
         return;
-    lsmi_version_release(s->view);
+    lsmi_version_release(s->version);
     lsmi_desc_release(s->desc);
-    s->view = NULL;
+    s->version = NULL;
     s->desc = NULL;
     atomic_fetch_sub_explicit(&s->store->open_reads, 1, memory_order_release);
 }
 
-void lsmi_read_empty(struct lsmi_read *s)
+void lsmi_read_close_sources(struct lsmi_read *s)
 {
     if (s->merge) {
         static const struct base_merge_options none = {0};
@@ -41,21 +41,21 @@ void lsmi_read_empty(struct lsmi_read *s)
 }
 
 /* Closes the sources and releases everything that the read pins. */
-static void park(struct lsmi_read *s)
+static void release_pins(struct lsmi_read *s)
 {
-    lsmi_read_empty(s);
+    lsmi_read_close_sources(s);
     lsmi_index_read_close(s->indexed);
     s->indexed = NULL;
-    unpin(s);
+    release_version(s);
 }
 
 /* Returns the next partition. At the end, fails if the command was cut short at a fence, and
  * otherwise releases the pins. */
-static int stream_partition(struct base_source *base, struct base_partition *out,
-                            struct base_err *err)
+static int read_next_partition(struct base_source *base, struct base_partition *out,
+                               struct base_err *err)
 {
     struct lsmi_read *s = BASE_CONTAINER(base, struct lsmi_read, source);
-    if (!s->view) {
+    if (!s->version) {
         *out = (struct base_partition){.deletion = BASE_DELETION_NONE};
         return BASE_OK;
     }
@@ -65,14 +65,14 @@ static int stream_partition(struct base_source *base, struct base_partition *out
         return rc;
     if (BASE_UNLIKELY(s->fence.id != 0))
         return lsmi_fence_error(s->store, s->desc->desc.name, &s->fence, err);
-    park(s);
+    release_pins(s);
     return BASE_OK;
 }
 
-static int stream_next(struct base_source *base, struct base_item *out, struct base_err *err)
+static int read_next_item(struct base_source *base, struct base_item *out, struct base_err *err)
 {
     struct lsmi_read *s = BASE_CONTAINER(base, struct lsmi_read, source);
-    if (!s->view) {
+    if (!s->version) {
         *out = (struct base_item){.kind = BASE_ITEM_END};
         return BASE_OK;
     }
@@ -81,10 +81,10 @@ static int stream_next(struct base_source *base, struct base_item *out, struct b
     return s->merge->ops->next(s->merge, out, err);
 }
 
-static void stream_close(struct base_source *base)
+static void read_close(struct base_source *base)
 {
     struct lsmi_read *s = BASE_CONTAINER(base, struct lsmi_read, source);
-    park(s);
+    release_pins(s);
     if (s->merge)
         s->merge->ops->close(s->merge);
     for (size_t i = 0; i < s->memtable_cap; i++) {
@@ -101,12 +101,12 @@ static void stream_close(struct base_source *base)
     free(s);
 }
 
-static const struct base_source_ops stream_ops = {stream_partition, stream_next, stream_close};
+static const struct base_source_ops read_ops = {read_next_partition, read_next_item, read_close};
 
-void lsm_read_park(struct base_source *source)
+void lsm_read_release_pins(struct base_source *source)
 {
-    BASE_ASSERT(source->ops == &stream_ops);
-    park(BASE_CONTAINER(source, struct lsmi_read, source));
+    BASE_ASSERT(source->ops == &read_ops);
+    release_pins(BASE_CONTAINER(source, struct lsmi_read, source));
 }
 
 /* Ensures that `count` source structs of `size` bytes are allocated. New ones are zeroed, and
@@ -126,8 +126,8 @@ static bool storage_reserve(void ***items, size_t *cap, size_t count, size_t siz
 }
 
 /* Allocates storage for this many memtable, SSTable and extra sources. */
-static int stream_reserve(struct lsmi_read *s, size_t memtables, size_t sstables, size_t extra,
-                          struct base_err *err)
+static int reserve_sources(struct lsmi_read *s, size_t memtables, size_t sstables, size_t extra,
+                           struct base_err *err)
 {
     size_t sources = memtables + sstables + extra;
     bool ok =
@@ -145,7 +145,7 @@ static bool is_repaired(const struct lsmi_read *s, const struct lsm_sstable *sst
 {
     int64_t upto = cmd->pkey.len ? base_token_get(cmd->pkey.data) : cmd->token_upto,
             after = cmd->pkey.len ? upto - 1 : cmd->token_after;
-    return lsmi_is_repaired(s->marks, sst, cmd->unrepaired_s, after, upto);
+    return lsmi_is_repaired(s->repair_state, sst, cmd->unrepaired_s, after, upto);
 }
 
 /* Returns whether the SSTable may hold data for the command. */
@@ -172,33 +172,35 @@ static int add_sstable(struct lsmi_read *s, size_t *used, struct lsm_sstable *ss
     return BASE_OK;
 }
 
-/* Opens the memtables and SSTables that may hold data for the command. `seq` is NULL to read the
+/* Opens the memtables and SSTables that may hold data for the command. `snapshot_seq` is NULL to read the
  * memtables as of now, or holds a snapshot of each: the sequence numbers of its shards. On failure,
  * the sources already opened are left in s->sources. */
-static int sources_open(struct lsmi_read *s, const struct base_read *cmd,
-                        const uint64_t (*seq)[LSMI_SHARDS_MAX], struct base_err *err)
+static int open_matching_sources(struct lsmi_read *s, const struct base_read *cmd,
+                                 const uint64_t (*snapshot_seq)[LSMI_SHARDS_MAX],
+                                 struct base_err *err)
 {
-    struct lsmi_version *view = s->view;
+    struct lsmi_version *version = s->version;
     size_t used = 0;
-    for (size_t i = 0; i < view->memtable_count; i++) {
-        if (lsmi_memtable_size(view->memtables[i]) == 0)
+    for (size_t i = 0; i < version->memtable_count; i++) {
+        if (lsmi_memtable_size(version->memtables[i]) == 0)
             continue;
         struct lsmi_mt_source *src = s->memtables[used];
-        if (!lsmi_mt_source_init_at(src, view->memtables[i], cmd, seq ? seq[i] : NULL))
+        if (!lsmi_mt_source_init_at(src, version->memtables[i], cmd,
+                                    snapshot_seq ? snapshot_seq[i] : NULL))
             continue;
         used++;
         s->sources[s->source_count++] = &src->source;
     }
     used = 0;
-    if (cmd->pkey.len && view->sstable_count > 1)
+    if (cmd->pkey.len && version->sstable_count > 1)
         /* overlaps the Bloom filters' cache misses */
-        for (size_t i = 0; i < view->sstable_count; i++)
-            lsmi_sst_prefetch_filter(view->sstables[i], cmd->pkey);
-    for (size_t i = 0; i < view->sstable_count; i++) {
-        if (!can_sstable_match(view->sstables[i], cmd) ||
-            (BASE_UNLIKELY(s->marks != NULL) && is_repaired(s, view->sstables[i], cmd)))
+        for (size_t i = 0; i < version->sstable_count; i++)
+            lsmi_sst_prefetch_filter(version->sstables[i], cmd->pkey);
+    for (size_t i = 0; i < version->sstable_count; i++) {
+        if (!can_sstable_match(version->sstables[i], cmd) ||
+            (BASE_UNLIKELY(s->repair_state != NULL) && is_repaired(s, version->sstables[i], cmd)))
             continue;
-        int rc = add_sstable(s, &used, view->sstables[i], cmd, err);
+        int rc = add_sstable(s, &used, version->sstables[i], cmd, err);
         if (rc != BASE_OK)
             return rc;
     }
@@ -211,14 +213,16 @@ static void close_all(struct base_source *const *sources, size_t count)
         sources[i]->ops->close(sources[i]);
 }
 
-int lsmi_read_fill(struct lsmi_read *s, const struct base_read *cmd,
-                   const uint64_t (*seq)[LSMI_SHARDS_MAX], struct base_source *const *extra,
-                   size_t extra_count, struct base_err *err)
+int lsmi_read_open_sources(struct lsmi_read *s, const struct base_read *cmd,
+                           const uint64_t (*snapshot_seq)[LSMI_SHARDS_MAX],
+                           struct base_source *const *extra, size_t extra_count,
+                           struct base_err *err)
 {
-    BASE_ASSERT(s->view && s->source_count == 0);
-    int rc = stream_reserve(s, s->view->memtable_count, s->view->sstable_count, extra_count, err);
+    BASE_ASSERT(s->version && s->source_count == 0);
+    int rc =
+        reserve_sources(s, s->version->memtable_count, s->version->sstable_count, extra_count, err);
     if (rc == BASE_OK)
-        rc = sources_open(s, cmd, seq, err);
+        rc = open_matching_sources(s, cmd, snapshot_seq, err);
     if (rc != BASE_OK) {
         close_all(s->sources, s->source_count);
         close_all(extra, extra_count);
@@ -235,23 +239,23 @@ int lsmi_read_fill(struct lsmi_read *s, const struct base_read *cmd,
 }
 
 /* Returns the read `reuse` with its pins released, or allocates a new read if it is NULL. */
-static struct lsmi_read *stream_take(struct base_source *reuse)
+static struct lsmi_read *reuse_or_allocate_read(struct base_source *reuse)
 {
     if (reuse) {
-        BASE_ASSERT(reuse->ops == &stream_ops);
+        BASE_ASSERT(reuse->ops == &read_ops);
         struct lsmi_read *s = BASE_CONTAINER(reuse, struct lsmi_read, source);
-        park(s);
+        release_pins(s);
         return s;
     }
     struct lsmi_read *s = calloc(1, sizeof *s);
     if (s)
-        s->source.ops = &stream_ops;
+        s->source.ops = &read_ops;
     return s;
 }
 
 /* Applies the acknowledged writes that the memtables had no memory for, which the read must see.
  * Returns false if memory is still short. */
-static bool complete_writes(struct lsm_store *store)
+static bool apply_deferred_writes(struct lsm_store *store)
 {
     if (BASE_LIKELY(!atomic_load(&store->has_unapplied)))
         return true;
@@ -262,7 +266,7 @@ static bool complete_writes(struct lsm_store *store)
 }
 
 /* Returns the tokens [first, last] that a command can touch; first > last if there are none. */
-static void get_tokens(const struct base_read *cmd, int64_t *first, int64_t *last)
+static void get_token_bounds(const struct base_read *cmd, int64_t *first, int64_t *last)
 {
     if (cmd->pkey.len) {
         *first = *last = base_token_get(cmd->pkey.data);
@@ -276,14 +280,14 @@ static void get_tokens(const struct base_read *cmd, int64_t *first, int64_t *las
 }
 
 /* Replaces *cmd by the part of it that precedes s->fence. Returns CORRUPT if there is no such part.
- * With `salvaged` the read ignores salvaged fences, so s->fence is a pending one, and the result is
+ * With `allow_salvaged` the read ignores salvaged fences, so s->fence is a pending one, and the result is
  * BUSY. */
-static int clip_at_fence(struct lsmi_read *s, const struct base_read **cmd, bool salvaged,
+static int clip_at_fence(struct lsmi_read *s, const struct base_read **cmd, bool allow_salvaged,
                          struct base_err *err)
 {
     int64_t first, last;
-    get_tokens(*cmd, &first, &last);
-    if (salvaged)
+    get_token_bounds(*cmd, &first, &last);
+    if (allow_salvaged)
         return base_err_set(err, BASE_E_BUSY,
                             "read %s: a corrupt SSTable has not been salvaged yet; try again later",
                             s->desc->desc.name);
@@ -295,7 +299,7 @@ static int clip_at_fence(struct lsmi_read *s, const struct base_read **cmd, bool
     return BASE_OK;
 }
 
-/* Implements lsm_read, and with `salvaged` lsm_read_salvaged. `extra` holds sources of a
+/* Implements lsm_read, and with `allow_salvaged` lsm_read_salvaged. `extra` holds sources of a
  * transaction's uncommitted writes, which are merged in. The steps are:
  *  1. Handle a table that is suspended because its TRUNCATE could not be recorded yet. Its rows are
  *     logically deleted, so it reads as empty. It accepts no writes, so a read that merges
@@ -308,13 +312,13 @@ static int clip_at_fence(struct lsmi_read *s, const struct base_read **cmd, bool
  *  4. Otherwise open all sources. An incremental repair (cmd->unrepaired_s) omits the SSTables that
  *     are already repaired. */
 static int open_read(struct lsm_table *table, const struct base_read *cmd, bool keep_tombstones,
-                     bool salvaged, struct base_source *const *extra, size_t extra_count,
+                     bool allow_salvaged, struct base_source *const *extra, size_t extra_count,
                      struct base_source *reuse, struct base_source **out, struct base_err *err)
 {
     *out = NULL;
-    struct lsmi_read *s = stream_take(reuse);
-    if (s && !complete_writes(table->store)) {
-        stream_close(&s->source);
+    struct lsmi_read *s = reuse_or_allocate_read(reuse);
+    if (s && !apply_deferred_writes(table->store)) {
+        read_close(&s->source);
         s = NULL;
     }
     if (!s) {
@@ -328,15 +332,15 @@ static int open_read(struct lsm_table *table, const struct base_read *cmd, bool 
     int rc = extra_count ? lsmi_table_check_suspended(table, err) : BASE_OK;
     if (rc != BASE_OK) {
         close_all(extra, extra_count);
-        stream_close(&s->source);
+        read_close(&s->source);
         return rc;
     }
     s->store = table->store;
     atomic_fetch_add_explicit(&s->store->open_reads, 1, memory_order_relaxed);
     struct lsmi_desc *indexed = NULL;
     pthread_mutex_lock(&table->lock);
-    s->view = table->view;
-    atomic_fetch_add_explicit(&s->view->refs, 1, memory_order_relaxed);
+    s->version = table->version;
+    atomic_fetch_add_explicit(&s->version->refs, 1, memory_order_relaxed);
     int32_t gc_grace_s = table->desc->desc.gc_grace_s;
     if (BASE_UNLIKELY(cmd->filter_count && table->desc->desc.indexer && !cmd->no_index &&
                       !keep_tombstones && !extra_count)) {
@@ -346,31 +350,32 @@ static int open_read(struct lsm_table *table, const struct base_read *cmd, bool 
     s->fence.id = 0;
     if (BASE_UNLIKELY(table->is_fenced)) {
         int64_t first, last;
-        get_tokens(cmd, &first, &last);
-        lsmi_fence_find(table, first, last, salvaged, &s->fence);
+        get_token_bounds(cmd, &first, &last);
+        lsmi_fence_find(table, first, last, allow_salvaged, &s->fence);
     }
-    if (BASE_UNLIKELY(table->desc->desc.gone_count || s->fence.id)) {
+    if (BASE_UNLIKELY(table->desc->desc.drop_filter_count || s->fence.id)) {
         s->desc = table->desc;
         atomic_fetch_add(&s->desc->refs, 1);
     }
     pthread_mutex_unlock(&table->lock);
     atomic_fetch_add_explicit(&table->reads, 1, memory_order_relaxed);
     /* The merge covers all of the table's data, so tombstones past gc_grace_seconds may be purged,
-     * except those that lsmi_gc_before retains because a replica may still need them. */
+     * except those that lsmi_get_gc_before retains because a replica may still need them. */
     s->options = (struct base_merge_options){
         .reversed = cmd->reversed,
         .keep_tombstones = keep_tombstones,
         .purge = {.now_s = cmd->now_s,
-                  .gc_before_s =
-                      salvaged ? INT64_MIN : lsmi_gc_before(table, gc_grace_s, cmd->now_s),
+                  .gc_before_s = allow_salvaged ? INT64_MIN
+                                                : lsmi_get_gc_before(table, gc_grace_s, cmd->now_s),
                   .purgeable_ts = INT64_MAX,
                   .live_only = !keep_tombstones},
     };
     if (BASE_UNLIKELY(s->desc != NULL)) {
-        s->options.purge.gone = s->desc->desc.gone;
-        s->options.purge.gone_count = s->desc->desc.gone_count;
+        s->options.purge.drop_filters = s->desc->desc.drop_filters;
+        s->options.purge.drop_filter_count = s->desc->desc.drop_filter_count;
     }
-    if (BASE_UNLIKELY(s->fence.id != 0) && (rc = clip_at_fence(s, &cmd, salvaged, err)) != BASE_OK)
+    if (BASE_UNLIKELY(s->fence.id != 0) &&
+        (rc = clip_at_fence(s, &cmd, allow_salvaged, err)) != BASE_OK)
         close_all(extra, extra_count);
     else if (BASE_UNLIKELY(cmd->row_keys.len && !extra_count))
         rc = lsmi_index_read_open(table, s, NULL, cmd, &s->indexed, err);
@@ -378,13 +383,13 @@ static int open_read(struct lsm_table *table, const struct base_read *cmd, bool 
         rc = lsmi_index_read_open(table, s, indexed, cmd, &s->indexed, err);
     lsmi_desc_release(indexed);
     if (BASE_UNLIKELY(cmd->unrepaired_s != 0))
-        s->marks = lsmi_marks_acquire(table);
+        s->repair_state = lsmi_repair_state_acquire(table);
     if (rc == BASE_OK && !s->indexed)
-        rc = lsmi_read_fill(s, cmd, NULL, extra, extra_count, err);
-    lsmi_marks_release(s->marks);
-    s->marks = NULL;
+        rc = lsmi_read_open_sources(s, cmd, NULL, extra, extra_count, err);
+    lsmi_repair_state_release(s->repair_state);
+    s->repair_state = NULL;
     if (rc != BASE_OK) {
-        stream_close(&s->source);
+        read_close(&s->source);
         return rc;
     }
     *out = &s->source;

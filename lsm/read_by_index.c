@@ -13,8 +13,8 @@
  *     is read as of that moment. A memtable's index tree is not versioned, but it contains the keys
  *     of all visible rows, and additional keys are harmless.
  *  2. Row keys arrive in ascending order, so partitions do too. A partition's rows are read in
- *     consecutive batches of at most `ROWS`. A reversed read needs all row keys of the partition
- *     first. It keeps at most ROWS_REVERSED, and beyond that reads the whole partition.
+ *     consecutive batches of at most `BATCH_ROWS_MAX`. A reversed read needs all row keys of the partition
+ *     first. It keeps at most REVERSED_ROWS_MAX, and beyond that reads the whole partition.
  *  3. Only rows within the command's token range, partition and slices are returned. */
 #include "lsm/read_private.h"
 
@@ -23,7 +23,7 @@
 #include "lsm/index/index.h"
 #include "lsm/store_private.h"
 
-enum { ROWS = 64, ROWS_REVERSED = 4096 };
+enum { BATCH_ROWS_MAX = 64, REVERSED_ROWS_MAX = 4096 };
 
 struct lsmi_index_read {
     const struct base_read *cmd;
@@ -34,44 +34,44 @@ struct lsmi_index_read {
     struct lsm_row_key next; /* the next row key, in next_buf */
     struct base_buf next_buf;
     bool has_next, ended; /* `next` has not been consumed; the iterator has no more keys */
-    /* The current partition. `sub` is the command with which the merge reads it. */
-    struct base_read sub;
+    /* The current partition. `partition_cmd` is the command with which the merge reads it. */
+    struct base_read partition_cmd;
     struct base_buf pkey, static_row, keys; /* keys: the clustering keys of `ranges` */
     struct base_range *ranges;              /* one slice for each row of the current batch */
     size_t range_count, range_cap, offset_cap;
     size_t *offsets; /* offset and length in `keys`, two entries per range */
     bool in_partition;
-    bool whole; /* the whole partition is read */
-    bool many;  /* the merge returns all partitions of one token */
+    bool reads_whole_partition; /* the whole partition is read */
+    bool reads_whole_token;     /* the merge returns all partitions of one token */
 };
 
 /* Choosing an index. */
 
 /* How much of a version's data an index covers, and how much it does not. */
-struct built {
+struct coverage {
     uint64_t bytes, missing_bytes, missing_rows;
 };
 
-static struct built measure_coverage(const struct lsmi_version *view, uint32_t index_id)
+static struct coverage measure_coverage(const struct lsmi_version *version, uint32_t index_id)
 {
-    struct built built = {0};
-    for (size_t i = 0; i < view->memtable_count; i++) {
-        struct lsmi_memtable *mt = view->memtables[i];
-        if (lsmi_indexer_has(mt->indexer, index_id))
-            built.bytes += lsmi_memtable_size(mt);
+    struct coverage coverage = {0};
+    for (size_t i = 0; i < version->memtable_count; i++) {
+        struct lsmi_memtable *mt = version->memtables[i];
+        if (lsmi_indexer_has_index(mt->indexer, index_id))
+            coverage.bytes += lsmi_memtable_size(mt);
         else /* it is about to be flushed, so its rows are not worth counting */
-            built.missing_bytes += lsmi_memtable_size(mt);
+            coverage.missing_bytes += lsmi_memtable_size(mt);
     }
-    for (size_t i = 0; i < view->sstable_count; i++) {
-        const struct lsm_sstable_info *info = lsmi_sst_info(view->sstables[i]);
-        if (lsmi_component_exists(view->sstables[i], index_id)) {
-            built.bytes += info->file_size;
+    for (size_t i = 0; i < version->sstable_count; i++) {
+        const struct lsm_sstable_info *info = lsmi_sst_info(version->sstables[i]);
+        if (lsmi_component_exists(version->sstables[i], index_id)) {
+            coverage.bytes += info->file_size;
         } else {
-            built.missing_bytes += info->file_size;
-            built.missing_rows += info->row_count + info->partition_count;
+            coverage.missing_bytes += info->file_size;
+            coverage.missing_rows += info->row_count + info->partition_count;
         }
     }
-    return built;
+    return coverage;
 }
 
 static void handle_corrupt_component(void *ctx, struct lsm_sstable *sst,
@@ -81,16 +81,16 @@ static void handle_corrupt_component(void *ctx, struct lsm_sstable *sst,
 }
 
 static struct lsmi_term_config
-make_term_config(struct lsm_table *table, const struct lsmi_version *view,
+make_term_config(struct lsm_table *table, const struct lsmi_version *version,
                  const uint64_t (*seq)[LSMI_SHARDS_MAX], const struct base_read *cmd,
                  struct base_indexer *indexer, size_t index, struct base_slice term)
 {
     return (struct lsmi_term_config){
-        .memtables = view->memtables,
+        .memtables = version->memtables,
         .seq = seq,
-        .memtable_count = view->memtable_count,
-        .sstables = view->sstables,
-        .sstable_count = view->sstable_count,
+        .memtable_count = version->memtable_count,
+        .sstables = version->sstables,
+        .sstable_count = version->sstable_count,
         .indexer = indexer,
         .index = index,
         .term = term,
@@ -103,23 +103,24 @@ make_term_config(struct lsm_table *table, const struct lsmi_version *view,
 /* Estimates the cost of reading through the index, in rows: the matches (only with `estimate`),
  * plus a discounted count of the rows to scan where the index is missing. UINT64_MAX means that the
  * index must not be used. */
-static int estimate_cost(const struct lsmi_term_config *config, const struct lsmi_version *view,
+static int estimate_cost(const struct lsmi_term_config *config, const struct lsmi_version *version,
                          bool estimate, uint64_t *cost, struct base_err *err)
 {
     uint32_t id = base_indexer_id(config->indexer, config->index);
-    struct built built = measure_coverage(view, id);
+    struct coverage coverage = measure_coverage(version, id);
     *cost = UINT64_MAX;
-    if (config->cmd->pkey.len && base_indexer_of_partition(config->indexer, config->index))
+    if (config->cmd->pkey.len && base_indexer_is_partition_level(config->indexer, config->index))
         return BASE_OK; /* the partition is already known */
-    if (built.missing_bytes > built.bytes)
+    if (coverage.missing_bytes > coverage.bytes)
         return BASE_OK;
-    *cost = built.missing_rows / LSMI_INDEX_SCAN_MISSES_MAX;
+    *cost = coverage.missing_rows / LSMI_INDEX_SCAN_MISSES_MAX;
     if (!estimate)
         return BASE_OK;
     uint64_t count;
     int rc = lsmi_row_keys_estimate(config, &count, err);
-    if (rc == BASE_OK && built.missing_bytes) /* assume the same density in unindexed data */
-        count += (uint64_t)((double)count * (double)built.missing_bytes / (double)built.bytes);
+    if (rc == BASE_OK && coverage.missing_bytes) /* assume the same density in unindexed data */
+        count +=
+            (uint64_t)((double)count * (double)coverage.missing_bytes / (double)coverage.bytes);
     *cost += count;
     return rc;
 }
@@ -143,8 +144,8 @@ static int choose_index(struct lsm_table *table, const struct lsmi_read *s,
         if (!base_indexer_lookup(indexer, &cmd->filters[i], &index, &term))
             continue;
         struct lsmi_term_config config =
-            make_term_config(table, s->view, NULL, cmd, indexer, index, base_buf_view(&term));
-        rc = estimate_cost(&config, s->view, cmd->filter_count > 1, &cost, err);
+            make_term_config(table, s->version, NULL, cmd, indexer, index, base_buf_view(&term));
+        rc = estimate_cost(&config, s->version, cmd->filter_count > 1, &cost, err);
         if (rc == BASE_OK && cost < best_cost) {
             best_cost = cost;
             *best_index = index;
@@ -157,13 +158,13 @@ static int choose_index(struct lsm_table *table, const struct lsmi_read *s,
     return rc;
 }
 
-int lsm_index_counts(struct lsm_table *table, const struct base_read *cmd, uint64_t *counts,
-                     struct base_err *err)
+int lsm_index_estimate_rows(struct lsm_table *table, const struct base_read *cmd, uint64_t *counts,
+                            struct base_err *err)
 {
     struct lsmi_desc *desc = lsmi_desc_acquire(table);
-    struct lsmi_version *view = lsmi_version_acquire(table);
+    struct lsmi_version *version = lsmi_version_acquire(table);
     struct base_indexer *indexer = desc->desc.indexer;
-    bool nothing =
+    bool is_empty_range =
         !cmd->pkey.len && (cmd->token_after == INT64_MAX || cmd->token_after >= cmd->token_upto);
     struct base_buf term;
     int rc = BASE_OK;
@@ -172,27 +173,27 @@ int lsm_index_counts(struct lsm_table *table, const struct base_read *cmd, uint6
         size_t index;
         counts[i] = UINT64_MAX;
         base_buf_reset(&term);
-        if (rc != BASE_OK || nothing || !indexer ||
+        if (rc != BASE_OK || is_empty_range || !indexer ||
             !base_indexer_lookup(indexer, &cmd->filters[i], &index, &term))
             continue;
         struct lsmi_term_config config =
-            make_term_config(table, view, NULL, cmd, indexer, index, base_buf_view(&term));
-        rc = estimate_cost(&config, view, true, &counts[i], err);
+            make_term_config(table, version, NULL, cmd, indexer, index, base_buf_view(&term));
+        rc = estimate_cost(&config, version, true, &counts[i], err);
     }
     base_buf_fini(&term);
-    lsmi_version_release(view);
+    lsmi_version_release(version);
     lsmi_desc_release(desc);
     return rc;
 }
 
 /* Records the memtables' current sequence numbers, which define the read's snapshot. */
-static int note_seq(struct lsmi_index_read *r, const struct lsmi_version *view)
+static int take_snapshot(struct lsmi_index_read *r, const struct lsmi_version *version)
 {
-    r->seq = malloc(view->memtable_count * sizeof *r->seq);
+    r->seq = malloc(version->memtable_count * sizeof *r->seq);
     if (!r->seq)
         return BASE_E_NOMEM;
-    for (size_t i = 0; i < view->memtable_count; i++)
-        lsmi_memtable_seq(view->memtables[i], r->seq[i]);
+    for (size_t i = 0; i < version->memtable_count; i++)
+        lsmi_memtable_take_snapshot(version->memtables[i], r->seq[i]);
     return BASE_OK;
 }
 
@@ -214,7 +215,7 @@ int lsmi_index_read_open(struct lsm_table *table, struct lsmi_read *s, struct ls
     base_buf_init(&r->static_row, (size_t)1 << 31);
     base_buf_init(&r->keys, (size_t)1 << 30);
     base_buf_init(&r->term, (size_t)1 << 20);
-    int rc = note_seq(r, s->view);
+    int rc = take_snapshot(r, s->version);
     if (rc != BASE_OK)
         base_err_no_memory(err, "read by index");
     if (rc == BASE_OK && !indexer)
@@ -224,7 +225,7 @@ int lsmi_index_read_open(struct lsm_table *table, struct lsmi_read *s, struct ls
     if (rc == BASE_OK && indexer && index != SIZE_MAX) {
         r->indexer = base_indexer_acquire(indexer);
         struct lsmi_term_config config =
-            make_term_config(table, s->view, (const uint64_t(*)[LSMI_SHARDS_MAX])r->seq, cmd,
+            make_term_config(table, s->version, (const uint64_t(*)[LSMI_SHARDS_MAX])r->seq, cmd,
                              indexer, index, base_buf_view(&r->term));
         rc = lsmi_row_keys_by_term(&config, &r->row_keys, err);
     }
@@ -258,7 +259,7 @@ void lsmi_index_read_close(struct lsmi_index_read *r)
 
 /* Loads the next row key into r->next, unless one is already there. The key is copied, because the
  * iterator may advance while it is in use. */
-static int peek(struct lsmi_index_read *r, struct base_err *err)
+static int peek_row_key(struct lsmi_index_read *r, struct base_err *err)
 {
     if (r->has_next || r->ended)
         return BASE_OK;
@@ -279,7 +280,7 @@ static int peek(struct lsmi_index_read *r, struct base_err *err)
     return BASE_OK;
 }
 
-static bool in_slices(const struct base_slices *slices, struct base_slice ckey)
+static bool is_in_slices(const struct base_slices *slices, struct base_slice ckey)
 {
     size_t from = 0, upto = slices->count; /* find the first range with hi >= ckey */
     while (from < upto) {
@@ -309,23 +310,24 @@ static bool add_range(struct lsmi_index_read *r, struct base_slice ckey)
     return base_buf_put_slice(&r->keys, ckey) == BASE_OK;
 }
 
-/* Collects the next row keys of the partition r->pkey into r->ranges. Sets `whole` if a key refers
+/* Collects the next row keys of the partition r->pkey into r->ranges. Sets `reads_whole_partition` if a key refers
  * to the whole partition, or if there are too many keys for a reversed read. */
 static int gather_ranges(struct lsmi_index_read *r, struct base_err *err)
 {
-    size_t max = r->cmd->reversed ? ROWS_REVERSED : ROWS;
+    size_t max = r->cmd->reversed ? REVERSED_ROWS_MAX : BATCH_ROWS_MAX;
     base_buf_reset(&r->keys);
     r->range_count = 0;
-    while (!r->whole) {
-        int rc = peek(r, err);
+    while (!r->reads_whole_partition) {
+        int rc = peek_row_key(r, err);
         if (rc != BASE_OK)
             return rc;
         if (!r->has_next || !base_slice_equal(r->next.pkey, base_buf_view(&r->pkey)))
             break;
         if (r->range_count == max && !r->cmd->reversed)
             break;
-        r->whole = r->next.ckey.len == 0 || r->range_count == max;
-        if (!r->whole && in_slices(&r->cmd->slices, r->next.ckey) && !add_range(r, r->next.ckey))
+        r->reads_whole_partition = r->next.ckey.len == 0 || r->range_count == max;
+        if (!r->reads_whole_partition && is_in_slices(&r->cmd->slices, r->next.ckey) &&
+            !add_range(r, r->next.ckey))
             return base_err_no_memory(err, "read by index");
         r->has_next = false;
     }
@@ -337,10 +339,11 @@ static int gather_ranges(struct lsmi_index_read *r, struct base_err *err)
 }
 
 /* Skips the remaining row keys of the current partition or, with `token`, those of `of_token`. */
-static int skip(struct lsmi_index_read *r, bool token, int64_t of_token, struct base_err *err)
+static int skip_row_keys(struct lsmi_index_read *r, bool token, int64_t of_token,
+                         struct base_err *err)
 {
     for (;;) {
-        int rc = peek(r, err);
+        int rc = peek_row_key(r, err);
         if (rc != BASE_OK || !r->has_next)
             return rc;
         if (token ? r->next.token != of_token
@@ -352,20 +355,21 @@ static int skip(struct lsmi_index_read *r, bool token, int64_t of_token, struct 
 
 /* Partitions. */
 
-/* Reopens the merge's sources for the command `sub`, at the read's snapshot. */
-static int fill_stream(struct lsmi_index_read *r, struct lsmi_read *s, struct base_err *err)
+/* Reopens the merge's sources for the command `partition_cmd`, at the read's snapshot. */
+static int reopen_sources(struct lsmi_index_read *r, struct lsmi_read *s, struct base_err *err)
 {
-    lsmi_read_empty(s);
-    return lsmi_read_fill(s, &r->sub, (const uint64_t(*)[LSMI_SHARDS_MAX])r->seq, NULL, 0, err);
+    lsmi_read_close_sources(s);
+    return lsmi_read_open_sources(s, &r->partition_cmd, (const uint64_t(*)[LSMI_SHARDS_MAX])r->seq,
+                                  NULL, 0, err);
 }
 
-/* Reads the next partition header from the merge. Unless `many` is set, the header is copied,
+/* Reads the next partition header from the merge. Unless `reads_whole_token` is set, the header is copied,
  * because the merge is refilled while the partition is being read. */
 static int read_partition_header(struct lsmi_index_read *r, struct lsmi_read *s,
                                  struct base_partition *out, struct base_err *err)
 {
     int rc = s->merge->ops->partition(s->merge, out, err);
-    if (rc != BASE_OK || out->pkey.len == 0 || r->many)
+    if (rc != BASE_OK || out->pkey.len == 0 || r->reads_whole_token)
         return rc;
     base_buf_reset(&r->static_row);
     if (base_buf_put_slice(&r->static_row, out->static_row) != BASE_OK)
@@ -393,18 +397,18 @@ static int begin_token(struct lsmi_index_read *r, struct lsmi_read *s, struct ba
 {
     int64_t token = r->next.token;
     r->has_next = false;
-    int rc = skip(r, true, token, err);
+    int rc = skip_row_keys(r, true, token, err);
     if (rc != BASE_OK)
         return rc;
-    r->sub = *r->cmd;
-    r->sub.filters = NULL;
-    r->sub.filter_count = 0;
-    if (!r->sub.pkey.len) {
-        r->sub.token_after = token - 1;
-        r->sub.token_upto = token;
+    r->partition_cmd = *r->cmd;
+    r->partition_cmd.filters = NULL;
+    r->partition_cmd.filter_count = 0;
+    if (!r->partition_cmd.pkey.len) {
+        r->partition_cmd.token_after = token - 1;
+        r->partition_cmd.token_upto = token;
     }
-    r->many = true;
-    return fill_stream(r, s, err);
+    r->reads_whole_token = true;
+    return reopen_sources(r, s, err);
 }
 
 /* Starts reading the partition of the next row key: its first batch of rows, or all of it. */
@@ -413,19 +417,19 @@ static int begin_partition(struct lsmi_index_read *r, struct lsmi_read *s, struc
     base_buf_reset(&r->pkey);
     if (base_buf_put_slice(&r->pkey, r->next.pkey) != BASE_OK)
         return base_err_no_memory(err, "read by index");
-    r->whole = r->many = false;
+    r->reads_whole_partition = r->reads_whole_token = false;
     int rc = gather_ranges(r, err);
-    if (rc == BASE_OK && r->whole)
-        rc = skip(r, false, 0, err);
+    if (rc == BASE_OK && r->reads_whole_partition)
+        rc = skip_row_keys(r, false, 0, err);
     if (rc != BASE_OK)
         return rc;
-    r->sub = *r->cmd;
-    r->sub.filters = NULL;
-    r->sub.filter_count = 0;
-    r->sub.pkey = base_buf_view(&r->pkey);
-    if (!r->whole)
-        r->sub.slices = (struct base_slices){r->ranges, r->range_count};
-    return r->whole || r->range_count ? fill_stream(r, s, err) : BASE_OK;
+    r->partition_cmd = *r->cmd;
+    r->partition_cmd.filters = NULL;
+    r->partition_cmd.filter_count = 0;
+    r->partition_cmd.pkey = base_buf_view(&r->pkey);
+    if (!r->reads_whole_partition)
+        r->partition_cmd.slices = (struct base_slices){r->ranges, r->range_count};
+    return r->reads_whole_partition || r->range_count ? reopen_sources(r, s, err) : BASE_OK;
 }
 
 int lsmi_index_read_partition(struct lsmi_index_read *r, struct lsmi_read *s,
@@ -433,18 +437,18 @@ int lsmi_index_read_partition(struct lsmi_index_read *r, struct lsmi_read *s,
 {
     *out = (struct base_partition){.deletion = BASE_DELETION_NONE};
     int rc = BASE_OK;
-    if (r->in_partition && !r->many)
-        rc = skip(r, false, 0, err);
+    if (r->in_partition && !r->reads_whole_token)
+        rc = skip_row_keys(r, false, 0, err);
     r->in_partition = false;
     while (rc == BASE_OK) {
-        if (r->many) {
+        if (r->reads_whole_token) {
             rc = read_partition_header(r, s, out, err);
             r->in_partition = rc == BASE_OK && out->pkey.len > 0;
             if (rc != BASE_OK || r->in_partition)
                 return rc;
-            r->many = false;
+            r->reads_whole_token = false;
         }
-        if ((rc = peek(r, err)) != BASE_OK || !r->has_next)
+        if ((rc = peek_row_key(r, err)) != BASE_OK || !r->has_next)
             return rc;
         if (!is_in_range(r, &r->next)) {
             r->has_next = false;
@@ -455,7 +459,7 @@ int lsmi_index_read_partition(struct lsmi_index_read *r, struct lsmi_read *s,
             continue;
         }
         rc = begin_partition(r, s, err);
-        if (rc != BASE_OK || (!r->whole && r->range_count == 0))
+        if (rc != BASE_OK || (!r->reads_whole_partition && r->range_count == 0))
             continue;
         rc = read_partition_header(r, s, out, err);
         if (rc == BASE_OK && out->pkey.len == 0) /* these rows no longer exist; try the next keys */
@@ -474,24 +478,25 @@ int lsmi_index_read_next(struct lsmi_index_read *r, struct lsmi_read *s, struct 
         int rc = s->merge->ops->next(s->merge, out, err);
         if (rc != BASE_OK || out->kind != BASE_ITEM_END)
             return rc;
-        if (r->many || r->whole || r->cmd->reversed)
+        if (r->reads_whole_token || r->reads_whole_partition || r->cmd->reversed)
             break;
         rc = gather_ranges(r, err); /* the partition's next batch of row keys */
         if (rc != BASE_OK)
             return rc;
-        BASE_ASSERT(!r->whole); /* a key for the whole partition would have come first */
+        BASE_ASSERT(
+            !r->reads_whole_partition); /* a key for the whole partition would have come first */
         if (r->range_count == 0)
             break;
         struct base_partition head;
-        r->sub.slices = (struct base_slices){r->ranges, r->range_count};
-        rc = fill_stream(r, s, err);
+        r->partition_cmd.slices = (struct base_slices){r->ranges, r->range_count};
+        rc = reopen_sources(r, s, err);
         if (rc == BASE_OK)
             rc = s->merge->ops->partition(s->merge, &head, err);
         if (rc != BASE_OK)
             return rc;
         if (head.pkey.len == 0) /* none of these rows exists any more */
-            lsmi_read_empty(s);
+            lsmi_read_close_sources(s);
     }
-    r->in_partition = r->in_partition && r->many;
+    r->in_partition = r->in_partition && r->reads_whole_token;
     return BASE_OK;
 }

@@ -6,7 +6,7 @@
 
 /* Returns whether the index nodes and the data block on the path to `target` are cached. The root
  * is always in memory. */
-static bool path_is_cached(struct lsm_sstable *sst, struct base_slice target)
+static bool is_path_cached(struct lsm_sstable *sst, struct base_slice target)
 {
     struct lsmi_block *held = NULL;
     const struct lsmi_block *block = sst->root;
@@ -30,7 +30,7 @@ static bool sstable_may_wait(struct lsm_sstable *sst, struct base_slice pkey, st
         return true;
     if (!lsmi_sst_may_contain(sst, pkey))
         return false;
-    return sst->root->keys.count == 0 || !path_is_cached(sst, pkey) || !path_is_cached(sst, key);
+    return sst->root->keys.count == 0 || !is_path_cached(sst, pkey) || !is_path_cached(sst, key);
 }
 
 bool lsm_read_may_wait(struct lsm_table *table, const struct base_read *cmd)
@@ -42,11 +42,11 @@ bool lsm_read_may_wait(struct lsm_table *table, const struct base_read *cmd)
         return true;
     memcpy(key, cmd->pkey.data, cmd->pkey.len);
     memcpy(key + cmd->pkey.len, row->lo.data, row->lo.len);
-    struct lsmi_version *view = lsmi_version_acquire(table);
+    struct lsmi_version *version = lsmi_version_acquire(table);
     bool waits = false;
-    for (size_t i = 0; i < view->sstable_count && !waits; i++)
-        waits = sstable_may_wait(view->sstables[i], cmd->pkey,
+    for (size_t i = 0; i < version->sstable_count && !waits; i++)
+        waits = sstable_may_wait(version->sstables[i], cmd->pkey,
                                  base_slice(key, cmd->pkey.len + row->lo.len));
-    lsmi_version_release(view);
+    lsmi_version_release(version);
     return waits;
 }

@@ -9,7 +9,7 @@
 struct lsm_store;
 struct lsm_table;
 struct lsmi_desc;
-struct lsmi_marks;
+struct lsmi_repair_state;
 struct lsmi_sst_source;
 struct lsmi_version;
 
@@ -20,12 +20,12 @@ struct lsmi_read {
     /* Merges `sources`. It is allocated by the first read and then reused. */
     struct base_source *merge;
     struct lsm_store *store;
-    struct lsmi_version *view; /* pinned memtables and SSTables; NULL once released */
+    struct lsmi_version *version; /* pinned memtables and SSTables; NULL once released */
     /* The table's description. It is held only if `fence` is set, whose error names the table, or
      * if `options` points to its dropped columns. */
     struct lsmi_desc *desc;
     /* Repaired ranges to skip for cmd->unrepaired_s. Held only until the sources are open. */
-    struct lsmi_marks *marks;
+    struct lsmi_repair_state *repair_state;
     struct base_merge_options options;
     /* The first fence (a key range in which data may have been lost, lsm/fence.h) that the command
      * touches; fence.id is 0 if there is none. The read then returns the partitions of `clipped`,
@@ -42,14 +42,14 @@ struct lsmi_read {
 };
 
 /* Closes the sources in the merge. */
-void lsmi_read_empty(struct lsmi_read *s);
+void lsmi_read_close_sources(struct lsmi_read *s);
 /* Opens the sources of the pinned version for `cmd` and adds them and `extra` to the merge, which
  * must be empty. Memtables are read as of the sequence numbers `seq` (one entry per memtable, in
  * the version's order), or as of now if it is NULL. On failure all sources are closed. */
-BASE_MUST int lsmi_read_fill(struct lsmi_read *s, const struct base_read *cmd,
-                             const uint64_t (*seq)[LSMI_SHARDS_MAX],
-                             struct base_source *const *extra, size_t extra_count,
-                             struct base_err *err);
+BASE_MUST int lsmi_read_open_sources(struct lsmi_read *s, const struct base_read *cmd,
+                                     const uint64_t (*seq)[LSMI_SHARDS_MAX],
+                                     struct base_source *const *extra, size_t extra_count,
+                                     struct base_err *err);
 
 /* Opens an index read through the cheapest usable index that serves a filter of `cmd`. Sets *out to
  * NULL if there is none; the caller then reads all rows. `desc` is used only during the call. If it

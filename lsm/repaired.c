@@ -7,7 +7,7 @@
  *     that only one replica has is therefore always unrepaired.
  *  2. Only data that existed when the repair began (`added`) is marked. Marks are removed from
  *     ranges that this node no longer owns, because its data there no longer receives deletions.
- *  3. Readers use a copy of the manifest's state (`marks`). If the copy is out of date, they only
+ *  3. Readers use a copy of the manifest's state (`repair_state`). If the copy is out of date, they only
  *     read more than necessary.
  *
  * Compaction merges only within a group. This keeps repaired data apart from unrepaired data, and
@@ -19,12 +19,14 @@
 #include "lsm/memtable/memtable.h"
 #include "lsm/store_private.h"
 
-enum { TOKENS_MAX = 4096 }; /* repaired ranges per SSTable; further ones are not recorded */
-#define FLUSH_SHARE 256     /* repair does not flush tables below memtable_size_max / FLUSH_SHARE */
+enum { RANGES_MAX = 4096 }; /* repaired ranges per SSTable; further ones are not recorded */
+#define FLUSH_SIZE_DIVISOR                                                                         \
+    256 /* repair does not flush tables below memtable_size_max / FLUSH_SIZE_DIVISOR */
 
 /* Sets of token ranges, sorted and disjoint. */
 
-struct lsmi_repaired *lsmi_repaired_new(int64_t at_s, const struct lsm_tokens *tokens, size_t count)
+struct lsmi_repaired *lsmi_repaired_new(int64_t at_s, const struct lsm_token_range *tokens,
+                                        size_t count)
 {
     struct lsmi_repaired *r = count ? malloc(sizeof *r + count * sizeof *tokens) : NULL;
     if (!r)
@@ -57,11 +59,11 @@ bool lsmi_repaired_decode(struct base_slice bytes, struct lsmi_repaired **out)
     if (!base_get_varint(&in, &at) || base_reader_left(&in) % 16)
         return false;
     size_t count = base_reader_left(&in) / 16;
-    struct lsm_tokens *tokens = malloc((count + 1) * sizeof *tokens);
+    struct lsm_token_range *tokens = malloc((count + 1) * sizeof *tokens);
     bool ok = true;
     for (size_t i = 0; tokens && ok && i < count; i++) {
         ok = base_get_u64le(&in, &after) && base_get_u64le(&in, &upto);
-        tokens[i] = (struct lsm_tokens){(int64_t)after, (int64_t)upto};
+        tokens[i] = (struct lsm_token_range){(int64_t)after, (int64_t)upto};
         ok = ok && tokens[i].after < tokens[i].upto && (!i || tokens[i - 1].upto < tokens[i].after);
     }
     if (tokens && ok)
@@ -71,7 +73,8 @@ bool lsmi_repaired_decode(struct base_slice bytes, struct lsmi_repaired **out)
 }
 
 /* Returns whether one of the ranges contains all of (after, upto], or that range is empty. */
-static bool covers(const struct lsm_tokens *tokens, size_t count, int64_t after, int64_t upto)
+static bool is_range_covered(const struct lsm_token_range *tokens, size_t count, int64_t after,
+                             int64_t upto)
 {
     size_t lo = 0, hi = count; /* find the last range that begins at or before `after` */
     while (lo < hi) {
@@ -85,33 +88,35 @@ static bool covers(const struct lsm_tokens *tokens, size_t count, int64_t after,
 }
 
 /* Stores the union of `a` and `b` in `out`, which needs capacity for both. Returns the number of
- * ranges, capped at TOKENS_MAX. */
-static size_t unite(const struct lsm_tokens *a, size_t a_count, const struct lsm_tokens *b,
-                    size_t b_count, struct lsm_tokens *out)
+ * ranges, capped at RANGES_MAX. */
+static size_t union_ranges(const struct lsm_token_range *a, size_t a_count,
+                           const struct lsm_token_range *b, size_t b_count,
+                           struct lsm_token_range *out)
 {
     size_t i = 0, k = 0, n = 0;
     while (i < a_count || k < b_count) {
         bool first = k == b_count || (i < a_count && a[i].after <= b[k].after);
-        struct lsm_tokens next = first ? a[i++] : b[k++];
+        struct lsm_token_range next = first ? a[i++] : b[k++];
         if (n && next.after <= out[n - 1].upto)
             out[n - 1].upto = next.upto > out[n - 1].upto ? next.upto : out[n - 1].upto;
         else
             out[n++] = next;
     }
-    return n < TOKENS_MAX ? n : TOKENS_MAX;
+    return n < RANGES_MAX ? n : RANGES_MAX;
 }
 
 /* Stores the intersection of `a` and `b` in `out`, which needs capacity for both. Returns the
  * number of ranges. */
-static size_t intersect(const struct lsm_tokens *a, size_t a_count, const struct lsm_tokens *b,
-                        size_t b_count, struct lsm_tokens *out)
+static size_t intersect_ranges(const struct lsm_token_range *a, size_t a_count,
+                               const struct lsm_token_range *b, size_t b_count,
+                               struct lsm_token_range *out)
 {
     size_t i = 0, k = 0, n = 0;
     while (i < a_count && k < b_count) {
         int64_t after = a[i].after > b[k].after ? a[i].after : b[k].after,
                 upto = a[i].upto < b[k].upto ? a[i].upto : b[k].upto;
         if (after < upto)
-            out[n++] = (struct lsm_tokens){after, upto};
+            out[n++] = (struct lsm_token_range){after, upto};
         if (a[i].upto < b[k].upto)
             i++;
         else
@@ -128,69 +133,71 @@ struct mark {
     uint64_t id, added;
     struct lsmi_repaired *repaired;
 };
-struct lsmi_marks {
+struct lsmi_repair_state {
     atomic_int refs;
-    uint64_t begun; /* SSTables with `added` <= this existed when the last repair began */
+    uint64_t
+        repair_watermark; /* SSTables with `added` <= this existed when the last repair began */
     size_t count;
-    struct mark marks[]; /* sorted by id */
+    struct mark repair_state[]; /* sorted by id */
 };
 
-struct lsmi_marks *lsmi_marks_acquire(struct lsm_table *table)
+struct lsmi_repair_state *lsmi_repair_state_acquire(struct lsm_table *table)
 {
     pthread_mutex_lock(&table->lock);
-    struct lsmi_marks *marks = table->marks;
-    if (marks)
-        atomic_fetch_add(&marks->refs, 1);
+    struct lsmi_repair_state *repair_state = table->repair_state;
+    if (repair_state)
+        atomic_fetch_add(&repair_state->refs, 1);
     pthread_mutex_unlock(&table->lock);
-    return marks;
+    return repair_state;
 }
 
-void lsmi_marks_release(struct lsmi_marks *marks)
+void lsmi_repair_state_release(struct lsmi_repair_state *repair_state)
 {
-    if (!marks || atomic_fetch_sub(&marks->refs, 1) > 1)
+    if (!repair_state || atomic_fetch_sub(&repair_state->refs, 1) > 1)
         return;
-    for (size_t i = 0; i < marks->count; i++)
-        lsmi_repaired_release(marks->marks[i].repaired);
-    free(marks);
+    for (size_t i = 0; i < repair_state->count; i++)
+        lsmi_repaired_release(repair_state->repair_state[i].repaired);
+    free(repair_state);
 }
 
-void lsmi_marks_publish(struct lsm_table *table)
+void lsmi_repair_state_publish(struct lsm_table *table)
 {
     const struct lsmi_manifest *m = &table->store->manifest;
     size_t count = 0;
     for (size_t i = 0; i < m->sstable_count; i++)
         count += base_uuid_equal(m->sstables[i].table_id, table->id) &&
-                 (m->sstables[i].repaired || m->sstables[i].added <= table->begun);
-    struct lsmi_marks *marks = NULL;
-    if (count && !table->marks_invalid)
-        marks = malloc(sizeof *marks + count * sizeof *marks->marks);
-    if (marks) {
-        atomic_init(&marks->refs, 1);
-        marks->begun = table->begun;
-        marks->count = 0;
+                 (m->sstables[i].repaired || m->sstables[i].added <= table->repair_watermark);
+    struct lsmi_repair_state *repair_state = NULL;
+    if (count && !table->repair_state_invalid)
+        repair_state = malloc(sizeof *repair_state + count * sizeof *repair_state->repair_state);
+    if (repair_state) {
+        atomic_init(&repair_state->refs, 1);
+        repair_state->repair_watermark = table->repair_watermark;
+        repair_state->count = 0;
         for (size_t i = 0; i < m->sstable_count; i++) {
             const struct lsmi_manifest_sstable *s = &m->sstables[i];
             if (base_uuid_equal(s->table_id, table->id) &&
-                (s->repaired || s->added <= table->begun))
-                marks->marks[marks->count++] =
+                (s->repaired || s->added <= table->repair_watermark))
+                repair_state->repair_state[repair_state->count++] =
                     (struct mark){s->id, s->added, lsmi_repaired_acquire(s->repaired)};
         }
     }
     pthread_mutex_lock(&table->lock);
-    struct lsmi_marks *old = table->marks;
-    table->marks = marks;
+    struct lsmi_repair_state *old = table->repair_state;
+    table->repair_state = repair_state;
     pthread_mutex_unlock(&table->lock);
-    lsmi_marks_release(old);
+    lsmi_repair_state_release(old);
 }
 
-static const struct mark *find_mark(const struct lsmi_marks *marks, uint64_t id)
+static const struct mark *find_sstable_state(const struct lsmi_repair_state *repair_state,
+                                             uint64_t id)
 {
-    size_t lo = 0, hi = marks ? marks->count : 0;
+    size_t lo = 0, hi = repair_state ? repair_state->count : 0;
     while (lo < hi) {
         size_t mid = lo + (hi - lo) / 2;
-        if (marks->marks[mid].id == id)
-            return &marks->marks[mid];
-        if (marks->marks[mid].id < id)
+        if (repair_state->repair_state[mid].id == id)
+            return &repair_state->repair_state[mid];
+        if (repair_state->repair_state[mid].id < id)
             lo = mid + 1;
         else
             hi = mid;
@@ -198,27 +205,28 @@ static const struct mark *find_mark(const struct lsmi_marks *marks, uint64_t id)
     return NULL;
 }
 
-bool lsmi_is_repaired(const struct lsmi_marks *marks, const struct lsm_sstable *sst,
+bool lsmi_is_repaired(const struct lsmi_repair_state *repair_state, const struct lsm_sstable *sst,
                       int64_t since_s, int64_t after, int64_t upto)
 {
     const struct lsm_sstable_info *info = lsmi_sst_info(sst);
-    const struct mark *mark = find_mark(marks, info->id);
+    const struct mark *mark = find_sstable_state(repair_state, info->id);
     if (!mark || !mark->repaired || mark->repaired->at_s < since_s)
         return false;
     after = after < info->token_min - 1 ? info->token_min - 1 : after;
     upto = upto > info->token_max ? info->token_max : upto;
-    return covers(mark->repaired->tokens, mark->repaired->count, after, upto);
+    return is_range_covered(mark->repaired->tokens, mark->repaired->count, after, upto);
 }
 
 /* Returns the fraction (0 to 1) of the SSTable's owned token span that has been repaired since
  * `since_s`. */
-static double repaired_share(const struct lsmi_marks *marks, const struct lsmi_owned *owned,
-                             const struct lsm_sstable *sst, int64_t since_s)
+static double get_repaired_fraction(const struct lsmi_repair_state *repair_state,
+                                    const struct lsmi_owned *owned, const struct lsm_sstable *sst,
+                                    int64_t since_s)
 {
-    static const struct lsm_tokens all = {INT64_MIN, INT64_MAX};
+    static const struct lsm_token_range all = {INT64_MIN, INT64_MAX};
     const struct lsm_sstable_info *info = lsmi_sst_info(sst);
-    const struct mark *mark = find_mark(marks, info->id);
-    const struct lsm_tokens *tokens = owned ? owned->tokens : &all;
+    const struct mark *mark = find_sstable_state(repair_state, info->id);
+    const struct lsm_token_range *tokens = owned ? owned->tokens : &all;
     size_t count = owned ? owned->count : 1;
     double width = 0, repaired = 0;
     if (!mark || !mark->repaired || mark->repaired->at_s < since_s)
@@ -229,34 +237,37 @@ static double repaired_share(const struct lsmi_marks *marks, const struct lsmi_o
                 upto = tokens[i].upto > info->token_max ? info->token_max : tokens[i].upto;
         if (after >= upto)
             continue;
-        struct lsm_tokens piece = {after, upto};
+        struct lsm_token_range piece = {after, upto};
         width += (double)((uint64_t)upto - (uint64_t)after);
-        if (covers(mark->repaired->tokens, mark->repaired->count, after, upto)) {
+        if (is_range_covered(mark->repaired->tokens, mark->repaired->count, after, upto)) {
             repaired += (double)((uint64_t)upto - (uint64_t)after);
             continue;
         }
         for (size_t k = 0; k < mark->repaired->count; k++) {
-            struct lsm_tokens both;
-            if (intersect(&piece, 1, &mark->repaired->tokens[k], 1, &both))
+            struct lsm_token_range both;
+            if (intersect_ranges(&piece, 1, &mark->repaired->tokens[k], 1, &both))
                 repaired += (double)((uint64_t)both.upto - (uint64_t)both.after);
         }
     }
     return width > 0 ? repaired / width : 1;
 }
 
-void lsmi_groups_get(struct lsm_table *table, const struct lsmi_version *view, uint8_t *groups)
+void lsmi_get_repair_groups(struct lsm_table *table, const struct lsmi_version *version,
+                            uint8_t *groups)
 {
-    struct lsmi_marks *marks = lsmi_marks_acquire(table);
-    struct lsmi_owned *owned = marks ? lsmi_owned_acquire(table) : NULL;
-    for (size_t i = 0; i < view->sstable_count; i++) {
-        const struct mark *mark = find_mark(marks, lsmi_sst_info(view->sstables[i])->id);
-        groups[i] = !mark ? LSMI_GROUP_NEW
-                    : repaired_share(marks, owned, view->sstables[i], INT64_MIN) >= 1
-                        ? LSMI_GROUP_REPAIRED
-                        : LSMI_GROUP_PENDING;
+    struct lsmi_repair_state *repair_state = lsmi_repair_state_acquire(table);
+    struct lsmi_owned *owned = repair_state ? lsmi_owned_acquire(table) : NULL;
+    for (size_t i = 0; i < version->sstable_count; i++) {
+        const struct mark *mark =
+            find_sstable_state(repair_state, lsmi_sst_info(version->sstables[i])->id);
+        groups[i] =
+            !mark ? LSMI_GROUP_UNREPAIRED
+            : get_repaired_fraction(repair_state, owned, version->sstables[i], INT64_MIN) >= 1
+                ? LSMI_GROUP_REPAIRED
+                : LSMI_GROUP_PENDING;
     }
     lsmi_owned_release(owned);
-    lsmi_marks_release(marks);
+    lsmi_repair_state_release(repair_state);
 }
 
 /* Compaction. The output is repaired only where all inputs are. */
@@ -266,8 +277,8 @@ static struct lsmi_manifest_sstable *find_entry(struct lsm_store *store, uint64_
     return (struct lsmi_manifest_sstable *)lsmi_manifest_find(&store->manifest, id);
 }
 
-int lsmi_repaired_merge(struct lsm_store *store, struct lsm_sstable *const *inputs, size_t count,
-                        uint64_t id, struct base_buf *edit, uint64_t *added)
+int lsmi_repaired_prepare_merge(struct lsm_store *store, struct lsm_sstable *const *inputs,
+                                size_t count, uint64_t id, struct base_buf *edit, uint64_t *added)
 {
     struct lsmi_repaired *all = NULL;
     *added = 0;
@@ -279,9 +290,9 @@ int lsmi_repaired_merge(struct lsm_store *store, struct lsm_sstable *const *inpu
             all = lsmi_repaired_acquire(s->repaired);
         } else if (all && s->repaired) {
             size_t n = all->count + s->repaired->count;
-            struct lsm_tokens *both = malloc(n * sizeof *both);
-            n = both ? intersect(all->tokens, all->count, s->repaired->tokens, s->repaired->count,
-                                 both)
+            struct lsm_token_range *both = malloc(n * sizeof *both);
+            n = both ? intersect_ranges(all->tokens, all->count, s->repaired->tokens,
+                                        s->repaired->count, both)
                      : 0;
             int64_t at_s = all->at_s < s->repaired->at_s ? all->at_s : s->repaired->at_s;
             lsmi_repaired_release(all);
@@ -297,13 +308,13 @@ int lsmi_repaired_merge(struct lsm_store *store, struct lsm_sstable *const *inpu
     return rc;
 }
 
-void lsmi_repaired_merged(struct lsm_table *table, uint64_t id, uint64_t added)
+void lsmi_repaired_finish_merge(struct lsm_table *table, uint64_t id, uint64_t added)
 {
     struct lsmi_manifest_sstable *s = find_entry(table->store, id);
     if (s)
         s->added = added;
-    if (table->marks || table->begun)
-        lsmi_marks_publish(table);
+    if (table->repair_state || table->repair_watermark)
+        lsmi_repair_state_publish(table);
 }
 
 /* Repairs. */
@@ -314,12 +325,12 @@ static void flush_if_large(struct lsm_table *table)
 {
     struct lsm_store *store = table->store;
     struct base_err err = {0};
-    struct lsmi_version *view = lsmi_version_acquire(table);
+    struct lsmi_version *version = lsmi_version_acquire(table);
     uint64_t size = 0;
-    for (size_t i = 0; i < view->memtable_count; i++)
-        size += lsmi_memtable_size(view->memtables[i]);
-    lsmi_version_release(view);
-    if (size > store->options.memtable_size_max / FLUSH_SHARE &&
+    for (size_t i = 0; i < version->memtable_count; i++)
+        size += lsmi_memtable_size(version->memtables[i]);
+    lsmi_version_release(version);
+    if (size > store->options.memtable_size_max / FLUSH_SIZE_DIVISOR &&
         lsm_flush(store, table, NULL, &err) != BASE_OK)
         base_trace(store->options.log,
                    "repair: flush failed, so the next repair will compare the data again: %s",
@@ -331,18 +342,18 @@ static void flush_if_large(struct lsm_table *table)
 static void measure_unrepaired(struct lsm_table *table, int64_t since_s,
                                struct base_repair_bytes *out)
 {
-    struct lsmi_version *view = lsmi_version_acquire(table);
-    struct lsmi_marks *marks = lsmi_marks_acquire(table);
+    struct lsmi_version *version = lsmi_version_acquire(table);
+    struct lsmi_repair_state *repair_state = lsmi_repair_state_acquire(table);
     struct lsmi_owned *owned = lsmi_owned_acquire(table);
-    for (size_t i = 0; i < view->sstable_count; i++) {
-        uint64_t size = lsmi_sst_info(view->sstables[i])->data_bytes_uncompressed;
-        double share = repaired_share(marks, owned, view->sstables[i], since_s);
+    for (size_t i = 0; i < version->sstable_count; i++) {
+        uint64_t size = lsmi_sst_info(version->sstables[i])->data_bytes_uncompressed;
+        double share = get_repaired_fraction(repair_state, owned, version->sstables[i], since_s);
         out->total += size;
         out->left += (uint64_t)((1 - share) * (double)size);
     }
     lsmi_owned_release(owned);
-    lsmi_marks_release(marks);
-    lsmi_version_release(view);
+    lsmi_repair_state_release(repair_state);
+    lsmi_version_release(version);
 }
 
 void lsm_repair_begin(struct lsm_store *store, const struct base_uuid *tables, size_t count,
@@ -355,15 +366,15 @@ void lsm_repair_begin(struct lsm_store *store, const struct base_uuid *tables, s
             flush_if_large(table);
     }
     pthread_mutex_lock(&store->manifest_lock);
-    while (!store->repairs_id)
-        store->repairs_id = base_random_u64(store->options.random);
-    *mark = (struct base_repair_watermark){store->repairs_id, store->manifest.adds};
+    while (!store->repair_instance_id)
+        store->repair_instance_id = base_random_u64(store->options.random);
+    *mark = (struct base_repair_watermark){store->repair_instance_id, store->manifest.adds};
     for (size_t i = 0; i < count; i++) {
         struct lsm_table *table = lsm_table_find(store, tables[i]);
         if (!table)
             continue;
-        table->begun = mark->place;
-        lsmi_marks_publish(table);
+        table->repair_watermark = mark->place;
+        lsmi_repair_state_publish(table);
     }
     pthread_mutex_unlock(&store->manifest_lock);
     for (size_t i = 0; i < count; i++) {
@@ -375,23 +386,24 @@ void lsm_repair_begin(struct lsm_store *store, const struct base_uuid *tables, s
 }
 
 /* Appends a change to `edit` if `tokens` adds to the SSTable's repaired ranges. */
-static int mark_sstable(const struct lsmi_manifest_sstable *s, const struct lsm_tokens *tokens,
+static int mark_sstable(const struct lsmi_manifest_sstable *s, const struct lsm_token_range *tokens,
                         size_t count, int64_t at_s, int64_t since_s, struct base_buf *edit)
 {
     const struct lsmi_repaired *before = s->repaired;
     if (before && before->at_s < since_s)
         before = NULL;
     size_t i = 0, n = before ? before->count : 0;
-    while (i < count && before && covers(before->tokens, n, tokens[i].after, tokens[i].upto))
+    while (i < count && before &&
+           is_range_covered(before->tokens, n, tokens[i].after, tokens[i].upto))
         i++;
     if (i == count)
         return BASE_OK;
-    struct lsm_tokens *both = malloc((n + count) * sizeof *both);
+    struct lsm_token_range *both = malloc((n + count) * sizeof *both);
     if (!both)
         return BASE_E_NOMEM;
     if (before && before->at_s < at_s)
         at_s = before->at_s;
-    n = unite(before ? before->tokens : NULL, n, tokens, count, both);
+    n = union_ranges(before ? before->tokens : NULL, n, tokens, count, both);
     int rc = lsmi_edit_repaired(edit, s->id, at_s, both, n);
     free(both);
     return rc;
@@ -406,14 +418,14 @@ static int mark_table(struct lsm_table *table, const struct base_repaired *what,
     const struct lsmi_manifest *m = &table->store->manifest;
     const struct lsmi_owned *kept = table->kept;
     size_t n = what->count;
-    struct lsm_tokens *tokens = malloc((n + 1) * sizeof *tokens),
-                      *ours = malloc((n + (kept ? kept->count : 0) + 1) * sizeof *ours);
+    struct lsm_token_range *tokens = malloc((n + 1) * sizeof *tokens),
+                           *ours = malloc((n + (kept ? kept->count : 0) + 1) * sizeof *ours);
     int rc = tokens && ours ? BASE_OK : BASE_E_NOMEM;
     for (size_t i = 0; rc == BASE_OK && i < n; i++)
-        tokens[i] = (struct lsm_tokens){what->bounds[2 * i], what->bounds[2 * i + 1]};
+        tokens[i] = (struct lsm_token_range){what->bounds[2 * i], what->bounds[2 * i + 1]};
     if (rc == BASE_OK)
-        n = kept ? intersect(tokens, n, kept->tokens, kept->count, ours)
-                 : unite(tokens, n, NULL, 0, ours);
+        n = kept ? intersect_ranges(tokens, n, kept->tokens, kept->count, ours)
+                 : union_ranges(tokens, n, NULL, 0, ours);
     for (size_t k = 0; k < m->sstable_count && rc == BASE_OK; k++)
         if (base_uuid_equal(m->sstables[k].table_id, table->id) && m->sstables[k].added <= place)
             rc = mark_sstable(&m->sstables[k], ours, n, at_s, since_s, edit);
@@ -430,7 +442,7 @@ int lsm_repair_end(struct lsm_store *store, struct base_repair_watermark mark, i
     int rc = BASE_OK;
     base_buf_init(&edit, (size_t)1 << 28);
     pthread_mutex_lock(&store->manifest_lock);
-    if (!store->repairs_id || mark.store != store->repairs_id)
+    if (!store->repair_instance_id || mark.store != store->repair_instance_id)
         count = 0;
     for (size_t i = 0; i < count; i++)
         for (size_t k = 0; k < repaired[i].table_count && rc == BASE_OK; k++) {
@@ -446,7 +458,7 @@ int lsm_repair_end(struct lsm_store *store, struct base_repair_watermark mark, i
         for (size_t k = 0; k < repaired[i].table_count; k++) {
             struct lsm_table *table = lsm_table_find(store, repaired[i].tables[k]);
             if (table)
-                lsmi_marks_publish(table);
+                lsmi_repair_state_publish(table);
         }
     pthread_mutex_unlock(&store->manifest_lock);
     base_buf_fini(&edit);
@@ -454,8 +466,8 @@ int lsm_repair_end(struct lsm_store *store, struct base_repair_watermark mark, i
 }
 
 /* Appends changes that restrict the table's repaired ranges to `tokens` (invariant 2). */
-static int cut_marks(struct lsm_table *table, const struct lsm_tokens *tokens, size_t count,
-                     struct base_buf *edit)
+static int restrict_repaired_ranges(struct lsm_table *table, const struct lsm_token_range *tokens,
+                                    size_t count, struct base_buf *edit)
 {
     const struct lsmi_manifest *m = &table->store->manifest;
     for (size_t i = 0; i < m->sstable_count; i++) {
@@ -464,14 +476,14 @@ static int cut_marks(struct lsm_table *table, const struct lsm_tokens *tokens, s
             continue;
         size_t k = 0;
         while (k < before->count &&
-               covers(tokens, count, before->tokens[k].after, before->tokens[k].upto))
+               is_range_covered(tokens, count, before->tokens[k].after, before->tokens[k].upto))
             k++;
         if (k == before->count)
             continue;
-        struct lsm_tokens *both = malloc((before->count + count) * sizeof *both);
+        struct lsm_token_range *both = malloc((before->count + count) * sizeof *both);
         if (!both)
             return BASE_E_NOMEM;
-        size_t n = intersect(before->tokens, before->count, tokens, count, both);
+        size_t n = intersect_ranges(before->tokens, before->count, tokens, count, both);
         int rc = lsmi_edit_repaired(edit, m->sstables[i].id, before->at_s, both, n);
         free(both);
         if (rc != BASE_OK)
@@ -480,28 +492,31 @@ static int cut_marks(struct lsm_table *table, const struct lsm_tokens *tokens, s
     return BASE_OK;
 }
 
-int lsmi_repaired_cut(struct lsm_table *table, int64_t first, int64_t last, struct base_buf *edit)
+int lsmi_repaired_remove_range(struct lsm_table *table, int64_t first, int64_t last,
+                               struct base_buf *edit)
 {
-    const struct lsm_tokens outside[] = {{INT64_MIN, first - 1}, {last, INT64_MAX}};
-    return cut_marks(table, outside, BASE_COUNT(outside), edit);
+    const struct lsm_token_range outside[] = {{INT64_MIN, first - 1}, {last, INT64_MAX}};
+    return restrict_repaired_ranges(table, outside, BASE_COUNT(outside), edit);
 }
 
-void lsm_table_keep_repaired(struct lsm_table *table, const struct lsm_tokens *tokens, size_t count)
+void lsm_table_restrict_repaired(struct lsm_table *table, const struct lsm_token_range *tokens,
+                                 size_t count)
 {
     struct lsm_store *store = table->store;
     struct base_buf edit;
     base_buf_init(&edit, (size_t)1 << 28);
     pthread_mutex_lock(&store->manifest_lock);
-    int rc = count == LSM_TOKENS_ALL ? BASE_E_NOMEM : cut_marks(table, tokens, count, &edit);
+    int rc = count == LSM_TOKENS_ALL ? BASE_E_NOMEM
+                                     : restrict_repaired_ranges(table, tokens, count, &edit);
     if (rc == BASE_OK && edit.len)
         rc = lsmi_manifest_commit(&store->manifest, base_buf_view(&edit), NULL);
     /* If the marks could not be restricted, all are ignored until a later call succeeds. */
-    bool was_void = table->marks_invalid;
-    table->marks_invalid = rc != BASE_OK;
+    bool was_invalid = table->repair_state_invalid;
+    table->repair_state_invalid = rc != BASE_OK;
     lsmi_owned_release(table->kept);
     table->kept = lsmi_owned_new(tokens, rc == BASE_OK ? count : 0);
-    if (edit.len || was_void != table->marks_invalid)
-        lsmi_marks_publish(table);
+    if (edit.len || was_invalid != table->repair_state_invalid)
+        lsmi_repair_state_publish(table);
     pthread_mutex_unlock(&store->manifest_lock);
     base_buf_fini(&edit);
 }

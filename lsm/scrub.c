@@ -20,7 +20,7 @@ enum { STEP_BYTES = 256 << 10 };
 
 struct pass {
     struct lsm_store *store;
-    struct lsm_table *only; /* borrowed; NULL: all tables */
+    struct lsm_table *only_table; /* borrowed; NULL: all tables */
     struct lsm_verify_report *report;
     uint64_t last_id, end_id; /* the SSTables between these ids are yet to be checked */
     uint64_t bytes_done, bytes_total;
@@ -47,10 +47,10 @@ static void select_sstable(struct pass *pass)
     pthread_rwlock_rdlock(&store->switch_lock); /* prevents version changes */
     for (size_t slot = 0; slot < store->table_cap; slot++) {
         struct lsm_table *candidate = store->tables[slot];
-        if (!candidate || (pass->only && candidate != pass->only))
+        if (!candidate || (pass->only_table && candidate != pass->only_table))
             continue;
-        for (size_t i = 0; i < candidate->view->sstable_count; i++) {
-            struct lsm_sstable *sst = candidate->view->sstables[i];
+        for (size_t i = 0; i < candidate->version->sstable_count; i++) {
+            struct lsm_sstable *sst = candidate->version->sstables[i];
             if (sst->info.id <= pass->last_id || sst->info.id >= pass->end_id)
                 continue;
             pass->bytes_total += sst->info.file_size;
@@ -95,8 +95,8 @@ static int fence_tokens(struct pass *pass, int64_t first, int64_t last,
 }
 
 /* Fences the tokens of an unreadable block that the walk has skipped. */
-static int fence_loss(void *ctx, const struct base_key_range *keys, const struct base_err *cause,
-                      struct base_err *err)
+static int fence_unreadable_block(void *ctx, const struct base_key_range *keys,
+                                  const struct base_err *cause, struct base_err *err)
 {
     return fence_tokens(ctx, base_key_bound_get_token(&keys->first),
                         base_key_bound_get_token(&keys->last), cause, err);
@@ -111,13 +111,14 @@ static int begin_file(struct pass *pass, struct base_err *err)
     int rc = lsmi_sst_open(file->fs, file->path, NULL, &fresh, &pass->fault);
     if (rc == BASE_OK &&
         (fresh->footer.salt != file->footer.salt || fresh->info.file_size != file->info.file_size))
-        rc = lsmi_sst_corrupt(file, "footer", 0, "it belongs to another SSTable", &pass->fault);
+        rc =
+            lsmi_sst_fail_corrupt(file, "footer", 0, "it belongs to another SSTable", &pass->fault);
     if (rc == BASE_OK)
         rc = lsmi_sst_read_filter(fresh, &filter, &pass->fault);
     lsmi_filter_free(filter);
     if (rc == BASE_OK || rc == BASE_E_CORRUPT || rc == BASE_E_NOTFOUND)
         rc = lsmi_walk_init(&pass->walk, rc == BASE_OK ? fresh : file,
-                            (struct lsmi_loss_sink){fence_loss, pass}, err);
+                            (struct lsmi_loss_sink){fence_unreadable_block, pass}, err);
     else
         base_err_set(err, rc, "verify: %s", pass->fault.text);
     lsmi_sst_release(fresh);
@@ -136,7 +137,7 @@ static void release_file(struct pass *pass)
 static int end_file(struct pass *pass, struct base_err *err)
 {
     const struct base_err *fault = pass->fault.code ? &pass->fault : &pass->walk.fault;
-    int rc = BASE_OK, lossy = LSMI_LOSSY;
+    int rc = BASE_OK, lossy = LSMI_SALVAGE_BLOCKED;
     pass->report->bytes += pass->file->info.file_size;
     if (pass->file != pass->sst) {
         pass->report->index_files++;
@@ -147,11 +148,11 @@ static int end_file(struct pass *pass, struct base_err *err)
         /* The blocks may have become readable again since the last attempt at a rewrite. */
         if (pass->walk.losses == 0 && pass->sst->file &&
             atomic_compare_exchange_strong(&pass->sst->health, &lossy, LSMI_SUSPECT))
-            lsmi_compact_poke(pass->table);
+            lsmi_compact_schedule(pass->table);
         if (base_err_code(fault))
             rc = fence_tokens(pass, INT64_MAX, INT64_MIN, fault, err);
         pass->report->sstables++;
-        pass->report->corrupt_sstables += lsmi_sstable_health(pass->sst) != LSMI_SOUND;
+        pass->report->corrupt_sstables += lsmi_sstable_health(pass->sst) != LSMI_INTACT;
         pass->bytes_done += pass->sst->info.file_size;
     }
     release_file(pass);
@@ -190,7 +191,7 @@ static uint64_t get_progress(const struct pass *pass)
 }
 
 /* Excludes files that are written from now on from the pass. */
-static void limit_pass(struct pass *pass)
+static void exclude_newer_sstables(struct pass *pass)
 {
     pthread_mutex_lock(&pass->store->manifest_lock);
     pass->end_id = pass->store->next_id;
@@ -221,7 +222,7 @@ static void publish_progress(struct lsm_table *table, uint64_t completed, uint64
 {
     pthread_mutex_lock(&table->lock);
     table->verification =
-        (struct lsm_task){LSM_TASK_VERIFY, completed, total, table->view->sstable_count};
+        (struct lsm_task){LSM_TASK_VERIFY, completed, total, table->version->sstable_count};
     pthread_mutex_unlock(&table->lock);
 }
 
@@ -230,19 +231,19 @@ int lsm_verify(struct lsm_store *store, struct base_uuid table_id, const struct 
 {
     struct pass pass = {store, lsmi_table_acquire(store, table_id), report,
                         .cancellations = atomic_load(&store->cancellations)};
-    if (!pass.only)
+    if (!pass.only_table)
         return base_err_set(err, BASE_E_NOTFOUND, "verify: no such table");
-    limit_pass(&pass);
+    exclude_newer_sstables(&pass);
     bool done = false;
     int rc = BASE_OK;
     while (rc == BASE_OK && (rc = step_pass(&pass, &done, err)) == BASE_OK && !done) {
         double fraction = (double)get_progress(&pass) / (double)(pass.bytes_total + 1);
-        publish_progress(pass.only, get_progress(&pass), pass.bytes_total);
+        publish_progress(pass.only_table, get_progress(&pass), pass.bytes_total);
         rc = check_interrupt(store, pass.cancellations, wait, fraction, err);
     }
-    publish_progress(pass.only, 0, 0);
+    publish_progress(pass.only_table, 0, 0);
     end_pass(&pass);
-    lsmi_table_release(pass.only);
+    lsmi_table_release(pass.only_table);
     return rc;
 }
 
@@ -270,15 +271,15 @@ static int await_salvage(struct lsm_table *table, const struct lsm_wait *wait, s
         int rc = BASE_OK;
         lsm_fences_salvage(store, table->id, false);
         pthread_mutex_lock(&table->lock);
-        for (size_t i = 0; i < table->view->sstable_count && !table->dropped; i++)
-            done &= lsmi_sstable_health(table->view->sstables[i]) == LSMI_SOUND;
+        for (size_t i = 0; i < table->version->sstable_count && !table->dropped; i++)
+            done &= lsmi_sstable_health(table->version->sstables[i]) == LSMI_INTACT;
         if (!done && (job->failures != failures || job->stopped))
             rc = base_err_set(err, job->err.code, "%s", job->err.text);
         pthread_mutex_unlock(&table->lock);
         if (done || rc != BASE_OK ||
             (rc = check_interrupt(store, cancellations, wait, 1, err)) != BASE_OK)
             return rc;
-        if (lsmi_stopping(store))
+        if (lsmi_is_stopping(store))
             return base_err_set(err, BASE_E_CLOSED, "background work has stopped");
         base_executor_wait(store->options.executor, LSMI_WAIT_NS);
     }
@@ -344,7 +345,7 @@ static bool advance_scrubber(struct scrubber *s, uint64_t now_ns)
     struct base_err err = {0};
     bool done;
     if (!s->pass.end_id)
-        limit_pass(&s->pass);
+        exclude_newer_sstables(&s->pass);
     if (step_pass(&s->pass, &done, &err) != BASE_OK) {
         base_logf(store->options.log, BASE_LOG_WARN, "the scrubber skipped a file: %s", err.text);
         release_file(&s->pass);
@@ -367,7 +368,7 @@ static enum base_step step_scrubber(struct base_job *job)
     struct scrubber *s = BASE_CONTAINER(job, struct scrubber, job);
     struct lsm_store *store = s->pass.store;
     uint64_t now_ns = lsmi_now_ns(store);
-    if (lsmi_stopping(store) || atomic_load(&store->cancellations) != s->pass.cancellations ||
+    if (lsmi_is_stopping(store) || atomic_load(&store->cancellations) != s->pass.cancellations ||
         (now_ns >= s->due_ns && !advance_scrubber(s, now_ns))) {
         end_scrubber(job);
         return BASE_STEP_DONE;

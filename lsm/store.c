@@ -43,7 +43,7 @@ struct lsm_table_desc lsm_table_desc(struct base_uuid id, const char *name)
         .compressor = BASE_COMPRESS_LZ4,
         .compaction_enabled = true,
     };
-    lsm_compaction_from(&(struct base_options){0}, &desc.compaction);
+    lsm_compaction_parse_options(&(struct base_options){0}, &desc.compaction);
     return desc;
 }
 
@@ -114,7 +114,7 @@ void lsmi_job_done(struct lsm_store *store)
     BASE_ASSERT(before > 0);
 }
 
-bool lsmi_stopping(struct lsm_store *store)
+bool lsmi_is_stopping(struct lsm_store *store)
 {
     return atomic_load(&store->closing) || base_executor_stopping(store->options.executor);
 }
@@ -131,7 +131,7 @@ uint64_t lsmi_store_position(struct lsm_store *store)
 
 /* Opening. */
 
-struct cleaning {
+struct orphan_scan {
     struct lsm_store *store;
     bool in_sst; /* cleaning sst/ rather than the store's own directory */
     int rc;
@@ -140,9 +140,9 @@ struct cleaning {
 
 /* Removes the file `name` if it is unreferenced: an old manifest, or an SSTable left by a crash
  * between its writing and its commit. */
-static int clean_one(void *ctx, const char *name)
+static int remove_if_unreferenced(void *ctx, const char *name)
 {
-    struct cleaning *c = ctx;
+    struct orphan_scan *c = ctx;
     struct lsm_store *store = c->store;
     char path[LSMI_PATH_MAX], expected[64];
     if (c->in_sst) {
@@ -176,12 +176,13 @@ static int clean_one(void *ctx, const char *name)
 }
 
 /* Removes the unreferenced files in sst/ or, without `in_sst`, in the store's own directory. */
-static int clean(struct lsm_store *store, bool in_sst, struct base_err *err)
+static int remove_unreferenced_files(struct lsm_store *store, bool in_sst, struct base_err *err)
 {
     char dir[LSMI_PATH_MAX];
-    struct cleaning c = {store, in_sst, BASE_OK, err};
+    struct orphan_scan c = {store, in_sst, BASE_OK, err};
     lsmi_sstable_dir(store, dir);
-    int rc = base_fs_list(store->options.fs, in_sst ? dir : store->dir, clean_one, &c, err);
+    int rc =
+        base_fs_list(store->options.fs, in_sst ? dir : store->dir, remove_if_unreferenced, &c, err);
     return rc == BASE_OK ? c.rc : rc;
 }
 
@@ -237,7 +238,7 @@ static struct lsm_store *store_new(const struct lsm_options *options)
 
 /* Creates the store's directories and makes their entries durable, including the store's own entry
  * in its parent. */
-static int dirs_make(struct lsm_store *store, struct base_err *err)
+static int create_directories(struct lsm_store *store, struct base_err *err)
 {
     char path[LSMI_PATH_MAX];
     struct base_fs *fs = store->options.fs;
@@ -283,11 +284,11 @@ int lsm_open(const struct lsm_options *options, struct lsm_store **out, struct b
     /* Peers may still use the export numbers of an earlier process, which must not name another
      * export now. A store opens far fewer than one transfer per microsecond. Neither clock suffices
      * alone: the wall clock reads 0 until peers confirm it, and the other restarts at a reboot. */
-    store->last_transfer =
+    store->last_transfer_number =
         (uint64_t)base_clock_wall(options->clock).us + base_clock_mono(options->clock).ns;
     int rc = options->read_only
                  ? lsmi_manifest_open_read_only(options->fs, store->dir, &store->manifest, err)
-                 : dirs_make(store, err);
+                 : create_directories(store, err);
     if (rc == BASE_OK && !options->read_only)
         rc = lsmi_manifest_open(options->fs, options->random, store->dir, &store->manifest, err);
     if (rc == BASE_OK) {
@@ -304,9 +305,9 @@ int lsm_open(const struct lsm_options *options, struct lsm_store **out, struct b
         rc = lsmi_log_open(&config, &store->log, err);
     }
     if (rc == BASE_OK && !options->read_only)
-        rc = clean(store, true, err);
+        rc = remove_unreferenced_files(store, true, err);
     if (rc == BASE_OK && !options->read_only)
-        rc = clean(store, false, err);
+        rc = remove_unreferenced_files(store, false, err);
     if (rc != BASE_OK) {
         (void)!lsmi_log_close(store->log, NULL);
         store_free(store);
@@ -319,7 +320,7 @@ int lsm_open(const struct lsm_options *options, struct lsm_store **out, struct b
 /* Replay. */
 
 /* Starts flushes during replay, and waits until the memtables are below their limit. */
-static int replay_wait(struct lsm_store *store, struct base_err *err)
+static int wait_for_memtable_space(struct lsm_store *store, struct base_err *err)
 {
     lsmi_flush_for_space(store);
     while (atomic_load(&store->memtable_bytes) >= store->options.memtable_size_max) {
@@ -338,7 +339,7 @@ static int replay_wait(struct lsm_store *store, struct base_err *err)
             return BASE_OK; /* exceed the limit to serve reads; the log's size bounds the excess */
         if (stuck)
             return base_err_set(err, cause.code, "flush while replaying: %s", cause.text);
-        if (lsmi_stopping(store))
+        if (lsmi_is_stopping(store))
             return base_err_set(err, BASE_E_CLOSED, "background work has stopped");
         base_executor_wait(store->options.executor, LSMI_WAIT_NS);
     }
@@ -367,12 +368,14 @@ static int replay_group(void *ctx, uint64_t position, struct base_slice group, s
     if (store->options.read_only) /* it cannot flush; the size of the log bounds its memtables */
         return BASE_OK;
     uint64_t used = atomic_load_explicit(&store->memtable_bytes, memory_order_relaxed);
-    return BASE_UNLIKELY(used > atomic_load(&store->flush_at)) ? replay_wait(store, err) : BASE_OK;
+    return BASE_UNLIKELY(used > atomic_load(&store->flush_threshold))
+               ? wait_for_memtable_space(store, err)
+               : BASE_OK;
 }
 
 /* Drops the tables that are in the manifest but were not opened. They were dropped from the schema
  * while the store was closed. */
-static int drop_undeclared(struct lsm_store *store, struct base_err *err)
+static int drop_unopened_tables(struct lsm_store *store, struct base_err *err)
 {
     struct base_buf edit;
     base_buf_init(&edit, (size_t)1 << 24);
@@ -422,19 +425,19 @@ int lsm_replay(struct lsm_store *store, struct base_err *err)
     lsmi_lock_exclusive(store);
     store->replayed = true;
     lsmi_unlock_exclusive(store);
-    rc = drop_undeclared(store, err);
+    rc = drop_unopened_tables(store, err);
     if (rc == BASE_E_NOSPACE) /* nothing reads these files, and the next open tries again */
         rc = BASE_OK;
     if (rc == BASE_OK && store->has_index_files)
-        rc = lsmi_index_clean(store, err);
+        rc = lsmi_index_remove_orphans(store, err);
     pthread_mutex_unlock(&store->manifest_lock);
     if (rc != BASE_OK)
         return base_err_wrap(err, rc, "replay");
     size_t count;
     struct lsm_table **tables = lsmi_tables_snapshot(store, &count);
     for (size_t i = 0; i < count; i++) {
-        lsmi_compact_poke(tables[i]);
-        lsmi_index_poke(tables[i]);
+        lsmi_compact_schedule(tables[i]);
+        lsmi_index_schedule_build(tables[i]);
         lsmi_table_release(tables[i]);
     }
     free(tables);
@@ -458,7 +461,7 @@ static int fence_all_tables(struct lsm_store *store, struct base_err *err)
     int rc = BASE_OK;
     for (size_t i = 0; i < store->table_cap && rc == BASE_OK; i++)
         if (store->tables[i])
-            rc = lsm_fence_raise(store, store->tables[i]->id, INT64_MIN, INT64_MAX, err);
+            rc = lsm_fence_add(store, store->tables[i]->id, INT64_MIN, INT64_MAX, err);
     return rc;
 }
 
@@ -475,7 +478,8 @@ static int salvage_log(struct lsm_store *store, struct base_err *err)
     if (rc == BASE_OK)
         rc = lsmi_log_salvage(store->log, &sink, flushed_upto, &end, err);
     for (size_t i = 0; i < store->table_cap && rc == BASE_OK; i++)
-        if (store->tables[i] && (rc = lsmi_table_switch(store->tables[i], NULL, err)) == BASE_OK)
+        if (store->tables[i] &&
+            (rc = lsmi_table_switch_memtable(store->tables[i], NULL, err)) == BASE_OK)
             rc = lsmi_table_job_wait(&store->tables[i]->flush.job, NULL, err);
     if (rc != BASE_OK)
         return rc;
@@ -488,7 +492,7 @@ static int salvage_log(struct lsm_store *store, struct base_err *err)
     pthread_mutex_unlock(&store->manifest_lock);
     base_buf_fini(&edit);
     store->replay_position = end;
-    return rc == BASE_OK ? lsmi_log_abandon(store->log, end, err) : rc;
+    return rc == BASE_OK ? lsmi_log_remove_segments(store->log, end, err) : rc;
 }
 
 int lsm_replay_salvaging(struct lsm_store *store, struct base_err *err)
@@ -521,10 +525,11 @@ int lsm_catch_up(struct lsm_store *store, struct base_err *err)
 /* Closing. */
 
 /* Estimates how many bytes of the commit log a restart would replay. */
-static uint64_t replay_size(struct lsm_store *store)
+static uint64_t estimate_replay_size(struct lsm_store *store)
 {
     lsmi_lock_exclusive(store);
-    uint64_t position = lsmi_store_position(store), low = lsmi_log_low(store, NULL, NULL);
+    uint64_t position = lsmi_store_position(store),
+             low = lsmi_find_oldest_needed_position(store, NULL, NULL);
     lsmi_unlock_exclusive(store);
     uint64_t segments = (position >> 32) - (low >> 32);
     return segments * store->options.commitlog_segment_size + (uint32_t)position -
@@ -534,20 +539,20 @@ static uint64_t replay_size(struct lsm_store *store)
 /* Returns whether the table's memtables contain unlogged writes. */
 static bool has_unlogged(struct lsm_table *table)
 {
-    struct lsmi_version *view = lsmi_version_acquire(table);
+    struct lsmi_version *version = lsmi_version_acquire(table);
     bool unlogged = false;
-    for (size_t i = 0; i < view->memtable_count; i++)
-        unlogged |= atomic_load(&view->memtables[i]->unlogged);
-    lsmi_version_release(view);
+    for (size_t i = 0; i < version->memtable_count; i++)
+        unlogged |= atomic_load(&version->memtables[i]->unlogged);
+    lsmi_version_release(version);
     return unlogged;
 }
 
 /* Flushes the tables that have unlogged writes, or all tables if a replay would exceed
  * `flush_over_bytes`. A failed flush is an error only for a table with unlogged writes, because the
  * others can be recovered from the log. */
-static int close_flush(struct lsm_store *store, uint64_t flush_over_bytes, struct base_err *err)
+static int flush_for_close(struct lsm_store *store, uint64_t flush_over_bytes, struct base_err *err)
 {
-    bool all = replay_size(store) > flush_over_bytes;
+    bool all = estimate_replay_size(store) > flush_over_bytes;
     size_t count;
     struct lsm_table **tables = lsmi_tables_snapshot(store, &count);
     if (!tables)
@@ -559,7 +564,7 @@ static int close_flush(struct lsm_store *store, uint64_t flush_over_bytes, struc
         if (lsmi_fences_save(tables[i], &cause) != BASE_OK)
             base_logf(store->options.log, BASE_LOG_WARN, "close: %s", cause.text);
         if (all || unlogged) {
-            int rc = lsmi_table_switch(tables[i], NULL, &cause);
+            int rc = lsmi_table_switch_memtable(tables[i], NULL, &cause);
             if (rc == BASE_OK)
                 rc = lsmi_table_job_wait(&tables[i]->flush.job, NULL, &cause);
             if (rc != BASE_OK)
@@ -575,8 +580,9 @@ static int close_flush(struct lsm_store *store, uint64_t flush_over_bytes, struc
 
 int lsm_flush_before_close(struct lsm_store *store, uint64_t flush_over_bytes, struct base_err *err)
 {
-    return store->replayed && !store->options.read_only ? close_flush(store, flush_over_bytes, err)
-                                                        : BASE_OK;
+    return store->replayed && !store->options.read_only
+               ? flush_for_close(store, flush_over_bytes, err)
+               : BASE_OK;
 }
 
 int lsm_close(struct lsm_store *store, uint64_t flush_over_bytes, struct base_err *err)
@@ -630,10 +636,10 @@ int lsm_quiesce(struct lsm_store *store, struct base_err *err)
 void lsm_table_get_stats(struct lsm_table *table, struct lsm_table_stats *stats)
 {
     *stats = (struct lsm_table_stats){0};
-    struct lsmi_version *view = lsmi_version_acquire(table);
+    struct lsmi_version *version = lsmi_version_acquire(table);
     uint64_t partition_bytes = 0;
-    for (size_t i = 0; i < view->sstable_count; i++) {
-        const struct lsm_sstable_info *info = lsmi_sst_info(view->sstables[i]);
+    for (size_t i = 0; i < version->sstable_count; i++) {
+        const struct lsm_sstable_info *info = lsmi_sst_info(version->sstables[i]);
         stats->disk_bytes += info->file_size;
         stats->data_bytes_uncompressed += info->data_bytes_uncompressed;
         stats->partition_estimate += info->partition_count;
@@ -643,22 +649,22 @@ void lsm_table_get_stats(struct lsm_table *table, struct lsm_table_stats *stats)
             stats->partition_size_max = info->partition_size_max;
         partition_bytes += info->data_bytes_uncompressed;
         uint64_t checks, false_positives;
-        lsmi_sst_bloom_counts(view->sstables[i], &checks, &false_positives);
+        lsmi_sst_bloom_counts(version->sstables[i], &checks, &false_positives);
         stats->bloom_checks += checks;
         stats->bloom_false_positives += false_positives;
     }
-    stats->sstable_count = view->sstable_count;
+    stats->sstable_count = version->sstable_count;
     if (stats->partition_estimate)
         stats->partition_size_mean = partition_bytes / stats->partition_estimate;
-    for (size_t i = 0; i < view->memtable_count; i++) {
+    for (size_t i = 0; i < version->memtable_count; i++) {
         uint64_t partitions, rows;
-        lsmi_memtable_count(view->memtables[i], &partitions, &rows);
+        lsmi_memtable_count(version->memtables[i], &partitions, &rows);
         stats->memtable_rows += rows;
-        stats->memtable_bytes += lsmi_memtable_size(view->memtables[i]);
+        stats->memtable_bytes += lsmi_memtable_size(version->memtables[i]);
         stats->partition_estimate += partitions;
         stats->row_count_estimate += rows;
     }
-    lsmi_version_release(view);
+    lsmi_version_release(version);
     pthread_mutex_lock(&table->lock);
     stats->memtable_switches = table->flush.job.requested;
     stats->fence_count = table->salvaged.count + table->pending.count;
@@ -696,11 +702,11 @@ void lsm_get_stats(struct lsm_store *store, struct lsm_stats *stats)
     size_t count;
     struct lsm_table **tables = lsmi_tables_snapshot(store, &count);
     for (size_t i = 0; i < count; i++) {
-        struct lsmi_version *view = lsmi_version_acquire(tables[i]);
-        stats->sstable_count += view->sstable_count;
-        for (size_t k = 0; k < view->sstable_count; k++)
-            stats->disk_bytes += lsmi_sst_info(view->sstables[k])->file_size;
-        lsmi_version_release(view);
+        struct lsmi_version *version = lsmi_version_acquire(tables[i]);
+        stats->sstable_count += version->sstable_count;
+        for (size_t k = 0; k < version->sstable_count; k++)
+            stats->disk_bytes += lsmi_sst_info(version->sstables[k])->file_size;
+        lsmi_version_release(version);
         lsmi_table_release(tables[i]);
     }
     free(tables);

@@ -36,7 +36,7 @@ struct lsmi_export;
 struct lsmi_import;
 struct lsmi_index_build;
 struct lsmi_log;
-struct lsmi_marks;
+struct lsmi_repair_state;
 struct lsmi_memtable;
 struct lsmi_mt_source;
 struct lsmi_sst_writer;
@@ -73,10 +73,10 @@ struct lsmi_fences {
 /* What is known about an SSTable's file. Only an intact one is compacted or indexed. To salvage a
  * corrupt file is to replace it by a copy of its readable blocks. */
 enum lsmi_health {
-    LSMI_SOUND,
-    LSMI_SUSPECT, /* a fault was found; a rewrite without loss is due */
-    LSMI_LOSSY,   /* a rewrite would lose data, so the file is left as it is */
-    LSMI_DOOMED,  /* a rewrite is due, and may lose data (lsm_fences_salvage) */
+    LSMI_INTACT,
+    LSMI_SUSPECT,           /* a fault was found; a rewrite without loss is due */
+    LSMI_SALVAGE_BLOCKED,   /* a rewrite would lose data, so the file is left as it is */
+    LSMI_SALVAGE_PERMITTED, /* a rewrite is due, and may lose data (lsm_fences_salvage) */
 };
 
 /* The phases of a table's background job (flush, compaction or index build). A job handles one work
@@ -115,7 +115,7 @@ struct lsmi_table_job {
 /* The job that writes a table's immutable memtables to SSTables (flush.c). */
 struct lsmi_flush {
     struct lsmi_table_job job;
-    struct lsmi_version *view; /* pins the memtable being flushed */
+    struct lsmi_version *version; /* pins the memtable being flushed */
     struct lsmi_memtable *memtable;
     uint64_t id;          /* of the SSTable being written */
     struct base_read cmd; /* selects all of the memtable's data */
@@ -130,14 +130,14 @@ struct lsmi_flush {
 /* The job that runs a table's compactions and salvages (compaction_schedule.c). */
 struct lsmi_compact {
     struct lsmi_table_job job;
-    struct lsmi_version *view; /* pins the inputs */
+    struct lsmi_version *version; /* pins the inputs */
     struct lsmi_desc *desc;
     struct lsmi_owned *owned;
     struct lsmi_compaction *compaction;
     struct lsmi_index_build *index; /* NULL if the table has no indexes */
     struct lsm_sstable **inputs;
     size_t input_count;
-    uint64_t id, size_in; /* the output's id, and the total file size of the inputs */
+    uint64_t id, input_bytes; /* the output's id, and the total file size of the inputs */
     /* The value of job.requested that the running major compaction serves, or 0 if none is running.
      * It compacts one lsmi_group at a time. */
     uint64_t major;
@@ -150,7 +150,7 @@ struct lsmi_compact {
 /* The job that builds missing index files for the table's SSTables (index_job.c). */
 struct lsmi_index_job {
     struct lsmi_table_job job;
-    struct lsmi_version *view; /* pins the SSTable */
+    struct lsmi_version *version; /* pins the SSTable */
     struct lsmi_desc *desc;
     struct lsm_sstable *sst;
     struct lsmi_index_build *build;
@@ -164,7 +164,7 @@ struct lsmi_index_job {
 struct lsmi_owned {
     atomic_int refs;
     size_t count;
-    struct lsm_tokens tokens[];
+    struct lsm_token_range tokens[];
 };
 
 struct lsm_table {
@@ -175,19 +175,21 @@ struct lsm_table {
     uint64_t replay_from;
     pthread_mutex_t lock;
     struct lsmi_desc *desc;
-    struct lsmi_version *view;
+    struct lsmi_version *version;
     /* the version's memtables[0]; changes under switch_lock exclusive */
     struct lsmi_memtable *memtable;
     struct lsmi_owned *owned; /* NULL if all tokens are owned */
     bool clean_after_flush;   /* request a major compaction after the next flush */
     /* tombstones from this time on are retained (lsm_table_keep_deletions) */
-    _Atomic int64_t keep_from_s;
-    struct lsmi_marks *marks; /* repaired state (repaired.c); NULL if there is none */
+    _Atomic int64_t keep_tombstones_from_s;
+    struct lsmi_repair_state *repair_state; /* repaired state (repaired.c); NULL if there is none */
     /* The manifest's `adds` when the last repair began. This and the next two fields are protected
      * by manifest_lock. */
-    uint64_t begun;
-    bool marks_invalid;      /* lsm_table_keep_repaired failed, so no data counts as repaired */
-    struct lsmi_owned *kept; /* ranges that may be marked as repaired (lsm_table_keep_repaired) */
+    uint64_t repair_watermark;
+    bool
+        repair_state_invalid; /* lsm_table_restrict_repaired failed, so no data counts as repaired */
+    struct lsmi_owned
+        *kept; /* ranges that may be marked as repaired (lsm_table_restrict_repaired) */
     /* Fences over data that is lost. They change under manifest_lock and `lock` together. */
     struct lsmi_fences salvaged;
     struct lsmi_fences pending; /* fences over unreadable blocks of SSTables not yet salvaged */
@@ -202,7 +204,7 @@ struct lsm_table {
     struct lsmi_compact compact;
     struct lsmi_index_job index_job;
     struct lsm_task verification;          /* progress of lsm_verify; total is 0 when idle */
-    uint64_t index_sst;                    /* id of the SSTable being indexed, or 0 */
+    uint64_t indexing_sstable_id;          /* id of the SSTable being indexed, or 0 */
     uint64_t compact_size, compact_inputs; /* of the running compaction, or 0 */
     _Atomic uint64_t reads, writes, compacted_bytes;
 };
@@ -217,7 +219,7 @@ struct lsm_store {
     uint64_t next_id; /* id of the next SSTable; under manifest_lock */
     /* A random id that ties repair watermarks to this opening of the store, or 0 before the first
      * repair. Protected by manifest_lock. */
-    uint64_t repairs_id;
+    uint64_t repair_instance_id;
     pthread_rwlock_t write_gate, switch_lock;
     /* hash table by id with open addressing; table_cap is a power of two */
     struct lsm_table **tables;
@@ -234,7 +236,7 @@ struct lsm_store {
     uint64_t sync_due_ns;
     pthread_mutex_t choose_lock; /* lets one thread at a time choose memtables to flush */
     _Atomic uint64_t
-        flush_at; /* memtable bytes that trigger a flush (lsmi_flush_randomize_threshold) */
+        flush_threshold; /* memtable bytes that trigger a flush (lsmi_flush_randomize_threshold) */
     /* disk_full.c: `refused_ns` is 1 + the time at which a write was last rejected for a full disk,
      * or 0 if a write has succeeded since. `refused` counts the rejected writes. `full_logged` is
      * set once the full disk has been logged. */
@@ -248,13 +250,13 @@ struct lsm_store {
      * and mutations. The lock is taken after switch_lock. */
     pthread_mutex_t unapplied_lock;
     struct base_buf unapplied;
-    size_t unapplied_promised; /* bytes of its capacity that large writes in progress may need */
+    size_t unapplied_reserved; /* bytes of its capacity that large writes in progress may need */
     atomic_bool has_unapplied;
     /* Block streaming to and from other stores: */
     pthread_mutex_t transfers_lock; /* protects the lists; never held with another lock */
     struct lsmi_export *exports;
     struct lsmi_import *imports;
-    uint64_t last_transfer; /* the last export or import number assigned */
+    uint64_t last_transfer_number; /* the last export or import number assigned */
     /* fence.c, scrub.c: */
     atomic_int fenced_tables; /* number of tables that have a fence */
     _Atomic uint64_t last_fence_id, fences_generation, corrupt_files;
@@ -266,11 +268,11 @@ struct lsm_store {
 };
 
 /* Returns the time, in seconds since 1970, before which tombstones may be purged (table.c). */
-int64_t lsmi_gc_before(struct lsm_table *table, int32_t gc_grace_s, int64_t now_s);
+int64_t lsmi_get_gc_before(struct lsm_table *table, int32_t gc_grace_s, int64_t now_s);
 
 /* Owned token ranges (cleanup.c). A NULL set means that all tokens are owned. */
 
-struct lsmi_owned *lsmi_owned_new(const struct lsm_tokens *tokens, size_t count);
+struct lsmi_owned *lsmi_owned_new(const struct lsm_token_range *tokens, size_t count);
 struct lsmi_owned *lsmi_owned_acquire(struct lsm_table *table);
 void lsmi_owned_release(struct lsmi_owned *owned);
 /* Makes a durable hard link to a corrupt SSTable in the quarantine directory LSM_SET_ASIDE_DIR, as
@@ -281,33 +283,39 @@ void lsmi_report_set_aside(struct lsm_store *store, struct base_degraded *report
 
 /* Returns a reference to the table's repaired state (repaired.c), or NULL if there is none. */
 
-struct lsmi_marks *lsmi_marks_acquire(struct lsm_table *table);
-void lsmi_marks_release(struct lsmi_marks *marks);
+struct lsmi_repair_state *lsmi_repair_state_acquire(struct lsm_table *table);
+void lsmi_repair_state_release(struct lsmi_repair_state *repair_state);
 /* Rebuilds the table's repaired state after the manifest has changed. The caller holds
  * manifest_lock. */
-void lsmi_marks_publish(struct lsm_table *table);
+void lsmi_repair_state_publish(struct lsm_table *table);
 /* Returns whether all of the SSTable's data in the tokens (after, upto] has been repaired at or
  * after `since_s`. */
-bool lsmi_is_repaired(const struct lsmi_marks *marks, const struct lsm_sstable *sst,
+bool lsmi_is_repaired(const struct lsmi_repair_state *repair_state, const struct lsm_sstable *sst,
                       int64_t since_s, int64_t after, int64_t upto);
 /* Compaction groups by repair state: unrepaired; pending, that is, partly repaired or older than
  * the start of the last repair; and repaired in all owned ranges. Only SSTables of the same group
  * are merged. */
-enum lsmi_group { LSMI_GROUP_NEW, LSMI_GROUP_PENDING, LSMI_GROUP_REPAIRED, LSMI_GROUP_COUNT };
+enum lsmi_group {
+    LSMI_GROUP_UNREPAIRED,
+    LSMI_GROUP_PENDING,
+    LSMI_GROUP_REPAIRED,
+    LSMI_GROUP_COUNT
+};
 /* Sets groups[i] to the lsmi_group of SSTable i of the version. */
-void lsmi_groups_get(struct lsm_table *table, const struct lsmi_version *view, uint8_t *groups);
+void lsmi_get_repair_groups(struct lsm_table *table, const struct lsmi_version *version,
+                            uint8_t *groups);
 /* Appends to a compaction's edit that its output `id` is repaired in the ranges in which all inputs
  * are, and sets *added to the inputs' highest `added`. After the commit, pass that value to
- * lsmi_repaired_merged. The caller holds manifest_lock for both calls. */
-BASE_MUST int lsmi_repaired_merge(struct lsm_store *store, struct lsm_sstable *const *inputs,
-                                  size_t count, uint64_t id, struct base_buf *edit,
-                                  uint64_t *added);
-void lsmi_repaired_merged(struct lsm_table *table, uint64_t id, uint64_t added);
+ * lsmi_repaired_finish_merge. The caller holds manifest_lock for both calls. */
+BASE_MUST int lsmi_repaired_prepare_merge(struct lsm_store *store,
+                                          struct lsm_sstable *const *inputs, size_t count,
+                                          uint64_t id, struct base_buf *edit, uint64_t *added);
+void lsmi_repaired_finish_merge(struct lsm_table *table, uint64_t id, uint64_t added);
 
 /* Appends to `edit` that the tokens [first, last] of the table are unrepaired. Under manifest_lock;
- * call lsmi_marks_publish after the commit. */
-BASE_MUST int lsmi_repaired_cut(struct lsm_table *table, int64_t first, int64_t last,
-                                struct base_buf *edit);
+ * call lsmi_repair_state_publish after the commit. */
+BASE_MUST int lsmi_repaired_remove_range(struct lsm_table *table, int64_t first, int64_t last,
+                                         struct base_buf *edit);
 
 /* fence.c. */
 
@@ -326,7 +334,7 @@ bool lsmi_fence_find(const struct lsm_table *table, int64_t first, int64_t last,
 int lsmi_fence_error(struct lsm_store *store, const char *table_name, const struct lsm_fence *fence,
                      struct base_err *err);
 /* Returns that error if a fence overlaps one of these token ranges. */
-BASE_MUST int lsmi_fences_check(struct lsm_table *table, const struct lsm_tokens *tokens,
+BASE_MUST int lsmi_fences_check(struct lsm_table *table, const struct lsm_token_range *tokens,
                                 size_t count, struct base_err *err);
 /* Makes the store the receiver of the SSTable's corruption reports. */
 void lsmi_sstable_watch(struct lsm_store *store, struct lsm_sstable *sst);
@@ -346,12 +354,12 @@ BASE_MUST int lsmi_fences_load(struct lsm_table *table, struct base_err *err);
 BASE_MUST int lsmi_fences_save(struct lsm_table *table, struct base_err *err);
 /* Sets *next to the union of the table's salvaged fences and `lost`. Under manifest_lock. Fails
  * only with NOMEM. */
-BASE_MUST int lsmi_fences_unite(struct lsm_table *table, const struct lsmi_fences *lost,
+BASE_MUST int lsmi_fences_union(struct lsm_table *table, const struct lsmi_fences *lost,
                                 struct lsmi_fences *next);
 /* Appends changes to `edit` that replace the table's recorded fences by `salvaged` and its pending
  * fences. Under manifest_lock. */
-BASE_MUST int lsmi_fences_edit(struct lsm_table *table, const struct lsmi_fences *salvaged,
-                               struct base_buf *edit);
+BASE_MUST int lsmi_fences_append_edit(struct lsm_table *table, const struct lsmi_fences *salvaged,
+                                      struct base_buf *edit);
 /* Takes `next` as the table's salvaged fences (NULL: none). Under manifest_lock and table->lock. */
 void lsmi_fences_replace(struct lsm_table *table, struct lsmi_fences *next);
 /* Removes the pending fences of SSTables that have left the table. Under table->lock. */
@@ -363,14 +371,14 @@ void lsmi_fences_prune(struct lsm_table *table);
  * otherwise OK. */
 BASE_MUST int lsmi_table_check_suspended(struct lsm_table *table, struct base_err *err);
 struct lsmi_version *lsmi_version_acquire(struct lsm_table *table);
-void lsmi_version_release(struct lsmi_version *view);
+void lsmi_version_release(struct lsmi_version *version);
 /* Returns a new version that holds references to these memtables and SSTables, or NULL if memory
  * runs out. */
 struct lsmi_version *lsmi_version_new(struct lsmi_memtable *const *memtables, size_t memtable_count,
                                       struct lsm_sstable *const *sstables, size_t sstable_count);
-/* Installs `view` as the table's version and returns the previous one, which the caller must
+/* Installs `version` as the table's version and returns the previous one, which the caller must
  * release. The caller holds table->lock. */
-struct lsmi_version *lsmi_version_swap(struct lsm_table *table, struct lsmi_version *view);
+struct lsmi_version *lsmi_version_swap(struct lsm_table *table, struct lsmi_version *version);
 void lsmi_table_release(struct lsm_table *table);
 struct lsmi_desc *lsmi_desc_acquire(struct lsm_table *table);
 void lsmi_desc_release(struct lsmi_desc *desc);
@@ -414,7 +422,7 @@ BASE_MUST int lsmi_sstable_open(struct lsm_store *store, uint64_t id,
 void lsmi_job_post(struct lsm_store *store, struct base_job *job);
 void lsmi_job_done(struct lsm_store *store);
 /* Returns whether the store is closing or its executor is stopping. */
-bool lsmi_stopping(struct lsm_store *store);
+bool lsmi_is_stopping(struct lsm_store *store);
 /* Returns the commit log position for the next record, which lies beyond all earlier records. */
 uint64_t lsmi_store_position(struct lsm_store *store);
 uint64_t lsmi_now_ns(struct lsm_store *store);
@@ -429,7 +437,7 @@ bool lsmi_table_job_request(struct lsmi_table_job *job);
 void lsmi_table_job_post(struct lsmi_table_job *job);
 /* Requests and posts the job, unless the table is dropped, the job is stopped, or the store is
  * closing or read-only. */
-void lsmi_table_job_poke(struct lsmi_table_job *job);
+void lsmi_table_job_schedule(struct lsmi_table_job *job);
 /* Waits until the work requested so far has completed or failed. */
 BASE_MUST int lsmi_table_job_wait(struct lsmi_table_job *job, const struct lsm_wait *wait,
                                   struct base_err *err);
@@ -441,30 +449,33 @@ bool lsmi_table_is_failing(struct lsm_table *table, int code, struct base_err *e
 
 /* Switches to a new memtable and schedules a flush of the current one, unless that is empty.
  * `switched` may be NULL. Returns NOMEM if memory runs out. */
-BASE_MUST int lsmi_table_switch(struct lsm_table *table, bool *switched, struct base_err *err);
+BASE_MUST int lsmi_table_switch_memtable(struct lsm_table *table, bool *switched,
+                                         struct base_err *err);
 /* Switches to a new memtable even if the current one is empty, so that later writes maintain the
  * table's current indexes. Called under manifest_lock after the indexes have changed. */
-BASE_MUST int lsmi_table_renew(struct lsm_table *table, struct base_err *err);
+BASE_MUST int lsmi_table_force_memtable_switch(struct lsm_table *table, struct base_err *err);
 void lsmi_flush_init(struct lsm_table *table);
 /* Starts flushes if the memtables or the commit log exceed their thresholds. */
 void lsmi_flush_for_space(struct lsm_store *store);
-/* Picks a new random value for store->flush_at, the memtable usage at which the largest memtable is
+/* Picks a new random value for store->flush_threshold, the memtable usage at which the largest memtable is
  * flushed. */
 void lsmi_flush_randomize_threshold(struct lsm_store *store);
 /* Returns the lowest commit log position that an unflushed memtable needs, ignoring the memtable
  * `except` and the table `gone` (both may be NULL). The caller holds switch_lock exclusively. */
-uint64_t lsmi_log_low(struct lsm_store *store, const struct lsmi_memtable *except,
-                      const struct lsm_table *gone);
+uint64_t lsmi_find_oldest_needed_position(struct lsm_store *store,
+                                          const struct lsmi_memtable *except,
+                                          const struct lsm_table *gone);
 
 /* compaction_schedule.c. */
 
 void lsmi_compact_init(struct lsm_table *table);
-void lsmi_compact_poke(struct lsm_table *table); /* starts the job if a compaction is due */
+void lsmi_compact_schedule(struct lsm_table *table); /* starts the job if a compaction is due */
 
 /* index_job.c. */
 
 void lsmi_index_job_init(struct lsm_table *table);
-void lsmi_index_poke(struct lsm_table *table); /* starts the job if an SSTable lacks an index */
+void lsmi_index_schedule_build(
+    struct lsm_table *table); /* starts the job if an SSTable lacks an index */
 /* Drops an unreadable index file and schedules its rebuild. */
 void lsmi_index_report_corrupt(struct lsm_table *table, struct lsm_sstable *sst,
                                const struct lsm_sstable *component);
@@ -473,7 +484,7 @@ void lsmi_index_report_corrupt(struct lsm_table *table, struct lsm_sstable *sst,
 void lsmi_index_prune(struct lsm_table *table, struct lsm_sstable *sst);
 /* Removes the files of indexes that no table has. They remain after a crash between dropping an
  * index and removing its files. */
-BASE_MUST int lsmi_index_clean(struct lsm_store *store, struct base_err *err);
+BASE_MUST int lsmi_index_remove_orphans(struct lsm_store *store, struct base_err *err);
 
 /* disk_full.c. lsmi_space_note_job_error records that a job failed with NOSPACE, and ignores other
  * errors. lsmi_space_note_rejected_write records that a write was rejected for a full disk.

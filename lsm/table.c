@@ -23,46 +23,47 @@ struct lsmi_version *lsmi_version_new(struct lsmi_memtable *const *memtables, si
                                       struct lsm_sstable *const *sstables, size_t sstable_count)
 {
     BASE_ASSERT(memtable_count >= 1);
-    struct lsmi_version *view =
-        malloc(sizeof *view + (memtable_count + sstable_count) * sizeof(void *));
-    if (!view)
+    struct lsmi_version *version =
+        malloc(sizeof *version + (memtable_count + sstable_count) * sizeof(void *));
+    if (!version)
         return NULL;
-    *view = (struct lsmi_version){.memtable_count = memtable_count, .sstable_count = sstable_count};
-    atomic_init(&view->refs, 1);
-    view->memtables = (struct lsmi_memtable **)(void *)(view + 1);
-    view->sstables = (struct lsm_sstable **)(void *)(view->memtables + memtable_count);
+    *version =
+        (struct lsmi_version){.memtable_count = memtable_count, .sstable_count = sstable_count};
+    atomic_init(&version->refs, 1);
+    version->memtables = (struct lsmi_memtable **)(void *)(version + 1);
+    version->sstables = (struct lsm_sstable **)(void *)(version->memtables + memtable_count);
     for (size_t i = 0; i < memtable_count; i++)
-        view->memtables[i] = lsmi_memtable_acquire(memtables[i]);
+        version->memtables[i] = lsmi_memtable_acquire(memtables[i]);
     for (size_t i = 0; i < sstable_count; i++)
-        view->sstables[i] = lsmi_sst_acquire(sstables[i]);
-    return view;
+        version->sstables[i] = lsmi_sst_acquire(sstables[i]);
+    return version;
 }
 
 struct lsmi_version *lsmi_version_acquire(struct lsm_table *table)
 {
     pthread_mutex_lock(&table->lock);
-    struct lsmi_version *view = table->view;
-    atomic_fetch_add_explicit(&view->refs, 1, memory_order_relaxed);
+    struct lsmi_version *version = table->version;
+    atomic_fetch_add_explicit(&version->refs, 1, memory_order_relaxed);
     pthread_mutex_unlock(&table->lock);
-    return view;
+    return version;
 }
 
-void lsmi_version_release(struct lsmi_version *view)
+void lsmi_version_release(struct lsmi_version *version)
 {
-    if (!view || atomic_fetch_sub_explicit(&view->refs, 1, memory_order_acq_rel) > 1)
+    if (!version || atomic_fetch_sub_explicit(&version->refs, 1, memory_order_acq_rel) > 1)
         return;
-    for (size_t i = 0; i < view->memtable_count; i++)
-        lsmi_memtable_release(view->memtables[i]);
-    for (size_t i = 0; i < view->sstable_count; i++)
-        lsmi_sst_release(view->sstables[i]);
-    free(view);
+    for (size_t i = 0; i < version->memtable_count; i++)
+        lsmi_memtable_release(version->memtables[i]);
+    for (size_t i = 0; i < version->sstable_count; i++)
+        lsmi_sst_release(version->sstables[i]);
+    free(version);
 }
 
-struct lsmi_version *lsmi_version_swap(struct lsm_table *table, struct lsmi_version *view)
+struct lsmi_version *lsmi_version_swap(struct lsm_table *table, struct lsmi_version *version)
 {
-    BASE_ASSERT(view->memtables[0] == table->memtable);
-    struct lsmi_version *old = table->view;
-    table->view = view;
+    BASE_ASSERT(version->memtables[0] == table->memtable);
+    struct lsmi_version *old = table->version;
+    table->version = version;
     lsmi_fences_prune(table);
     return old;
 }
@@ -80,16 +81,16 @@ static struct lsmi_desc *desc_new(const struct lsm_table_desc *from)
     base_arena_init(&desc->arena);
     desc->desc = *from;
     desc->desc.name = base_arena_strdup(&desc->arena, base_slice_str(from->name ? from->name : ""));
-    desc->desc.gone = NULL;
+    desc->desc.drop_filters = NULL;
     base_indexer_acquire(desc->desc.indexer);
-    if (from->gone_count) {
-        size_t size = from->gone_count * sizeof *from->gone;
-        struct base_gone_column *gone = base_arena_alloc(&desc->arena, size);
-        if (gone)
-            memcpy(gone, from->gone, size);
-        desc->desc.gone = gone;
+    if (from->drop_filter_count) {
+        size_t size = from->drop_filter_count * sizeof *from->drop_filters;
+        struct base_drop_filter *drop_filters = base_arena_alloc(&desc->arena, size);
+        if (drop_filters)
+            memcpy(drop_filters, from->drop_filters, size);
+        desc->desc.drop_filters = drop_filters;
     }
-    if (!desc->desc.name || (from->gone_count && !desc->desc.gone)) {
+    if (!desc->desc.name || (from->drop_filter_count && !desc->desc.drop_filters)) {
         lsmi_desc_release(desc);
         return NULL;
     }
@@ -116,7 +117,7 @@ void lsmi_desc_release(struct lsmi_desc *desc)
 
 /* The map of tables. */
 
-static size_t slot_of(const struct lsm_store *store, struct base_uuid id)
+static size_t hash_to_slot(const struct lsm_store *store, struct base_uuid id)
 {
     uint64_t hash = (base_get_le64(id.b) ^ base_get_le64(id.b + 8)) * UINT64_C(0x9e3779b97f4a7c15);
     return (size_t)(hash >> 32) & (store->table_cap - 1);
@@ -126,7 +127,8 @@ struct lsm_table *lsmi_table_lookup(struct lsm_store *store, struct base_uuid id
 {
     if (store->table_cap == 0)
         return NULL;
-    for (size_t at = slot_of(store, id); store->tables[at]; at = (at + 1) & (store->table_cap - 1))
+    for (size_t at = hash_to_slot(store, id); store->tables[at];
+         at = (at + 1) & (store->table_cap - 1))
         if (base_uuid_equal(store->tables[at]->id, id))
             return store->tables[at];
     return NULL;
@@ -134,7 +136,7 @@ struct lsm_table *lsmi_table_lookup(struct lsm_store *store, struct base_uuid id
 
 static void map_put(struct lsm_store *store, struct lsm_table *table)
 {
-    size_t at = slot_of(store, table->id);
+    size_t at = hash_to_slot(store, table->id);
     while (store->tables[at])
         at = (at + 1) & (store->table_cap - 1);
     store->tables[at] = table;
@@ -161,7 +163,7 @@ static bool map_grow(struct lsm_store *store)
 
 static void map_remove(struct lsm_store *store, struct lsm_table *table)
 {
-    size_t mask = store->table_cap - 1, at = slot_of(store, table->id);
+    size_t mask = store->table_cap - 1, at = hash_to_slot(store, table->id);
     while (store->tables[at] != table)
         at = (at + 1) & mask;
     store->tables[at] = NULL;
@@ -210,12 +212,12 @@ struct lsm_table **lsmi_tables_snapshot(struct lsm_store *store, size_t *count)
 
 void lsm_table_keep_deletions(struct lsm_table *table, int64_t from_s)
 {
-    atomic_store(&table->keep_from_s, from_s);
+    atomic_store(&table->keep_tombstones_from_s, from_s);
 }
 
-int64_t lsmi_gc_before(struct lsm_table *table, int32_t gc_grace_s, int64_t now_s)
+int64_t lsmi_get_gc_before(struct lsm_table *table, int32_t gc_grace_s, int64_t now_s)
 {
-    int64_t by_time = now_s - gc_grace_s, kept = atomic_load(&table->keep_from_s);
+    int64_t by_time = now_s - gc_grace_s, kept = atomic_load(&table->keep_tombstones_from_s);
     return by_time < kept ? by_time : kept;
 }
 
@@ -225,10 +227,10 @@ void lsmi_table_release(struct lsm_table *table)
         return;
     BASE_ASSERT(!table->flush.job.posted && !table->compact.job.posted &&
                 !table->index_job.job.posted);
-    lsmi_version_release(table->view);
+    lsmi_version_release(table->version);
     lsmi_desc_release(table->desc);
     lsmi_owned_release(table->owned);
-    lsmi_marks_release(table->marks);
+    lsmi_repair_state_release(table->repair_state);
     lsmi_owned_release(table->kept);
     lsmi_fences_fini(&table->salvaged);
     lsmi_fences_fini(&table->pending);
@@ -273,7 +275,7 @@ static int open_sstable(struct lsm_store *store, const struct lsmi_manifest_ssta
     }
     /* Nothing is salvaged from an intact file that is not the expected one. The checksums of an
      * SSTable's own index files would pass, and their entries would become rows. */
-    rc = lsmi_sst_open_stand_in(store->options.fs, path, &known, !is_intact, out, err);
+    rc = lsmi_sst_open_placeholder(store->options.fs, path, &known, !is_intact, out, err);
     if (rc != BASE_OK)
         return rc;
     atomic_store(&(*out)->health, LSMI_SUSPECT);
@@ -286,7 +288,7 @@ static int open_sstable(struct lsm_store *store, const struct lsmi_manifest_ssta
 
 /* Opens the SSTables that the manifest lists for the table, and their indexes. The caller holds
  * manifest_lock. */
-static int sstables_open(struct lsm_store *store, const struct lsm_table_desc *desc,
+static int open_sstables(struct lsm_store *store, const struct lsm_table_desc *desc,
                          struct lsm_sstable ***out, size_t *out_count, struct base_err *err)
 {
     struct base_uuid id = desc->id;
@@ -300,7 +302,7 @@ static int sstables_open(struct lsm_store *store, const struct lsm_table_desc *d
         if (!base_uuid_equal(m->sstables[i].table_id, id))
             continue;
         rc = open_sstable(store, &m->sstables[i], &sstables[n], err);
-        if (rc == BASE_OK && lsmi_sstable_health(sstables[n++]) == LSMI_SOUND)
+        if (rc == BASE_OK && lsmi_sstable_health(sstables[n++]) == LSMI_INTACT)
             rc = lsmi_components_open(store->options.fs, dir, store->options.log, store->cache,
                                       sstables[n - 1], desc->indexer, err);
     }
@@ -324,7 +326,7 @@ static struct lsm_table *table_new(struct lsm_store *store, const struct lsm_tab
     atomic_init(&table->refs, 1);
     table->store = store;
     table->id = desc->id;
-    atomic_init(&table->keep_from_s, desc->keep_deletions ? 0 : INT64_MAX);
+    atomic_init(&table->keep_tombstones_from_s, desc->keep_deletions ? 0 : INT64_MAX);
     pthread_mutex_init(&table->lock, NULL);
     lsmi_flush_init(table);
     lsmi_compact_init(table);
@@ -333,9 +335,9 @@ static struct lsm_table *table_new(struct lsm_store *store, const struct lsm_tab
     table->memtable =
         lsmi_memtable_new_indexed(LSMI_SHARDS_MAX, &store->memtable_bytes, desc->indexer);
     if (table->desc && table->memtable)
-        table->view = lsmi_version_new(&table->memtable, 1, sstables, sstable_count);
+        table->version = lsmi_version_new(&table->memtable, 1, sstables, sstable_count);
     lsmi_memtable_release(table->memtable); /* the version holds a reference */
-    if (!table->view) {
+    if (!table->version) {
         lsmi_table_release(table);
         return NULL;
     }
@@ -352,7 +354,7 @@ int lsm_table_open(struct lsm_store *store, const struct lsm_table_desc *desc,
     struct lsm_sstable **sstables = NULL;
     size_t n = 0;
     pthread_mutex_lock(&store->manifest_lock);
-    int rc = sstables_open(store, desc, &sstables, &n, err);
+    int rc = open_sstables(store, desc, &sstables, &n, err);
     uint64_t replay_from = lsmi_manifest_flushed_upto(&store->manifest, desc->id);
     pthread_mutex_unlock(&store->manifest_lock);
     if (rc != BASE_OK)
@@ -380,7 +382,7 @@ int lsm_table_open(struct lsm_store *store, const struct lsm_table_desc *desc,
     lsmi_unlock_exclusive(store);
     if (ok) {
         pthread_mutex_lock(&store->manifest_lock);
-        lsmi_marks_publish(table);
+        lsmi_repair_state_publish(table);
         pthread_mutex_unlock(&store->manifest_lock);
     }
     if (!ok) {
@@ -389,8 +391,8 @@ int lsm_table_open(struct lsm_store *store, const struct lsm_table_desc *desc,
     }
     *out = table;
     if (store->replayed) {
-        lsmi_compact_poke(table);
-        lsmi_index_poke(table);
+        lsmi_compact_schedule(table);
+        lsmi_index_schedule_build(table);
     }
     return BASE_OK;
 }
@@ -403,11 +405,11 @@ static int alter_indexes(struct lsm_table *table, struct base_indexer *before,
 {
     if (!before && !now)
         return BASE_OK;
-    struct lsmi_version *view = lsmi_version_acquire(table);
-    for (size_t i = 0; i < view->sstable_count; i++)
-        lsmi_components_prune(view->sstables[i], now);
-    lsmi_version_release(view);
-    return lsmi_table_renew(table, err);
+    struct lsmi_version *version = lsmi_version_acquire(table);
+    for (size_t i = 0; i < version->sstable_count; i++)
+        lsmi_components_prune(version->sstables[i], now);
+    lsmi_version_release(version);
+    return lsmi_table_force_memtable_switch(table, err);
 }
 
 int lsm_table_alter(struct lsm_table *table, const struct lsm_table_desc *desc,
@@ -429,8 +431,8 @@ int lsm_table_alter(struct lsm_table *table, const struct lsm_table_desc *desc,
     int rc = alter_indexes(table, old->desc.indexer, desc->indexer, err);
     pthread_mutex_unlock(&store->manifest_lock);
     lsmi_desc_release(old);
-    lsmi_compact_poke(table);
-    lsmi_index_poke(table);
+    lsmi_compact_schedule(table);
+    lsmi_index_schedule_build(table);
     return rc;
 }
 
@@ -438,11 +440,11 @@ int lsm_table_alter(struct lsm_table *table, const struct lsm_table_desc *desc,
 
 /* Removes the version's memtables from index `from` on, which will never be flushed, from the
  * memory accounting. */
-static void unaccount_memtables(struct lsm_store *store, const struct lsmi_version *view,
+static void unaccount_memtables(struct lsm_store *store, const struct lsmi_version *version,
                                 size_t from)
 {
-    for (size_t i = from; i < view->memtable_count; i++) {
-        struct lsmi_memtable *mt = view->memtables[i];
+    for (size_t i = from; i < version->memtable_count; i++) {
+        struct lsmi_memtable *mt = version->memtables[i];
         uint64_t size = lsmi_memtable_size(mt);
         mt->size_total = NULL;
         atomic_fetch_sub(&store->memtable_bytes, size);
@@ -457,7 +459,7 @@ int lsm_table_drop(struct lsm_store *store, struct lsm_table *table, struct base
     base_buf_init(&edit, 1 << 16);
     pthread_mutex_lock(&store->manifest_lock);
     lsmi_lock_exclusive(store);
-    uint64_t low = lsmi_log_low(store, NULL, table);
+    uint64_t low = lsmi_find_oldest_needed_position(store, NULL, table);
     lsmi_unlock_exclusive(store);
     int rc = lsmi_edit_drop(&edit, table->id);
     if (rc == BASE_OK && store->replayed)
@@ -471,9 +473,9 @@ int lsm_table_drop(struct lsm_store *store, struct lsm_table *table, struct base
         table->dropped = true;
         lsmi_fences_replace(table, NULL);
         map_remove(store, table);
-        unaccount_memtables(store, table->view, 0);
-        for (size_t i = 0; i < table->view->sstable_count; i++)
-            lsmi_sst_mark_removed(table->view->sstables[i]);
+        unaccount_memtables(store, table->version, 0);
+        for (size_t i = 0; i < table->version->sstable_count; i++)
+            lsmi_sst_mark_removed(table->version->sstables[i]);
         pthread_mutex_unlock(&table->lock);
         lsmi_unlock_exclusive(store);
     }
@@ -488,20 +490,20 @@ int lsm_table_drop(struct lsm_store *store, struct lsm_table *table, struct base
 
 /* Builds the edit that removes the table's SSTables and fences and makes a replay skip its log
  * records before `upto`. */
-static int truncate_edit(struct lsm_table *table, const struct lsmi_version *view, uint64_t upto,
-                         struct base_buf *edit)
+static int build_truncate_edit(struct lsm_table *table, const struct lsmi_version *version,
+                               uint64_t upto, struct base_buf *edit)
 {
     int rc = lsmi_edit_flushed(edit, table->id, upto);
     if (rc == BASE_OK)
         rc = lsmi_edit_unfence(edit, &table->store->manifest, table->id);
-    for (size_t i = 0; i < view->sstable_count && rc == BASE_OK; i++)
-        rc = lsmi_edit_remove(edit, lsmi_sst_info(view->sstables[i])->id);
+    for (size_t i = 0; i < version->sstable_count && rc == BASE_OK; i++)
+        rc = lsmi_edit_remove(edit, lsmi_sst_info(version->sstables[i])->id);
     return rc;
 }
 
 /* Disables or enables memtable switches. They are disabled while a truncation's edit is being
  * committed, because the version that follows the edit is built in advance. */
-static void truncating_set(struct lsm_table *table, bool truncating)
+static void set_truncating(struct lsm_table *table, bool truncating)
 {
     pthread_mutex_lock(&table->lock);
     table->truncating = truncating;
@@ -514,16 +516,16 @@ static void truncating_set(struct lsm_table *table, bool truncating)
 static int truncate_locked(struct lsm_table *table, struct base_buf *edit, struct base_err *err)
 {
     struct lsm_store *store = table->store;
-    truncating_set(table, true);
+    set_truncating(table, true);
     lsmi_lock_exclusive(store);
-    struct lsmi_version *view = table->view;
+    struct lsmi_version *version = table->version;
     uint64_t upto = lsmi_store_position(store), from = atomic_load(&table->memtable->log_from);
-    if (view->memtable_count > 1)
-        upto = view->memtables[1]->log_upto;
+    if (version->memtable_count > 1)
+        upto = version->memtables[1]->log_upto;
     else if (from < upto) /* written since the call began */
         upto = from;
-    int rc = truncate_edit(table, view, upto, edit);
-    struct lsmi_version *next = lsmi_version_new(view->memtables, 1, NULL, 0);
+    int rc = build_truncate_edit(table, version, upto, edit);
+    struct lsmi_version *next = lsmi_version_new(version->memtables, 1, NULL, 0);
     lsmi_unlock_exclusive(store);
     if (rc != BASE_OK || !next)
         rc = base_err_set(err, rc != BASE_OK ? rc : BASE_E_NOMEM, "out of memory");
@@ -538,18 +540,18 @@ static int truncate_locked(struct lsm_table *table, struct base_buf *edit, struc
         rc = lsmi_manifest_commit(&store->manifest, base_buf_view(edit), err);
     if (rc == BASE_OK) {
         lsmi_lock_exclusive(store);
-        BASE_ASSERT(view == table->view);
-        unaccount_memtables(store, view, 1);
-        for (size_t i = 0; i < view->sstable_count; i++)
-            lsmi_sst_mark_removed(view->sstables[i]);
+        BASE_ASSERT(version == table->version);
+        unaccount_memtables(store, version, 1);
+        for (size_t i = 0; i < version->sstable_count; i++)
+            lsmi_sst_mark_removed(version->sstables[i]);
         pthread_mutex_lock(&table->lock);
-        table->flush.job.done += view->memtable_count - 1;
+        table->flush.job.done += version->memtable_count - 1;
         next = lsmi_version_swap(table, next);
         lsmi_fences_replace(table, NULL);
         pthread_mutex_unlock(&table->lock);
         lsmi_unlock_exclusive(store);
     }
-    truncating_set(table, false);
+    set_truncating(table, false);
     lsmi_version_release(next);
     return rc;
 }
@@ -560,16 +562,16 @@ static int truncate_in_memory(struct lsm_table *table, struct base_err *err)
     struct lsm_store *store = table->store;
     struct lsmi_memtable *empty = lsmi_memtable_new_indexed(LSMI_SHARDS_MAX, &store->memtable_bytes,
                                                             table->desc->desc.indexer);
-    struct lsmi_version *view = empty ? lsmi_version_new(&empty, 1, NULL, 0) : NULL;
+    struct lsmi_version *version = empty ? lsmi_version_new(&empty, 1, NULL, 0) : NULL;
     lsmi_memtable_release(empty); /* the version holds a reference */
-    if (!view)
+    if (!version)
         return base_err_no_memory(err, "truncate");
     pthread_mutex_lock(&table->lock);
     table->memtable = empty;
-    view = lsmi_version_swap(table, view);
+    version = lsmi_version_swap(table, version);
     lsmi_fences_replace(table, NULL);
     pthread_mutex_unlock(&table->lock);
-    lsmi_version_release(view);
+    lsmi_version_release(version);
     return BASE_OK;
 }
 
@@ -641,7 +643,7 @@ int lsm_table_truncate(struct lsm_table *table, struct base_err *err)
         return truncate_in_memory(table, err);
     base_buf_init(&edit, (size_t)1 << 24);
     pthread_mutex_lock(&store->manifest_lock);
-    int rc = lsmi_table_switch(table, NULL, err);
+    int rc = lsmi_table_switch_memtable(table, NULL, err);
     if (rc == BASE_OK)
         rc = truncate_locked(table, &edit, err);
     pthread_mutex_unlock(&store->manifest_lock);

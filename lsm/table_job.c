@@ -68,14 +68,14 @@ static uint64_t throttle_delay_ns(const struct lsmi_table_job *job)
     return rest <= 0 ? 0 : rest < (double)LSMI_POLL_NS ? (uint64_t)rest : LSMI_POLL_NS;
 }
 
-/* Ends the job, unless it was requested again in the meantime and `always` is false. */
-static enum base_step job_end(struct lsmi_table_job *job, bool always)
+/* Ends the job, unless it was requested again in the meantime and `force` is false. */
+static enum base_step job_end(struct lsmi_table_job *job, bool force)
 {
     struct lsm_table *table = job->table;
     struct lsm_store *store = table->store;
     job->ops->reset(table);
     pthread_mutex_lock(&table->lock);
-    bool ends = always || table->dropped || job->stopped || !job->again;
+    bool ends = force || table->dropped || job->stopped || !job->again;
     job->again = false;
     job->posted = !ends;
     job->failing &= !ends;
@@ -93,7 +93,7 @@ static enum base_step job_step(struct base_job *base)
 {
     struct lsmi_table_job *job = BASE_CONTAINER(base, struct lsmi_table_job, base);
     struct lsm_table *table = job->table;
-    bool stop = lsmi_stopping(table->store), picks = job->phase == LSMI_PICK;
+    bool stop = lsmi_is_stopping(table->store), was_picking = job->phase == LSMI_PICK;
     if (!stop && (base->delay_ns = retry_delay_ns(job)) > 0)
         return BASE_STEP_WAIT;
     pthread_mutex_lock(&table->lock);
@@ -109,7 +109,7 @@ static enum base_step job_step(struct base_job *base)
         note_failure(job, &err);
         return BASE_STEP_AGAIN;
     }
-    if (picks && job->phase == LSMI_PICK)
+    if (was_picking && job->phase == LSMI_PICK)
         return job_end(job, false);
     if (job->retry_ns && job->phase == LSMI_PICK)
         note_success(job);
@@ -146,13 +146,13 @@ void lsmi_table_job_post(struct lsmi_table_job *job)
     lsmi_job_post(job->table->store, &job->base);
 }
 
-void lsmi_table_job_poke(struct lsmi_table_job *job)
+void lsmi_table_job_schedule(struct lsmi_table_job *job)
 {
     struct lsm_table *table = job->table;
     if (table->store->options.read_only)
         return;
     pthread_mutex_lock(&table->lock);
-    bool post = !table->dropped && !job->stopped && !lsmi_stopping(table->store) &&
+    bool post = !table->dropped && !job->stopped && !lsmi_is_stopping(table->store) &&
                 lsmi_table_job_request(job);
     pthread_mutex_unlock(&table->lock);
     if (post)

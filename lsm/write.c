@@ -12,7 +12,7 @@
 #include "lsm/store_private.h"
 
 /* Records that the table's memtable is about to get a mutation from the log at `position`. */
-static void note_position(struct lsm_table *table, uint64_t position)
+static void retain_log_position(struct lsm_table *table, uint64_t position)
 {
     struct lsmi_memtable *mt = table->memtable;
     if (position == 0) {
@@ -27,7 +27,7 @@ static void note_position(struct lsm_table *table, uint64_t position)
 int lsmi_apply(struct lsm_table *table, const struct base_mutation *m, uint64_t position,
                struct base_err *err)
 {
-    note_position(table, position);
+    retain_log_position(table, position);
     atomic_fetch_add_explicit(&table->writes, 1, memory_order_relaxed);
     return lsmi_memtable_apply(table->memtable, m, err);
 }
@@ -100,7 +100,7 @@ void lsmi_sync_job_init(struct lsm_store *store)
 }
 
 /* Posts the periodic sync job, unless it is already posted. */
-static void sync_later(struct lsm_store *store)
+static void schedule_sync(struct lsm_store *store)
 {
     bool expected = false;
     if (atomic_load_explicit(&store->sync_posted, memory_order_relaxed) ||
@@ -113,7 +113,7 @@ static void sync_later(struct lsm_store *store)
     lsmi_job_post(store, &store->sync_job);
 }
 
-static void spare_later(struct lsm_store *store)
+static void schedule_spare_segment(struct lsm_store *store)
 {
     bool expected = false;
     if (!atomic_load(&store->closing) &&
@@ -125,7 +125,7 @@ static void spare_later(struct lsm_store *store)
 
 /* Returns the error for a write that timed out on full memtables: NOSPACE if a flush is failing
  * because the disk is full, otherwise OVERLOADED. */
-static int explain_full(struct lsm_store *store, uint64_t used, struct base_err *err)
+static int fail_memtables_full(struct lsm_store *store, uint64_t used, struct base_err *err)
 {
     struct base_err cause = {0};
     size_t count;
@@ -160,8 +160,8 @@ static int wait_for_space(struct lsm_store *store, uint64_t timeout_ns, struct b
         if (rc != BASE_OK)
             return rc;
         uint64_t waited = lsmi_now_ns(store) - start;
-        if (waited >= timeout_ns || lsmi_stopping(store))
-            return explain_full(store, used, err);
+        if (waited >= timeout_ns || lsmi_is_stopping(store))
+            return fail_memtables_full(store, used, err);
         uint64_t left = timeout_ns - waited;
         base_executor_wait(store->options.executor, left < LSMI_WAIT_NS ? left : LSMI_WAIT_NS);
     }
@@ -229,9 +229,9 @@ static void link_entry(struct group_index *index, struct group_entry *entry, str
 
 /* Checks that every mutation decodes, that its table is open and was not truncated after `epoch`,
  * and that there are `count` of them. Fills the index and *first. The caller holds write_gate. */
-static int group_check(struct lsm_store *store, uint64_t epoch, struct base_slice group,
-                       size_t count, struct group_index *index, struct base_mutation *first,
-                       struct base_err *err)
+static int validate_group(struct lsm_store *store, uint64_t epoch, struct base_slice group,
+                          size_t count, struct group_index *index, struct base_mutation *first,
+                          struct base_err *err)
 {
     struct base_reader in = base_reader(group);
     size_t n = 0;
@@ -279,7 +279,7 @@ static int apply_bucket(struct base_slice group, struct group_entry *first, uint
     struct lsmi_mt_batch batch = {0};
     size_t count = 0;
     int rc = BASE_OK;
-    note_position(table, position);
+    retain_log_position(table, position);
     for (struct group_entry *entry = first; entry && rc == BASE_OK; entry = entry->next) {
         if (entry->table != table)
             continue;
@@ -287,7 +287,7 @@ static int apply_bucket(struct base_slice group, struct group_entry *first, uint
             base_reader(base_slice(entry->start, (size_t)(group.data + group.len - entry->start)));
         struct base_mutation m;
         bool ok = base_mutation_decode(&in, &m);
-        BASE_ASSERT(ok); /* validated by group_check */
+        BASE_ASSERT(ok); /* validated by validate_group */
         if (entry == first)
             batch = lsmi_mt_batch_begin(table->memtable, m.pkey);
         rc = lsmi_mt_batch_add(&batch, &m, err);
@@ -357,11 +357,11 @@ static bool reserve_deferral_space(struct lsm_store *store, size_t group_len)
     if (BASE_LIKELY(group_len <= SMALL_GROUP_SIZE))
         return true;
     pthread_mutex_lock(&store->unapplied_lock);
-    const size_t promised = store->unapplied_promised + 16 + group_len;
+    const size_t promised = store->unapplied_reserved + 16 + group_len;
     const bool ok =
         base_buf_reserve(&store->unapplied, LSMI_UNAPPLIED_RESERVE + promised) == BASE_OK;
     if (ok)
-        store->unapplied_promised = promised;
+        store->unapplied_reserved = promised;
     pthread_mutex_unlock(&store->unapplied_lock);
     return ok;
 }
@@ -372,9 +372,9 @@ static void release_deferral_space(struct lsm_store *store, size_t group_len)
     if (BASE_LIKELY(group_len <= SMALL_GROUP_SIZE))
         return;
     pthread_mutex_lock(&store->unapplied_lock);
-    store->unapplied_promised -= 16 + group_len;
+    store->unapplied_reserved -= 16 + group_len;
     base_buf_init(&smaller, all->len_max);
-    if (!store->unapplied_promised && !all->len && all->cap > 2 * LSMI_UNAPPLIED_RESERVE &&
+    if (!store->unapplied_reserved && !all->len && all->cap > 2 * LSMI_UNAPPLIED_RESERVE &&
         base_buf_reserve(&smaller, LSMI_UNAPPLIED_RESERVE) == BASE_OK) {
         base_buf_fini(all);
         *all = smaller;
@@ -397,7 +397,8 @@ static bool defer_group(struct lsm_store *store, struct base_slice group, uint64
     struct base_reader in = base_reader(group);
     struct base_mutation m;
     while (kept && base_reader_left(&in) && base_mutation_decode(&in, &m))
-        note_position(lsmi_table_lookup(store, m.table_id), position); /* retains the log record */
+        retain_log_position(lsmi_table_lookup(store, m.table_id),
+                            position); /* retains the log record */
     return kept;
 }
 
@@ -440,7 +441,7 @@ static int copy_untruncated(struct base_slice group, const struct group_index *i
          e++) {
         struct base_mutation m;
         bool ok = base_mutation_decode(&in, &m);
-        BASE_ASSERT(ok); /* validated by group_check */
+        BASE_ASSERT(ok); /* validated by validate_group */
         if (!base_mutation_is_truncated(&m, atomic_load(&e->table->truncated_epoch)))
             rc = base_buf_put(out, e->start, (size_t)(in.p - e->start));
     }
@@ -482,7 +483,7 @@ int lsm_write_at(struct lsm_store *store, uint64_t epoch, struct base_slice grou
     struct base_mutation first;
     uint64_t position = 0;
     size_t applied = 0;
-    int rc = group_check(store, epoch, group, mutation_count, &index, &first, err);
+    int rc = validate_group(store, epoch, group, mutation_count, &index, &first, err);
     if (BASE_UNLIKELY(rc == BASE_OK && index.truncated_count)) {
         /* The truncated mutations must not reach the commit log, so start over without them. */
         const size_t left = mutation_count - index.truncated_count;
@@ -512,7 +513,7 @@ int lsm_write_at(struct lsm_store *store, uint64_t epoch, struct base_slice grou
     if (rc == BASE_OK && position && syncs_first) {
         /* The log must keep the record also if the sync fails and nothing is applied. */
         for (size_t i = 0; i < mutation_count; i++)
-            note_position(index.entries[i].table, position);
+            retain_log_position(index.entries[i].table, position);
         rc = lsmi_log_sync(store->log, position + 1, err);
     }
     if (rc == BASE_OK) {
@@ -535,12 +536,12 @@ int lsm_write_at(struct lsm_store *store, uint64_t epoch, struct base_slice grou
     if (position && !syncs_first && durability == LSM_DURABLE_SYNCED)
         rc = lsmi_log_sync(store->log, position + 1, err);
     else if (position && !syncs_first)
-        sync_later(store);
+        schedule_sync(store);
     if (BASE_UNLIKELY(lsmi_log_wants_spare(store->log)))
-        spare_later(store);
+        schedule_spare_segment(store);
     used = atomic_load_explicit(&store->memtable_bytes, memory_order_relaxed) -
            atomic_load_explicit(&store->flushing_bytes, memory_order_relaxed);
-    if (BASE_UNLIKELY(used > atomic_load_explicit(&store->flush_at, memory_order_relaxed) ||
+    if (BASE_UNLIKELY(used > atomic_load_explicit(&store->flush_threshold, memory_order_relaxed) ||
                       lsmi_log_size(store->log) > store->options.commitlog_total_size))
         lsmi_flush_for_space(store);
     return rc;

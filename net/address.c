@@ -54,7 +54,7 @@ bool net_address_is_loopback(const char *host)
 }
 
 /* Parses a numeric address as IPv6. IPv4 addresses become IPv4-mapped ones. */
-static bool to_binary(const char *host, struct in6_addr *out)
+static bool parse_as_ipv6(const char *host, struct in6_addr *out)
 {
     struct in_addr v4;
     if (inet_pton(AF_INET6, host, out) == 1)
@@ -70,14 +70,14 @@ static bool to_binary(const char *host, struct in6_addr *out)
 bool net_address_is_numeric(const char *host)
 {
     struct in6_addr address;
-    return to_binary(host, &address);
+    return parse_as_ipv6(host, &address);
 }
 
 bool net_address_is_wildcard(const char *host)
 {
     struct in6_addr address;
     static const uint8_t none[4];
-    return to_binary(host, &address) &&
+    return parse_as_ipv6(host, &address) &&
            (IN6_IS_ADDR_UNSPECIFIED(&address) ||
             (IN6_IS_ADDR_V4MAPPED(&address) && memcmp(address.s6_addr + 12, none, 4) == 0));
 }
@@ -85,5 +85,5 @@ bool net_address_is_wildcard(const char *host)
 bool net_address_equal(const char *a, const char *b)
 {
     struct in6_addr x, y;
-    return to_binary(a, &x) && to_binary(b, &y) && memcmp(&x, &y, sizeof x) == 0;
+    return parse_as_ipv6(a, &x) && parse_as_ipv6(b, &y) && memcmp(&x, &y, sizeof x) == 0;
 }

@@ -32,10 +32,10 @@ struct net_stream_server {
 struct net_stream_tls {
     struct net_stream *stream;
     gnutls_session_t session;
-    struct neti_tls_link *link; /* the certificates that this connection uses */
-    struct net_hook hook;       /* delivers data that GnuTLS has buffered (invariant 2) */
-    bool sending;               /* GnuTLS holds an unsent record, which must be sent first */
-    bool broken;                /* the session failed; reads and writes return NET_STREAM_END */
+    struct neti_tls_connection *link; /* the certificates that this connection uses */
+    struct net_hook hook;             /* delivers data that GnuTLS has buffered (invariant 2) */
+    bool has_unsent_record;           /* GnuTLS holds an unsent record, which must be sent first */
+    bool broken; /* the session failed; reads and writes return NET_STREAM_END */
 };
 
 /* Listening. */
@@ -112,7 +112,7 @@ static int on_certificate(gnutls_session_t session, const struct gnutls_cert_ret
 {
     const struct net_stream_tls *tls = gnutls_session_get_ptr(session);
     (void)info;
-    neti_tls_certificate(tls->link, chain, chain_len, key);
+    neti_tls_get_certificate(tls->link, chain, chain_len, key);
     *ocsp = NULL;
     *ocsp_len = 0;
     *flags = 0;
@@ -132,8 +132,8 @@ static int open_tls(struct net_stream_server *server, struct base_err *err)
     return BASE_OK;
 }
 
-static void stream_accepted(struct neti_acceptor *acceptor, int fd, const union neti_address *from,
-                            socklen_t len);
+static void on_accepted(struct neti_acceptor *acceptor, int fd, const union neti_address *from,
+                        socklen_t len);
 
 int net_stream_server_open(struct net_loop *loop, const struct net_stream_server_config *config,
                            struct net_stream_server **out, struct base_err *err)
@@ -144,7 +144,7 @@ int net_stream_server_open(struct net_loop *loop, const struct net_stream_server
         return base_err_no_memory(err, "listener");
     server->loop = loop;
     server->config = *config;
-    server->acceptor.accepted = stream_accepted;
+    server->acceptor.accepted = on_accepted;
     int fd = -1;
     int rc = config->tls.certificate ? open_tls(server, err) : BASE_OK;
     if (rc == BASE_OK)
@@ -190,7 +190,7 @@ uint16_t net_stream_server_port(const struct net_stream_server *server)
 /* TLS. */
 
 /* Notifies the owner of decrypted data that GnuTLS has buffered (invariant 2). */
-static void on_pending(struct net_hook *hook)
+static void on_buffered_data(struct net_hook *hook)
 {
     struct net_stream *stream = BASE_CONTAINER(hook, struct net_stream_tls, hook)->stream;
     if (stream->wanted & NET_READABLE)
@@ -206,7 +206,7 @@ static bool begin_tls(struct net_stream *stream)
     if (!tls)
         return false;
     tls->stream = stream;
-    tls->hook.run = on_pending;
+    tls->hook.run = on_buffered_data;
     if (gnutls_init(&tls->session, GNUTLS_SERVER | GNUTLS_NONBLOCK | GNUTLS_NO_SIGNAL) != 0) {
         free(tls);
         return false;
@@ -229,7 +229,7 @@ static void free_tls(struct net_stream *stream)
     if (!stream->handshaking && !tls->broken)
         gnutls_bye(tls->session, GNUTLS_SHUT_WR); /* best effort; does not block */
     gnutls_deinit(tls->session);
-    neti_tls_link_free(tls->link);
+    neti_tls_connection_free(tls->link);
     free(tls);
     stream->tls = NULL;
 }
@@ -255,7 +255,7 @@ static bool is_transient(int code)
 
 /* Advances the handshake. Returns true when it has finished. A failure is reported to the owner as
  * end of stream on the next read. */
-static bool handshake(struct net_stream *stream)
+static bool advance_handshake(struct net_stream *stream)
 {
     struct net_stream_tls *tls = stream->tls;
     int code = gnutls_handshake(tls->session);
@@ -265,8 +265,9 @@ static bool handshake(struct net_stream *stream)
             return false;
         tls->broken = true;
     }
-    bool demanded = stream->server->config.tls.require_client_auth;
-    bool refused = code >= 0 && demanded && !neti_tls_certified(tls->link, tls->session);
+    bool requires_certificate = stream->server->config.tls.require_client_auth;
+    bool refused =
+        code >= 0 && requires_certificate && !neti_tls_is_client_trusted(tls->link, tls->session);
     if (refused) /* send the reason to the client */
         gnutls_alert_send(tls->session, GNUTLS_AL_FATAL, GNUTLS_A_BAD_CERTIFICATE);
     else if (code < 0)
@@ -298,7 +299,7 @@ static void on_ready(struct net_watch *watch, int events)
     if (stream->undecided && !detect_tls(stream))
         return;
     if (stream->handshaking) {
-        if (!handshake(stream))
+        if (!advance_handshake(stream))
             return;
         if (update_watch(stream, stream->wanted, NULL) != BASE_OK)
             stream->tls->broken = true;
@@ -309,8 +310,8 @@ static void on_ready(struct net_watch *watch, int events)
         stream->ready(stream, events);
 }
 
-static void stream_accepted(struct neti_acceptor *acceptor, int fd, const union neti_address *from,
-                            socklen_t len)
+static void on_accepted(struct neti_acceptor *acceptor, int fd, const union neti_address *from,
+                        socklen_t len)
 {
     struct net_stream_server *server = BASE_CONTAINER(acceptor, struct net_stream_server, acceptor);
     (void)len;
@@ -366,7 +367,7 @@ ssize_t net_stream_read(struct net_stream *stream, void *out, size_t size)
         return 0;
     tls->broken = n < 0;
     if (n > 0 && gnutls_record_check_pending(tls->session) > 0 && (stream->wanted & NET_READABLE))
-        net_loop_at_end(stream->server->loop, &tls->hook);
+        net_loop_schedule_hook(stream->server->loop, &tls->hook);
     return n > 0 ? n : NET_STREAM_END;
 }
 
@@ -377,12 +378,13 @@ static ssize_t write_tls(struct net_stream_tls *tls, const struct iovec *pieces,
     for (int i = 0; i < count;) {
         size_t at = 0;
         while (at < pieces[i].iov_len) {
-            ssize_t n = tls->sending ? gnutls_record_send(tls->session, NULL, 0)
-                                     : gnutls_record_send(tls->session,
-                                                          (const char *)pieces[i].iov_base + at,
-                                                          pieces[i].iov_len - at);
-            tls->sending = n < 0 && is_transient((int)n);
-            if (tls->sending)
+            ssize_t n =
+                tls->has_unsent_record
+                    ? gnutls_record_send(tls->session, NULL, 0)
+                    : gnutls_record_send(tls->session, (const char *)pieces[i].iov_base + at,
+                                         pieces[i].iov_len - at);
+            tls->has_unsent_record = n < 0 && is_transient((int)n);
+            if (tls->has_unsent_record)
                 return (ssize_t)total;
             if (n < 0) {
                 tls->broken = true;
@@ -412,14 +414,14 @@ ssize_t net_stream_write(struct net_stream *stream, const struct iovec *pieces, 
     return n >= 0 ? n : errno == EAGAIN ? 0 : NET_STREAM_END;
 }
 
-int net_stream_want(struct net_stream *stream, int events, struct base_err *err)
+int net_stream_set_interest(struct net_stream *stream, int events, struct base_err *err)
 {
     stream->wanted = (uint8_t)events;
     if (stream->handshaking)
         return BASE_OK;
     if (stream->tls && (events & NET_READABLE) &&
         gnutls_record_check_pending(stream->tls->session) > 0)
-        net_loop_at_end(stream->server->loop, &stream->tls->hook);
+        net_loop_schedule_hook(stream->server->loop, &stream->tls->hook);
     return update_watch(stream, events, err);
 }
 

@@ -17,7 +17,7 @@ struct net_stream {
     struct net_stream_server *server;
     struct net_stream_tls *tls; /* NULL if plain or not yet determined */
     /* Called when the stream is readable (which includes end of stream and errors) or writable
-     * again. Reports the events requested with net_stream_want(), initially NET_READABLE. May close
+     * again. Reports the events requested with net_stream_set_interest(), initially NET_READABLE. May close
      * the stream. */
     void (*ready)(struct net_stream *stream, int events);
     uint8_t wanted;   /* enum net_event mask requested by the owner */
@@ -68,7 +68,7 @@ ssize_t net_stream_read(struct net_stream *stream, void *out, size_t size);
 ssize_t net_stream_write(struct net_stream *stream, const struct iovec *pieces, int count);
 /* Sets the events that `ready` reports, as a mask of enum net_event (0 for none). Fails if the loop
  * cannot watch the descriptor. */
-BASE_MUST int net_stream_want(struct net_stream *stream, int events, struct base_err *err);
+BASE_MUST int net_stream_set_interest(struct net_stream *stream, int events, struct base_err *err);
 bool net_stream_is_tls(const struct net_stream *stream);
 /* Closes the connection. May be called at any time, including from `ready`, which is not called
  * again. The owner may then reuse the storage. */

@@ -31,21 +31,21 @@ struct net_http_exchange {
 };
 
 /* A socket that the loop watches for libcurl. */
-struct watched {
+struct socket_watch {
     struct net_watch watch;
     struct net_http_client *client;
 };
 
-static void reap(struct net_http_client *client);
+static void complete_finished_transfers(struct net_http_client *client);
 
 static void on_socket_ready(struct net_watch *watch, int events)
 {
-    struct watched *w = BASE_CONTAINER(watch, struct watched, watch);
+    struct socket_watch *w = BASE_CONTAINER(watch, struct socket_watch, watch);
     struct net_http_client *client = w->client;
     int running, mask = (events & NET_READABLE ? CURL_CSELECT_IN : 0) |
                         (events & NET_WRITABLE ? CURL_CSELECT_OUT : 0);
     curl_multi_socket_action(client->multi, watch->fd, mask, &running); /* may free w */
-    reap(client);
+    complete_finished_transfers(client);
 }
 
 /* libcurl's CURLMOPT_SOCKETFUNCTION. Starts, changes or stops watching a socket. */
@@ -53,7 +53,7 @@ static int on_socket(CURL *easy, curl_socket_t fd, int what, void *ctx, void *so
 {
     (void)easy;
     struct net_http_client *client = ctx;
-    struct watched *w = socket_ctx;
+    struct socket_watch *w = socket_ctx;
     if (what == CURL_POLL_REMOVE) {
         if (w) {
             net_loop_unwatch(client->loop, &w->watch);
@@ -85,11 +85,11 @@ static void on_timer(struct net_timer *timer)
     struct net_http_client *client = BASE_CONTAINER(timer, struct net_http_client, timer);
     int running;
     curl_multi_socket_action(client->multi, CURL_SOCKET_TIMEOUT, 0, &running);
-    reap(client);
+    complete_finished_transfers(client);
 }
 
 /* libcurl's CURLMOPT_TIMERFUNCTION. Arms or disarms the client's timer. */
-static int on_timeout(CURLM *multi, long timeout_ms, void *ctx)
+static int on_set_timeout(CURLM *multi, long timeout_ms, void *ctx)
 {
     (void)multi;
     struct net_http_client *client = ctx;
@@ -131,14 +131,14 @@ bool neti_transfer_explain_tls_files(CURLcode code, const char *url,
            net_tls_check_files(tls, err) != BASE_OK;
 }
 
-int neti_transfer_tls(CURL *easy, const char *url, const struct net_tls_config *tls)
+int neti_transfer_configure_tls(CURL *easy, const char *url, const struct net_tls_config *tls)
 {
     if (!is_https(url))
         return BASE_OK;
     curl_easy_setopt(easy, CURLOPT_SOCKOPTFUNCTION, check_tls_files);
     curl_easy_setopt(easy, CURLOPT_SOCKOPTDATA, tls);
     CURLcode code = CURLE_OK;
-    const char *ca = tls->ca ? tls->ca : net_tls_authorities();
+    const char *ca = tls->ca ? tls->ca : net_tls_find_system_ca();
     /* Trust only this file. By default libcurl would also trust the system's CA directory and read
      * it for each connection. */
     if (ca) {
@@ -160,7 +160,7 @@ int neti_transfer_tls(CURL *easy, const char *url, const struct net_tls_config *
 
 /* Transfers, which underlie both HTTP calls and internode POSTs. */
 
-static void reap(struct net_http_client *client)
+static void complete_finished_transfers(struct net_http_client *client)
 {
     CURLMsg *msg;
     int left;
@@ -195,12 +195,12 @@ void neti_transfer_cancel(struct net_http_client *client, struct neti_transfer *
     curl_multi_remove_handle(client->multi, transfer->easy);
 }
 
-void neti_client_kick(struct net_http_client *client)
+void neti_client_run_transfers(struct net_http_client *client)
 {
     on_timer(&client->timer);
 }
 
-void neti_transfer_options(CURL *easy)
+void neti_transfer_set_defaults(CURL *easy)
 {
     curl_easy_setopt(easy, CURLOPT_PROTOCOLS_STR, "http,https");
     curl_easy_setopt(easy, CURLOPT_NOSIGNAL, 1L);
@@ -295,8 +295,8 @@ static int set_options(struct net_http_exchange *x)
     x->headers = curl_slist_append(x->headers, "Expect:");
     bool ok = x->headers && curl_easy_setopt(easy, CURLOPT_URL, call->url) == CURLE_OK;
     ok = ok && curl_easy_setopt(easy, CURLOPT_HTTPHEADER, x->headers) == CURLE_OK;
-    ok = ok && neti_transfer_tls(easy, call->url, &call->tls) == BASE_OK;
-    neti_transfer_options(easy);
+    ok = ok && neti_transfer_configure_tls(easy, call->url, &call->tls) == BASE_OK;
+    neti_transfer_set_defaults(easy);
     curl_easy_setopt(easy, CURLOPT_TIMEOUT_MS, (long)call->timeout_ms);
     curl_easy_setopt(easy, CURLOPT_ERRORBUFFER, x->message);
     curl_easy_setopt(easy, CURLOPT_WRITEFUNCTION, on_body);
@@ -357,7 +357,7 @@ int net_http_client_new(struct net_loop *loop, struct net_http_client **out, str
     client->timer.fired = on_timer;
     curl_multi_setopt(client->multi, CURLMOPT_SOCKETFUNCTION, on_socket);
     curl_multi_setopt(client->multi, CURLMOPT_SOCKETDATA, client);
-    curl_multi_setopt(client->multi, CURLMOPT_TIMERFUNCTION, on_timeout);
+    curl_multi_setopt(client->multi, CURLMOPT_TIMERFUNCTION, on_set_timeout);
     curl_multi_setopt(client->multi, CURLMOPT_TIMERDATA, client);
     curl_multi_setopt(client->multi, CURLMOPT_MAXCONNECTS, (long)CONNECTIONS_KEPT_MAX);
     *out = client;

@@ -19,91 +19,92 @@
 
 static void on_idle_timer(struct net_timer *timer);
 
-void neti_connections_init(struct neti_connections *all, struct net_loop *loop, unsigned places,
+void neti_connections_init(struct neti_connections *tracker, struct net_loop *loop, unsigned slots,
                            unsigned unauthenticated_timeout_s)
 {
-    *all = (struct neti_connections){.loop = loop,
-                                     .unauthenticated_ns =
-                                         unauthenticated_timeout_s * UINT64_C(1000000000),
-                                     .timer = {.fired = on_idle_timer}};
-    all->places[NET_HTTP_UNAUTHENTICATED] = places / 4;
-    all->places[NET_HTTP_AUTHENTICATED] = all->places[NET_HTTP_PEER] = places * 3 / 8;
+    *tracker = (struct neti_connections){.loop = loop,
+                                         .unauthenticated_timeout_ns =
+                                             unauthenticated_timeout_s * UINT64_C(1000000000),
+                                         .timer = {.fired = on_idle_timer}};
+    tracker->slots[NET_HTTP_UNAUTHENTICATED] = slots / 4;
+    tracker->slots[NET_HTTP_AUTHENTICATED] = tracker->slots[NET_HTTP_PEER] = slots * 3 / 8;
 }
 
-void neti_connections_fini(struct neti_connections *all)
+void neti_connections_fini(struct neti_connections *tracker)
 {
     for (size_t i = 0; i < NET_HTTP_KINDS; i++)
-        BASE_ASSERT(!all->lists[i].first);
-    net_loop_disarm(all->loop, &all->timer);
+        BASE_ASSERT(!tracker->lists[i].first);
+    net_loop_disarm(tracker->loop, &tracker->timer);
 }
 
 /* Lists. */
 
-static void unlist(struct neti_connections *all, struct neti_connection *c)
+static void remove_from_lru(struct neti_connections *tracker, struct neti_connection *c)
 {
-    struct neti_connection_list *list = &all->lists[c->kind];
-    if (!c->listed)
+    struct neti_connection_list *list = &tracker->lists[c->kind];
+    if (!c->is_in_lru)
         return;
     *(c->prev ? &c->prev->next : &list->first) = c->next;
     *(c->next ? &c->next->prev : &list->last) = c->prev;
     c->prev = c->next = NULL;
-    c->listed = false;
+    c->is_in_lru = false;
 }
 
 /* Evicts a connection by shutting down its socket (invariant 3). */
-static void end(struct neti_connections *all, struct neti_connection *c)
+static void evict_connection(struct neti_connections *tracker, struct neti_connection *c)
 {
-    unlist(all, c);
-    c->ended = true;
-    all->counts[c->kind]--;
+    remove_from_lru(tracker, c);
+    c->is_evicted = true;
+    tracker->counts[c->kind]--;
     shutdown(c->fd, SHUT_RDWR);
 }
 
-static bool is_full(const struct neti_connections *all, int kind)
+static bool is_over_quota(const struct neti_connections *tracker, int kind)
 {
-    return all->places[kind] && all->counts[kind] > all->places[kind];
+    return tracker->slots[kind] && tracker->counts[kind] > tracker->slots[kind];
 }
 
 /* Returns how long a connection of class `kind` may stay idle, or 0 if there is no limit. */
-static uint64_t get_idle_timeout_ns(const struct neti_connections *all, int kind)
+static uint64_t get_idle_timeout_ns(const struct neti_connections *tracker, int kind)
 {
-    return is_full(all, kind)                 ? GRACE_NS
-           : kind == NET_HTTP_UNAUTHENTICATED ? all->unauthenticated_ns
+    return is_over_quota(tracker, kind)       ? GRACE_NS
+           : kind == NET_HTTP_UNAUTHENTICATED ? tracker->unauthenticated_timeout_ns
                                               : 0;
 }
 
 /* Evicts the connections that have been idle too long and arms the timer for the next expiry. */
-static void evict_idle(struct neti_connections *all)
+static void evict_idle(struct neti_connections *tracker)
 {
-    uint64_t now = net_loop_now(all->loop).ns, next = UINT64_MAX;
+    uint64_t now = net_loop_now(tracker->loop).ns, next = UINT64_MAX;
     for (int kind = 0; kind < NET_HTTP_KINDS; kind++) {
         struct neti_connection *first;
-        uint64_t most = 0;
-        while ((first = all->lists[kind].first) && (most = get_idle_timeout_ns(all, kind)) &&
-               now - first->since_ns >= most)
-            end(all, first);
-        if (first && most && first->since_ns + most - now < next)
-            next = first->since_ns + most - now;
+        uint64_t timeout_ns = 0;
+        while ((first = tracker->lists[kind].first) &&
+               (timeout_ns = get_idle_timeout_ns(tracker, kind)) &&
+               now - first->since_ns >= timeout_ns)
+            evict_connection(tracker, first);
+        if (first && timeout_ns && first->since_ns + timeout_ns - now < next)
+            next = first->since_ns + timeout_ns - now;
     }
     if (next != UINT64_MAX)
-        net_loop_arm(all->loop, &all->timer, next);
+        net_loop_arm(tracker->loop, &tracker->timer, next);
 }
 
 /* Appends the connection to its class's LRU list as just active, and evicts connections that are
  * overdue. */
-static void list_last(struct neti_connections *all, struct neti_connection *c)
+static void append_to_lru(struct neti_connections *tracker, struct neti_connection *c)
 {
-    struct neti_connection_list *list = &all->lists[c->kind];
-    if (c->ended)
+    struct neti_connection_list *list = &tracker->lists[c->kind];
+    if (c->is_evicted)
         return;
-    c->since_ns = net_loop_now(all->loop).ns;
+    c->since_ns = net_loop_now(tracker->loop).ns;
     c->prev = list->last;
     c->next = NULL;
     *(c->prev ? &c->prev->next : &list->first) = c;
     list->last = c;
-    c->listed = true;
-    if (!all->timer.armed || is_full(all, c->kind))
-        evict_idle(all);
+    c->is_in_lru = true;
+    if (!tracker->timer.armed || is_over_quota(tracker, c->kind))
+        evict_idle(tracker);
 }
 
 static void on_idle_timer(struct net_timer *timer)
@@ -111,65 +112,66 @@ static void on_idle_timer(struct net_timer *timer)
     evict_idle(BASE_CONTAINER(timer, struct neti_connections, timer));
 }
 
-bool neti_connections_drain(struct neti_connections *all)
+bool neti_connections_drain(struct neti_connections *tracker)
 {
-    const uint64_t now = net_loop_now(all->loop).ns;
+    const uint64_t now = net_loop_now(tracker->loop).ns;
     unsigned left = 0;
     for (size_t kind = 0; kind < NET_HTTP_KINDS; kind++) {
-        for (struct neti_connection *c = all->lists[kind].first, *next; c; c = next) {
+        for (struct neti_connection *c = tracker->lists[kind].first, *next; c; c = next) {
             char byte;
             next = c->next;
             if (!c->request_started && now - c->since_ns >= DRAIN_GRACE_NS &&
                 recv(c->fd, &byte, 1, MSG_PEEK | MSG_DONTWAIT) <= 0)
-                end(all, c);
+                evict_connection(tracker, c);
         }
-        left += all->counts[kind];
+        left += tracker->counts[kind];
     }
     return left > 0;
 }
 
 /* Connection events. */
 
-void neti_connection_begin(struct neti_connections *all, struct neti_connection *c, int fd)
+void neti_connection_begin(struct neti_connections *tracker, struct neti_connection *c, int fd)
 {
     c->fd = fd;
     c->kind = NET_HTTP_UNAUTHENTICATED;
-    all->counts[c->kind]++;
-    list_last(all, c);
+    tracker->counts[c->kind]++;
+    append_to_lru(tracker, c);
 }
 
-void neti_connection_end(struct neti_connections *all, struct neti_connection *c)
+void neti_connection_end(struct neti_connections *tracker, struct neti_connection *c)
 {
-    unlist(all, c);
-    all->counts[c->kind] -= !c->ended;
+    remove_from_lru(tracker, c);
+    tracker->counts[c->kind] -= !c->is_evicted;
 }
 
-void neti_connection_record_bytes(struct neti_connections *all, struct neti_connection *c,
+void neti_connection_record_bytes(struct neti_connections *tracker, struct neti_connection *c,
                                   size_t bytes)
 {
     c->received_bytes += bytes;
-    if (!c->listed || c->received_bytes < ACTIVITY_BYTES_MIN)
+    if (!c->is_in_lru || c->received_bytes < ACTIVITY_BYTES_MIN)
         return; /* a trickle of data does not count as activity */
     c->received_bytes = 0;
-    unlist(all, c);
-    list_last(all, c);
+    remove_from_lru(tracker, c);
+    append_to_lru(tracker, c);
 }
 
-void neti_connection_busy(struct neti_connections *all, struct neti_connection *c, bool busy)
+void neti_connection_set_busy(struct neti_connections *tracker, struct neti_connection *c,
+                              bool busy)
 {
     c->received_bytes = 0;
-    unlist(all, c);
+    remove_from_lru(tracker, c);
     if (!busy)
-        list_last(all, c);
+        append_to_lru(tracker, c);
 }
 
-void neti_connection_set_kind(struct neti_connections *all, struct neti_connection *c,
+void neti_connection_set_kind(struct neti_connections *tracker, struct neti_connection *c,
                               enum net_http_kind kind)
 {
-    BASE_ASSERT(!c->listed); /* its request is being handled */
-    if (c->ended)
+    BASE_ASSERT(!c->is_in_lru); /* its request is being handled */
+    if (c->is_evicted)
         return;
-    all->counts[c->kind]--;
+    tracker->counts[c->kind]--;
     c->kind = (int)kind;
-    all->counts[c->kind]++;
+    tracker->counts[c->kind]++;
 }

@@ -39,10 +39,10 @@ struct net_http_server {
     char host[64];
     uint16_t port;
     struct net_tls *tls; /* NULL without TLS */
-    char also_host[256];
+    char extra_host[256];
     size_t bodies_bytes; /* memory held by the bodies of requests not yet dispatched */
     struct neti_connections connections;
-    bool leaving; /* net_http_server_drain() has been called */
+    bool is_draining; /* net_http_server_drain() has been called */
 };
 
 struct net_http_request {
@@ -54,11 +54,11 @@ struct net_http_request {
     /* `overloaded`: there was no memory for the body. `limit_queried`: the `body_limit` callback
      * has been called. */
     bool body_too_large, overloaded, limit_queried;
-    size_t counted;      /* this request's share of the server's bodies_bytes */
-    const char *refused; /* reason for rejection, or NULL; the body is discarded if set */
-    bool dispatched;     /* the request is complete and was handled or rejected */
-    bool suspended;      /* libmicrohttpd has suspended the connection */
-    unsigned status;     /* 0 until there is a response */
+    size_t accounted_bytes;       /* this request's share of the server's bodies_bytes */
+    const char *rejection_reason; /* reason for rejection, or NULL; the body is discarded if set */
+    bool dispatched;              /* the request is complete and was handled or rejected */
+    bool suspended;               /* libmicrohttpd has suspended the connection */
+    unsigned status;              /* 0 until there is a response */
     struct MHD_Response *response;
     uint64_t arrived_ns;
     /* State of a streaming response: */
@@ -106,17 +106,17 @@ static gnutls_session_t tls_session(struct MHD_Connection *connection)
 }
 
 /* Returns the connection's tracking state, or NULL if allocating it failed. */
-static struct neti_connection *own_connection(struct MHD_Connection *connection)
+static struct neti_connection *get_tracked_connection(struct MHD_Connection *connection)
 {
     const union MHD_ConnectionInfo *info =
         MHD_get_connection_info(connection, MHD_CONNECTION_INFO_SOCKET_CONTEXT);
     return info ? info->socket_context : NULL;
 }
 
-static struct neti_tls_link *tls_link(struct MHD_Connection *connection)
+static struct neti_tls_connection *get_tls_connection(struct MHD_Connection *connection)
 {
-    struct neti_connection *own = own_connection(connection);
-    return own ? own->link : NULL;
+    struct neti_connection *tracked = get_tracked_connection(connection);
+    return tracked ? tracked->link : NULL;
 }
 
 /* libmicrohttpd callback for a connection that has opened or closed. */
@@ -124,29 +124,29 @@ static void on_connection(void *ctx, struct MHD_Connection *connection, void **s
                           enum MHD_ConnectionNotificationCode what)
 {
     struct net_http_server *server = ctx;
-    struct neti_connection *own = *socket_context;
+    struct neti_connection *tracked = *socket_context;
     if (what == MHD_CONNECTION_NOTIFY_STARTED) {
         const union MHD_ConnectionInfo *info =
             MHD_get_connection_info(connection, MHD_CONNECTION_INFO_CONNECTION_FD);
-        own = *socket_context = info ? calloc(1, sizeof *own) : NULL;
-        if (!own)
+        tracked = *socket_context = info ? calloc(1, sizeof *tracked) : NULL;
+        if (!tracked)
             return;
-        neti_connection_begin(&server->connections, own, info->connect_fd);
+        neti_connection_begin(&server->connections, tracked, info->connect_fd);
         if (tls_session(connection))
-            own->link = neti_tls_accept(server->tls, tls_session(connection));
-    } else if (own) {
-        neti_connection_end(&server->connections, own);
-        neti_tls_link_free(own->link);
-        free(own);
+            tracked->link = neti_tls_accept(server->tls, tls_session(connection));
+    } else if (tracked) {
+        neti_connection_end(&server->connections, tracked);
+        neti_tls_connection_free(tracked->link);
+        free(tracked);
         *socket_context = NULL;
     }
 }
 
 void net_http_set_connection_kind(struct net_http_request *request, enum net_http_kind kind)
 {
-    struct neti_connection *own = own_connection(request->connection);
-    if (own)
-        neti_connection_set_kind(&request->server->connections, own, kind);
+    struct neti_connection *tracked = get_tracked_connection(request->connection);
+    if (tracked)
+        neti_connection_set_kind(&request->server->connections, tracked, kind);
 }
 
 /* GnuTLS callback that supplies the server's certificate and key. libmicrohttpd stores its
@@ -156,21 +156,22 @@ static int on_certificate(gnutls_session_t session, const struct gnutls_cert_ret
                           unsigned *ocsp_len, gnutls_privkey_t *key, unsigned *flags)
 {
     struct MHD_Connection *connection = gnutls_session_get_ptr(session);
-    struct neti_tls_link *link = connection ? tls_link(connection) : NULL;
+    struct neti_tls_connection *link = connection ? get_tls_connection(connection) : NULL;
     (void)info;
     if (!link)
         return -1;
-    neti_tls_certificate(link, chain, chain_len, key);
+    neti_tls_get_certificate(link, chain, chain_len, key);
     *ocsp = NULL;
     *ocsp_len = 0;
     *flags = 0;
     return 0;
 }
 
-bool net_http_peer_certified(const struct net_http_request *request)
+bool net_http_has_trusted_certificate(const struct net_http_request *request)
 {
-    struct neti_tls_link *link = request->server->tls ? tls_link(request->connection) : NULL;
-    return link && neti_tls_certified(link, tls_session(request->connection));
+    struct neti_tls_connection *link =
+        request->server->tls ? get_tls_connection(request->connection) : NULL;
+    return link && neti_tls_is_client_trusted(link, tls_session(request->connection));
 }
 
 /* Host and Origin. */
@@ -180,8 +181,8 @@ bool net_http_peer_certified(const struct net_http_request *request)
  * name. */
 static bool is_own_address(const struct net_http_server *server, const char *host)
 {
-    if (server->also_host[0] &&
-        (net_address_equal(host, server->also_host) || strcasecmp(host, server->also_host) == 0))
+    if (server->extra_host[0] &&
+        (net_address_equal(host, server->extra_host) || strcasecmp(host, server->extra_host) == 0))
         return true;
     if (net_address_is_wildcard(server->host))
         return net_address_is_numeric(host) || net_address_is_loopback(host);
@@ -192,10 +193,10 @@ static bool is_own_address(const struct net_http_server *server, const char *hos
 /* Returns true if the Host header `value` has this server's port and either its address or a name
  * in its certificate. Such a name is safe from DNS rebinding: the certificate does not cover an
  * attacker's name, and a browser sends no request until it has verified the name. */
-static bool host_is_ours(const struct net_http_request *request, const char *value)
+static bool is_allowed_host(const struct net_http_request *request, const char *value)
 {
     const struct net_http_server *server = request->server;
-    const struct neti_tls_link *link = tls_link(request->connection);
+    const struct neti_tls_connection *link = get_tls_connection(request->connection);
     char host[64];
     uint16_t port = server->port;
     if (!value || net_address_parse(value, host, &port, NULL) != BASE_OK || port != server->port)
@@ -206,35 +207,36 @@ static bool host_is_ours(const struct net_http_request *request, const char *val
 /* Returns true if there is no Origin header or it repeats the Host. It is not enough that it would
  * be accepted as a Host, because a wildcard certificate or a wildcard address also matches other
  * machines. */
-static bool origin_is_ours(const struct net_http_request *request, const char *origin,
-                           const char *host)
+static bool is_allowed_origin(const struct net_http_request *request, const char *origin,
+                              const char *host)
 {
     const char *scheme = request->server->tls ? "https://" : "http://";
     if (!origin)
         return true; /* not a browser, or a plain navigation */
-    return host_is_ours(request, host) && strncmp(origin, scheme, strlen(scheme)) == 0 &&
+    return is_allowed_host(request, host) && strncmp(origin, scheme, strlen(scheme)) == 0 &&
            strcasecmp(origin + strlen(scheme), host) == 0;
 }
 
 /* Returns the reason for rejecting the request (invariants 2 and 3), or NULL if it is
  * acceptable. */
-static const char *refuse_reason(const struct net_http_request *request)
+static const char *find_rejection_reason(const struct net_http_request *request)
 {
     const char *host =
         MHD_lookup_connection_value(request->connection, MHD_HEADER_KIND, MHD_HTTP_HEADER_HOST);
     const char *origin =
         MHD_lookup_connection_value(request->connection, MHD_HEADER_KIND, MHD_HTTP_HEADER_ORIGIN);
-    const char *any = request->server->config.any_host_below;
+    const char *any = request->server->config.any_host_path_prefix;
     bool any_host = any && strncmp(request->path, any, strlen(any)) == 0;
-    if (!any_host && !host_is_ours(request, host))
+    if (!any_host && !is_allowed_host(request, host))
         return request->server->tls
                    ? "the Host header does not name this node: use its port with its IP address or "
                      "a name in its certificate"
                    : "the Host header does not name this node: use its IP address and port, or "
                      "enable TLS with a certificate that lists the name";
-    if (!origin_is_ours(request, origin, host))
+    if (!is_allowed_origin(request, origin, host))
         return "requests from web pages of another origin are refused";
-    if (request->server->config.tls.require_client_auth && !net_http_peer_certified(request))
+    if (request->server->config.tls.require_client_auth &&
+        !net_http_has_trusted_certificate(request))
         return "this node requires a client certificate from its CA (use --cert and --key, or "
                "cert= and key= in SQL)";
     return NULL;
@@ -264,37 +266,37 @@ static enum MHD_Result begin_request(struct net_http_server *server,
     request->path = path;
     request->arrived_ns = net_loop_now(server->loop).ns;
     base_buf_init(&request->body, server->config.body_size_max);
-    request->refused = refuse_reason(request);
-    struct neti_connection *own = own_connection(connection);
-    if (own)
-        own->request_started = true;
+    request->rejection_reason = find_rejection_reason(request);
+    struct neti_connection *tracked = get_tracked_connection(connection);
+    if (tracked)
+        tracked->request_started = true;
     *state = request;
     return MHD_YES;
 }
 
 /* Sets the request's share of the server's `bodies_bytes` to `bytes`. */
-static void count_body(struct net_http_request *request, size_t bytes)
+static void account_body_memory(struct net_http_request *request, size_t bytes)
 {
     struct net_http_server *server = request->server;
-    BASE_ASSERT(server->bodies_bytes >= request->counted);
-    server->bodies_bytes += bytes - request->counted;
-    request->counted = bytes;
+    BASE_ASSERT(server->bodies_bytes >= request->accounted_bytes);
+    server->bodies_bytes += bytes - request->accounted_bytes;
+    request->accounted_bytes = bytes;
 }
 
 static void drop_body(struct net_http_request *request)
 {
     base_buf_fini(&request->body);
-    count_body(request, 0);
+    account_body_memory(request, 0);
 }
 
 /* Appends received bytes to the request's body. Discards the body if it exceeds a limit. */
-static void take_body(struct net_http_request *request, const char *data, size_t len)
+static void append_body(struct net_http_request *request, const char *data, size_t len)
 {
     const struct net_http_server_config *config = &request->server->config;
-    struct neti_connection *own = own_connection(request->connection);
-    if (own)
-        neti_connection_record_bytes(&request->server->connections, own, len);
-    if (request->body_too_large || request->overloaded || request->refused)
+    struct neti_connection *tracked = get_tracked_connection(request->connection);
+    if (tracked)
+        neti_connection_record_bytes(&request->server->connections, tracked, len);
+    if (request->body_too_large || request->overloaded || request->rejection_reason)
         return;
     int rc = base_buf_put(&request->body, data, len);
     request->body_too_large = rc == BASE_E_LIMIT;
@@ -306,7 +308,7 @@ static void take_body(struct net_http_request *request, const char *data, size_t
         request->body_too_large = request->body.len > limit;
         request->body.len_max = limit < config->body_size_max ? limit : config->body_size_max;
     }
-    count_body(request, request->body.cap);
+    account_body_memory(request, request->body.cap);
     if (config->bodies_bytes_max && request->server->bodies_bytes > config->bodies_bytes_max)
         request->overloaded = true;
     if (request->body_too_large || request->overloaded)
@@ -317,16 +319,16 @@ static void take_body(struct net_http_request *request, const char *data, size_t
 static void dispatch_request(struct net_http_request *request)
 {
     struct base_err err = {0};
-    struct neti_connection *own = own_connection(request->connection);
-    if (own)
-        neti_connection_busy(&request->server->connections, own, true);
+    struct neti_connection *tracked = get_tracked_connection(request->connection);
+    if (tracked)
+        neti_connection_set_busy(&request->server->connections, tracked, true);
     request->dispatched = true;
-    count_body(request, 0); /* from here on, the handler must limit memory use */
+    account_body_memory(request, 0); /* from here on, the handler must limit memory use */
     if (request->overloaded) {
         base_err_set(&err, BASE_E_OVERLOADED, "too many requests are being received");
         net_http_respond_error(request, &err);
-    } else if (request->refused) {
-        base_err_set(&err, BASE_E_UNAUTHORIZED, "%s", request->refused);
+    } else if (request->rejection_reason) {
+        base_err_set(&err, BASE_E_UNAUTHORIZED, "%s", request->rejection_reason);
         net_http_respond_error(request, &err);
     } else if (request->body_too_large) {
         base_err_set(&err, BASE_E_LIMIT, "the request body is larger than %zu bytes",
@@ -348,7 +350,7 @@ static enum MHD_Result on_access(void *ctx, struct MHD_Connection *connection, c
     if (!request)
         return begin_request(ctx, connection, method, url, state);
     if (*len) {
-        take_body(request, data, *len);
+        append_body(request, data, *len);
         *len = 0;
         return MHD_YES;
     }
@@ -370,13 +372,13 @@ static void on_completed(void *ctx, struct MHD_Connection *connection, void **st
     (void)how;
     struct net_http_server *server = ctx;
     struct net_http_request *request = *state;
-    struct neti_connection *own = own_connection(connection);
+    struct neti_connection *tracked = get_tracked_connection(connection);
     if (!request)
         return;
-    if (own)
-        own->request_started = false;
-    if (own && request->dispatched)
-        neti_connection_busy(&server->connections, own, false);
+    if (tracked)
+        tracked->request_started = false;
+    if (tracked && request->dispatched)
+        neti_connection_set_busy(&server->connections, tracked, false);
     if (request->response)
         MHD_destroy_response(request->response);
     if (request->streaming && !request->stream_ended)
@@ -434,7 +436,7 @@ static void add_connection(struct neti_acceptor *acceptor, int fd, const union n
 {
     struct net_http_server *server = BASE_CONTAINER(acceptor, struct net_http_server, acceptor);
     (void)MHD_add_connection(server->daemon, fd, &from->any, len); /* closes fd on failure */
-    net_loop_at_end(server->loop, &server->hook);
+    net_loop_schedule_hook(server->loop, &server->hook);
 }
 
 static bool is_full(struct neti_acceptor *acceptor)
@@ -455,8 +457,8 @@ int net_http_server_open(struct net_loop *loop, const struct net_http_server_con
     server->loop = loop;
     server->config = *config;
     snprintf(server->host, sizeof server->host, "%s", config->host);
-    snprintf(server->also_host, sizeof server->also_host, "%s",
-             config->also_host ? config->also_host : "");
+    snprintf(server->extra_host, sizeof server->extra_host, "%s",
+             config->extra_host ? config->extra_host : "");
     server->watch.ready = on_ready;
     server->timer.fired = on_timer;
     server->hook.run = on_hook;
@@ -514,14 +516,14 @@ static void stop_listening(struct net_http_server *server)
     while (neti_acceptor_accept(&server->acceptor))
         continue;
     neti_acceptor_stop(&server->acceptor);
-    net_loop_at_end(server->loop, &server->hook);
+    net_loop_schedule_hook(server->loop, &server->hook);
 }
 
 bool net_http_server_drain(struct net_http_server *server)
 {
-    if (!server->leaving)
+    if (!server->is_draining)
         stop_listening(server);
-    server->leaving = true;
+    server->is_draining = true;
     return neti_connections_drain(&server->connections);
 }
 
@@ -561,8 +563,8 @@ struct base_slice net_http_path(const struct net_http_request *request)
     return base_slice_str(request->path);
 }
 
-static struct base_slice lookup(const struct net_http_request *request, enum MHD_ValueKind kind,
-                                const char *name)
+static struct base_slice lookup_request_value(const struct net_http_request *request,
+                                              enum MHD_ValueKind kind, const char *name)
 {
     const char *value = MHD_lookup_connection_value(request->connection, kind, name);
     return value ? base_slice_str(value) : (struct base_slice){0};
@@ -570,12 +572,12 @@ static struct base_slice lookup(const struct net_http_request *request, enum MHD
 
 struct base_slice net_http_param(const struct net_http_request *request, const char *name)
 {
-    return lookup(request, MHD_GET_ARGUMENT_KIND, name);
+    return lookup_request_value(request, MHD_GET_ARGUMENT_KIND, name);
 }
 
 struct base_slice net_http_header(const struct net_http_request *request, const char *name)
 {
-    return lookup(request, MHD_HEADER_KIND, name);
+    return lookup_request_value(request, MHD_HEADER_KIND, name);
 }
 
 struct base_slice net_http_body(const struct net_http_request *request)
@@ -602,7 +604,7 @@ void net_http_get_client_address(const struct net_http_request *request, char ho
                   64);
 }
 
-struct base_mono_ns net_http_arrived(const struct net_http_request *request)
+struct base_mono_ns net_http_get_arrival_time(const struct net_http_request *request)
 {
     return (struct base_mono_ns){request->arrived_ns};
 }
@@ -615,14 +617,14 @@ static void resume(struct net_http_request *request)
     MHD_resume_connection(request->connection);
     /* libmicrohttpd's wake-up pipe is not always in its epoll set, so run the daemon before the
      * loop sleeps. */
-    net_loop_at_end(request->server->loop, &request->server->hook);
+    net_loop_schedule_hook(request->server->loop, &request->server->hook);
 }
 
 /* Sets the response, with `caching` as its Cache-Control header, and resumes the connection.
  * `response` is NULL if it could not be allocated. */
-static void set_cached_response(struct net_http_request *request, unsigned status,
-                                const char *content_type, const char *caching,
-                                struct MHD_Response *response)
+static void set_response_with_caching(struct net_http_request *request, unsigned status,
+                                      const char *content_type, const char *caching,
+                                      struct MHD_Response *response)
 {
     BASE_ASSERT(request->status == 0);
     request->response = response;
@@ -631,7 +633,7 @@ static void set_cached_response(struct net_http_request *request, unsigned statu
         MHD_add_response_header(request->response, MHD_HTTP_HEADER_CONTENT_TYPE, content_type);
         MHD_add_response_header(request->response, "X-Content-Type-Options", "nosniff");
         MHD_add_response_header(request->response, MHD_HTTP_HEADER_CACHE_CONTROL, caching);
-        if (request->server->leaving)
+        if (request->server->is_draining)
             MHD_add_response_header(request->response, MHD_HTTP_HEADER_CONNECTION, "close");
     }
     resume(request);
@@ -640,7 +642,7 @@ static void set_cached_response(struct net_http_request *request, unsigned statu
 static void set_response(struct net_http_request *request, unsigned status,
                          const char *content_type, struct MHD_Response *response)
 {
-    set_cached_response(request, status, content_type, "no-store", response);
+    set_response_with_caching(request, status, content_type, "no-store", response);
 }
 
 void net_http_respond(struct net_http_request *request, unsigned status, const char *content_type,
@@ -674,9 +676,9 @@ void net_http_respond_file(struct net_http_request *request, const struct net_ht
                            "Accept-Encoding: gzip (curl --compressed).\n"));
         return;
     }
-    bool known =
+    bool is_not_modified =
         header_list_contains(net_http_header(request, MHD_HTTP_HEADER_IF_NONE_MATCH), file->etag);
-    size_t len = known ? 0 : file->bytes.len;
+    size_t len = is_not_modified ? 0 : file->bytes.len;
     struct MHD_Response *response = MHD_create_response_from_buffer(
         len, (void *)(uintptr_t)file->bytes.data, MHD_RESPMEM_PERSISTENT);
     if (response) {
@@ -684,10 +686,11 @@ void net_http_respond_file(struct net_http_request *request, const struct net_ht
         MHD_add_response_header(response, MHD_HTTP_HEADER_VARY, MHD_HTTP_HEADER_ACCEPT_ENCODING);
         MHD_add_response_header(response, "Content-Security-Policy", policy);
         MHD_add_response_header(response, "Referrer-Policy", "no-referrer");
-        if (!known)
+        if (!is_not_modified)
             MHD_add_response_header(response, MHD_HTTP_HEADER_CONTENT_ENCODING, "gzip");
     }
-    set_cached_response(request, known ? 304 : 200, file->content_type, "no-cache", response);
+    set_response_with_caching(request, is_not_modified ? 304 : 200, file->content_type, "no-cache",
+                              response);
 }
 
 /* Streaming responses. */

@@ -21,7 +21,7 @@
 #include <unistd.h>
 
 enum { EVENTS_PER_ITERATION = 64, HOOK_ROUNDS_MAX = 4 };
-#define ACCEPT_ERROR_SHOWN_NS UINT64_C(10000000000)
+#define ACCEPT_ERROR_RETENTION_NS UINT64_C(10000000000)
 
 struct net_loop {
     int epoll_fd;
@@ -33,9 +33,10 @@ struct net_loop {
     struct net_task *tasks, **tasks_end;
     struct epoll_event events[EVENTS_PER_ITERATION];
     int event_count, event_at; /* number of `events`, and the next one to dispatch */
-    bool coarse;      /* epoll_pwait2 is unavailable, so timeouts have millisecond resolution */
-    uint64_t now_ns;  /* monotonic time at the start of this iteration */
-    int accept_errno; /* the last failure of accept() for lack of resources, and its time */
+    bool
+        has_ms_timeouts_only; /* epoll_pwait2 is unavailable, so timeouts have millisecond resolution */
+    uint64_t now_ns;          /* monotonic time at the start of this iteration */
+    int accept_errno;         /* the last failure of accept() for lack of resources, and its time */
     uint64_t accept_failed_ns;
 };
 
@@ -123,7 +124,8 @@ void neti_loop_record_accept_error(struct net_loop *loop, int errnum)
 
 int net_loop_get_accept_error(const struct net_loop *loop)
 {
-    return loop->now_ns - loop->accept_failed_ns < ACCEPT_ERROR_SHOWN_NS ? loop->accept_errno : 0;
+    return loop->now_ns - loop->accept_failed_ns < ACCEPT_ERROR_RETENTION_NS ? loop->accept_errno
+                                                                             : 0;
 }
 
 int net_loop_watch(struct net_loop *loop, struct net_watch *watch, int events, struct base_err *err)
@@ -167,7 +169,7 @@ void net_loop_arm(struct net_loop *loop, struct net_timer *timer, uint64_t after
 
 /* Hooks. */
 
-void net_loop_at_end(struct net_loop *loop, struct net_hook *hook)
+void net_loop_schedule_hook(struct net_loop *loop, struct net_hook *hook)
 {
     BASE_ASSERT(hook->run);
     if (hook->armed)
@@ -206,21 +208,21 @@ static int wait_for_events(struct net_loop *loop)
 {
     uint64_t wait_ns = 0, now = mono_now();
     const struct base_timer_entry *first = loop->timers.first;
-    bool for_ever = TAILQ_EMPTY(&loop->hooks) && !first;
+    bool has_no_timeout = TAILQ_EMPTY(&loop->hooks) && !first;
     if (TAILQ_EMPTY(&loop->hooks) && first && first->due_ns > now)
         wait_ns = first->due_ns - now;
-    if (!loop->coarse) {
+    if (!loop->has_ms_timeouts_only) {
         struct timespec ts = {.tv_sec = (time_t)(wait_ns / 1000000000u),
                               .tv_nsec = (long)(wait_ns % 1000000000u)};
         int n = epoll_pwait2(loop->epoll_fd, loop->events, EVENTS_PER_ITERATION,
-                             for_ever ? NULL : &ts, NULL);
+                             has_no_timeout ? NULL : &ts, NULL);
         if (n >= 0 || (errno != ENOSYS && errno != EPERM))
             return n;
-        loop->coarse = true;
+        loop->has_ms_timeouts_only = true;
     }
     uint64_t ms = (wait_ns + 999999) / 1000000;
     return epoll_wait(loop->epoll_fd, loop->events, EVENTS_PER_ITERATION,
-                      for_ever        ? -1
+                      has_no_timeout  ? -1
                       : ms > 86400000 ? 86400000
                                       : (int)ms);
 }

@@ -72,7 +72,7 @@ void net_loop_unwatch(struct net_loop *loop, struct net_watch *watch);
 void net_loop_arm(struct net_loop *loop, struct net_timer *timer, uint64_t after_ns);
 void net_loop_disarm(struct net_loop *loop, struct net_timer *timer);
 /* Schedules `hook` for the end of this iteration. Does nothing if it is already scheduled. */
-void net_loop_at_end(struct net_loop *loop, struct net_hook *hook);
+void net_loop_schedule_hook(struct net_loop *loop, struct net_hook *hook);
 /* Cancels `hook` if it is scheduled. */
 void net_loop_cancel_hook(struct net_loop *loop, struct net_hook *hook);
 
@@ -116,10 +116,10 @@ struct net_http_server_config {
     const char *host; /* numeric address */
     uint16_t port;    /* 0 selects any free port */
     /* An additional name to accept in the Host header, such as a broadcast address. May be NULL. */
-    const char *also_host;
+    const char *extra_host;
     /* A path prefix for which any Host header is accepted, because those requests authenticate
      * themselves. The Origin is still checked. May be NULL. */
-    const char *any_host_below;
+    const char *any_host_path_prefix;
     size_t body_size_max; /* larger bodies get status 413 */
     /* Limit on the total size of all request bodies being received. Requests that exceed it get
      * status 503. 0 disables the limit. */
@@ -188,11 +188,11 @@ void net_http_take_body(struct net_http_request *request, struct base_buf *out);
 /* Assigns the request's connection to class `kind` after the client has authenticated. */
 void net_http_set_connection_kind(struct net_http_request *request, enum net_http_kind kind);
 /* Returns true if the client presented a certificate that the server's CA verifies. */
-bool net_http_peer_certified(const struct net_http_request *request);
+bool net_http_has_trusted_certificate(const struct net_http_request *request);
 /* Stores the client's numeric address, without a port, or an empty string if it is unknown. */
 void net_http_get_client_address(const struct net_http_request *request, char host[64]);
 /* Returns the time at which the request began to arrive. */
-struct base_mono_ns net_http_arrived(const struct net_http_request *request);
+struct base_mono_ns net_http_get_arrival_time(const struct net_http_request *request);
 /* Responds with {"error": …} and the HTTP status that corresponds to the error code. */
 void net_http_respond_error(struct net_http_request *request, const struct base_err *err);
 
@@ -239,7 +239,7 @@ BASE_MUST int net_http_fetch(struct net_http_call *call, struct base_err *err);
 BASE_MUST int net_token_open(const char *dir, struct base_random *random,
                              char token[NET_TOKEN_LEN + 1], struct base_err *err);
 /* Generates a random token without storing it. */
-void net_token_draw(struct base_random *random, char token[NET_TOKEN_LEN + 1]);
+void net_token_generate(struct base_random *random, char token[NET_TOKEN_LEN + 1]);
 /* Reads a token file. Returns NOTFOUND, UNAUTHORIZED if other users can read it, or CORRUPT. */
 BASE_MUST int net_token_read(const char *path, char token[NET_TOKEN_LEN + 1], struct base_err *err);
 /* Writes 32 random bytes in token format to a new private file (mode 0600), for use as a cluster
@@ -263,24 +263,24 @@ struct net_secrets {
  * if its content is invalid. */
 BASE_MUST int net_secrets_read(const char *path, struct net_secrets *out, struct base_err *err);
 /* File metadata for detecting changes. All fields are zero for a missing file. */
-struct net_stamp {
+struct net_file_stamp {
     struct timespec changed; /* inode change time (ctime) */
     off_t size;
     ino_t inode;
 };
-struct net_stamp net_stamp_of(const char *path);
-bool net_stamp_equal(const struct net_stamp *a, const struct net_stamp *b);
+struct net_file_stamp net_file_stamp_read(const char *path);
+bool net_file_stamp_equal(const struct net_file_stamp *a, const struct net_file_stamp *b);
 /* Records where the token of the node at host:port is stored, so that other programs of the same
  * user can find it. The record is ${XDG_STATE_HOME:-~/.local/state}/ringlet/nodes/HOST:PORT, with
  * mode 0600. */
-BASE_MUST int net_token_announce(const char *host, uint16_t port, const char *dir,
-                                 struct base_err *err);
-/* Reads the token that net_token_announce() recorded for host:port. Returns NOTFOUND if there is
+BASE_MUST int net_token_register_path(const char *host, uint16_t port, const char *dir,
+                                      struct base_err *err);
+/* Reads the token that net_token_register_path() recorded for host:port. Returns NOTFOUND if there is
  * none. */
 BASE_MUST int net_token_find(const char *host, uint16_t port, char token[NET_TOKEN_LEN + 1],
                              struct base_err *err);
-/* Removes the record that net_token_announce() wrote. */
-void net_token_withdraw(const char *host, uint16_t port);
+/* Removes the record that net_token_register_path() wrote. */
+void net_token_unregister_path(const char *host, uint16_t port);
 
 /* Addresses. */
 

@@ -13,7 +13,7 @@
 
 struct net_loop;
 
-struct neti_tls_link; /* per-connection TLS state */
+struct neti_tls_connection; /* per-connection TLS state */
 
 /* acceptor.c. */
 
@@ -48,12 +48,12 @@ void neti_loop_record_accept_error(struct net_loop *loop, int errnum);
 
 /* The tracking state of one HTTP connection. */
 struct neti_connection {
-    struct neti_tls_link *link; /* NULL for a plain connection */
+    struct neti_tls_connection *link; /* NULL for a plain connection */
     struct neti_connection *prev, *next;
     int fd, kind; /* `kind` is an enum net_http_kind */
-    /* `listed`: it is in its class's LRU list, so no request is being handled. `ended`: its socket
+    /* `is_in_lru`: it is in its class's LRU list, so no request is being handled. `is_evicted`: its socket
      * has been shut down and it no longer counts against the quota. */
-    bool listed, ended;
+    bool is_in_lru, is_evicted;
     bool request_started;  /* a request has started to arrive */
     uint64_t since_ns;     /* time of the last activity: connect, body data or end of a request */
     size_t received_bytes; /* body bytes received since then */
@@ -67,29 +67,30 @@ struct neti_connections {
     /* evictable connections, longest idle first */
     struct neti_connection_list lists[NET_HTTP_KINDS];
     /* open connections and quota of each class */
-    unsigned counts[NET_HTTP_KINDS], places[NET_HTTP_KINDS];
-    uint64_t unauthenticated_ns; /* idle timeout of unauthenticated connections; 0: none */
-    struct net_timer timer;      /* fires at the next eviction */
+    unsigned counts[NET_HTTP_KINDS], slots[NET_HTTP_KINDS];
+    uint64_t unauthenticated_timeout_ns; /* idle timeout of unauthenticated connections; 0: none */
+    struct net_timer timer;              /* fires at the next eviction */
 };
-/* Initializes the tracker with `places` connection slots in total. If `places` is 0, there is no
+/* Initializes the tracker with `slots` connection slots in total. If `slots` is 0, there is no
  * limit. If `unauthenticated_timeout_s` is 0, there is no such timeout. */
-void neti_connections_init(struct neti_connections *all, struct net_loop *loop, unsigned places,
+void neti_connections_init(struct neti_connections *tracker, struct net_loop *loop, unsigned slots,
                            unsigned unauthenticated_timeout_s);
-void neti_connections_fini(struct neti_connections *all);
+void neti_connections_fini(struct neti_connections *tracker);
 /* Shuts down all idle connections. Returns true if any connections remain. */
-bool neti_connections_drain(struct neti_connections *all);
+bool neti_connections_drain(struct neti_connections *tracker);
 /* Starts tracking a new connection as unauthenticated. */
-void neti_connection_begin(struct neti_connections *all, struct neti_connection *c, int fd);
+void neti_connection_begin(struct neti_connections *tracker, struct neti_connection *c, int fd);
 /* Stops tracking a connection that has been closed. */
-void neti_connection_end(struct neti_connections *all, struct neti_connection *c);
+void neti_connection_end(struct neti_connections *tracker, struct neti_connection *c);
 /* Records that `bytes` bytes of a request body have arrived. */
-void neti_connection_record_bytes(struct neti_connections *all, struct neti_connection *c,
+void neti_connection_record_bytes(struct neti_connections *tracker, struct neti_connection *c,
                                   size_t bytes);
 /* Marks the connection as busy when a complete request is dispatched, and as idle again after the
  * response. A busy connection is never evicted. */
-void neti_connection_busy(struct neti_connections *all, struct neti_connection *c, bool busy);
+void neti_connection_set_busy(struct neti_connections *tracker, struct neti_connection *c,
+                              bool busy);
 /* Moves the connection to class `kind`. It must be busy. */
-void neti_connection_set_kind(struct neti_connections *all, struct neti_connection *c,
+void neti_connection_set_kind(struct neti_connections *tracker, struct neti_connection *c,
                               enum net_http_kind kind);
 
 /* tls.c. */
@@ -103,15 +104,15 @@ BASE_MUST int neti_tls_open(const struct net_tls_config *config, struct net_tls 
 void neti_tls_close(struct net_tls *tls); /* links may outlive `tls` */
 /* Creates the TLS state for a new connection. Reloads the files if they changed, and requests a
  * client certificate if a CA is configured. Returns NULL if out of memory. */
-struct neti_tls_link *neti_tls_accept(struct net_tls *tls, gnutls_session_t session);
-void neti_tls_link_free(struct neti_tls_link *link); /* accepts NULL */
+struct neti_tls_connection *neti_tls_accept(struct net_tls *tls, gnutls_session_t session);
+void neti_tls_connection_free(struct neti_tls_connection *link); /* accepts NULL */
 /* Returns the certificate chain and key to present. They stay valid as long as `link` does. */
-void neti_tls_certificate(const struct neti_tls_link *link, gnutls_pcert_st **chain,
-                          unsigned *chain_len, gnutls_privkey_t *key);
+void neti_tls_get_certificate(const struct neti_tls_connection *link, gnutls_pcert_st **chain,
+                              unsigned *chain_len, gnutls_privkey_t *key);
 /* Returns true if the certificate that the connection presents is valid for `host`, which is a DNS
  * name or a numeric address. */
-bool neti_tls_covers_host(const struct neti_tls_link *link, const char *host);
+bool neti_tls_covers_host(const struct neti_tls_connection *link, const char *host);
 /* Returns true if the client presented a certificate that the CA verifies. */
-bool neti_tls_certified(struct neti_tls_link *link, gnutls_session_t session);
+bool neti_tls_is_client_trusted(struct neti_tls_connection *link, gnutls_session_t session);
 
 #endif

@@ -17,7 +17,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-enum { CHAIN_LEN_MAX = 8, FILES = 3, KEY_ID_LEN_MAX = 64, FILE_SIZE_MAX = 16 << 20 };
+enum { CHAIN_LEN_MAX = 8, FILE_COUNT = 3, KEY_ID_LEN_MAX = 64, FILE_SIZE_MAX = 16 << 20 };
 
 /* A reference-counted snapshot of the TLS files. */
 struct certificates {
@@ -31,14 +31,14 @@ struct certificates {
 };
 
 struct net_tls {
-    char *files[FILES]; /* paths of the certificate, the key and the CA (which may be NULL) */
-    struct net_stamp stamps[FILES]; /* metadata of `files` when `current` was loaded */
+    char *files[FILE_COUNT]; /* paths of the certificate, the key and the CA (which may be NULL) */
+    struct net_file_stamp stamps[FILE_COUNT]; /* metadata of `files` when `current` was loaded */
     struct certificates *current;
     struct base_err reload_error; /* why the changed files could not be loaded */
 };
 
 /* The TLS state of one connection. */
-struct neti_tls_link {
+struct neti_tls_connection {
     struct certificates *certificates;
     bool checked, certified; /* the client's certificate has been checked, and the result */
 };
@@ -75,7 +75,7 @@ int net_open_credential_file(const char *path, FILE **out, struct base_err *err)
 }
 
 /* Reads a whole file. After success the caller frees out->data with gnutls_free. */
-static int load(const char *path, gnutls_datum_t *out, struct base_err *err)
+static int read_whole_file(const char *path, gnutls_datum_t *out, struct base_err *err)
 {
     FILE *file;
     struct stat st;
@@ -136,8 +136,9 @@ static void extend_validity(struct net_tls_validity *period, struct net_tls_vali
 }
 
 /* Computes the validity of the CA file as NET_TLS_CA defines it. Returns a GnuTLS error code. */
-static int measure_ca(gnutls_x509_trust_list_t ca, const char *path, const gnutls_x509_crt_t *chain,
-                      unsigned chain_len, struct net_tls_validity *out)
+static int compute_ca_validity(gnutls_x509_trust_list_t ca, const char *path,
+                               const gnutls_x509_crt_t *chain, unsigned chain_len,
+                               struct net_tls_validity *out)
 {
     struct net_tls_validity issuers = {0}, all = {0};
     gnutls_x509_trust_list_iter_t iterator = NULL;
@@ -167,7 +168,7 @@ static bool is_trusted(gnutls_x509_trust_list_t ca, gnutls_x509_crt_t *chain, un
 }
 
 /* Fills c->validity and c->is_untrusted from the certificates that have been read. */
-static int measure_validity(struct certificates *c, const char *chain_path, const char *ca_path,
+static int compute_validity(struct certificates *c, const char *chain_path, const char *ca_path,
                             struct base_err *err)
 {
     gnutls_x509_crt_t chain[CHAIN_LEN_MAX];
@@ -178,7 +179,7 @@ static int measure_validity(struct certificates *c, const char *chain_path, cons
         intersect_validity(&c->validity[NET_TLS_CERTIFICATE],
                            get_validity(chain[len++], chain_path));
     if (code == 0 && c->ca)
-        code = measure_ca(c->ca, ca_path, chain, len, &c->validity[NET_TLS_CA]);
+        code = compute_ca_validity(c->ca, ca_path, chain, len, &c->validity[NET_TLS_CA]);
     c->is_untrusted =
         code == 0 && c->ca &&
         !is_trusted(c->ca, chain, len,
@@ -194,7 +195,7 @@ static int read_chain(struct certificates *c, const char *path, struct base_err 
 {
     gnutls_datum_t pem;
     unsigned count = CHAIN_LEN_MAX;
-    int rc = load(path, &pem, err);
+    int rc = read_whole_file(path, &pem, err);
     if (rc != BASE_OK)
         return rc;
     int code = gnutls_pcert_list_import_x509_raw(c->chain, &count, &pem, GNUTLS_X509_FMT_PEM, 0);
@@ -213,7 +214,7 @@ static int read_key(struct certificates *c, const char *path, const char *chain_
     gnutls_datum_t pem;
     uint8_t ids[2][KEY_ID_LEN_MAX] = {{0}};
     size_t lens[2] = {KEY_ID_LEN_MAX, KEY_ID_LEN_MAX};
-    int rc = load(path, &pem, err);
+    int rc = read_whole_file(path, &pem, err);
     if (rc != BASE_OK)
         return rc;
     int code = gnutls_privkey_init(&c->key);
@@ -246,7 +247,7 @@ static int read_key(struct certificates *c, const char *path, const char *chain_
 static int read_ca(struct certificates *c, const char *path, struct base_err *err)
 {
     gnutls_datum_t pem;
-    int rc = load(path, &pem, err);
+    int rc = read_whole_file(path, &pem, err);
     if (rc != BASE_OK)
         return rc;
     int code = gnutls_x509_trust_list_init(&c->ca, 0);
@@ -272,7 +273,7 @@ static int read_files(const struct net_tls *tls, struct certificates **out, stru
     if (rc == BASE_OK && tls->files[2])
         rc = read_ca(c, tls->files[2], err);
     if (rc == BASE_OK)
-        rc = measure_validity(c, tls->files[0], tls->files[2], err);
+        rc = compute_validity(c, tls->files[0], tls->files[2], err);
     if (rc != BASE_OK)
         certificates_release(c);
     else
@@ -281,22 +282,22 @@ static int read_files(const struct net_tls *tls, struct certificates **out, stru
 }
 
 /* Stores the files' current metadata in `stamps`. Returns true if it differs from tls->stamps. */
-static bool stamp_files(const struct net_tls *tls, struct net_stamp stamps[FILES])
+static bool read_file_stamps(const struct net_tls *tls, struct net_file_stamp stamps[FILE_COUNT])
 {
     bool changed = false;
-    for (int i = 0; i < FILES; i++) {
-        stamps[i] = net_stamp_of(tls->files[i]);
-        changed |= !net_stamp_equal(&stamps[i], &tls->stamps[i]);
+    for (int i = 0; i < FILE_COUNT; i++) {
+        stamps[i] = net_file_stamp_read(tls->files[i]);
+        changed |= !net_file_stamp_equal(&stamps[i], &tls->stamps[i]);
     }
     return changed;
 }
 
 static void reload_if_changed(struct net_tls *tls)
 {
-    struct net_stamp stamps[FILES];
+    struct net_file_stamp stamps[FILE_COUNT];
     struct certificates *fresh;
     base_err_clear(&tls->reload_error);
-    if (!stamp_files(tls, stamps) || read_files(tls, &fresh, &tls->reload_error) != BASE_OK)
+    if (!read_file_stamps(tls, stamps) || read_files(tls, &fresh, &tls->reload_error) != BASE_OK)
         return;
     memcpy(tls->stamps, stamps, sizeof stamps);
     certificates_release(tls->current);
@@ -322,8 +323,8 @@ const char *neti_tls_priorities(const struct net_tls_config *config)
 
 int neti_tls_open(const struct net_tls_config *config, struct net_tls **out, struct base_err *err)
 {
-    const char *const files[FILES] = {config->certificate,
-                                      config->key ? config->key : config->certificate, config->ca};
+    const char *const files[FILE_COUNT] = {
+        config->certificate, config->key ? config->key : config->certificate, config->ca};
     int rc = BASE_OK;
     *out = NULL;
     if (config->require_client_auth && !config->ca)
@@ -333,14 +334,14 @@ int neti_tls_open(const struct net_tls_config *config, struct net_tls **out, str
     struct net_tls *tls = calloc(1, sizeof *tls);
     if (!tls)
         return base_err_no_memory(err, "TLS");
-    for (int i = 0; i < FILES; i++)
+    for (int i = 0; i < FILE_COUNT; i++)
         if (files[i] && !(tls->files[i] = strdup(files[i])))
             rc = base_err_no_memory(err, "TLS");
     if (rc == BASE_OK) {
-        struct net_stamp stamps[FILES];
+        struct net_file_stamp stamps[FILE_COUNT];
         /* Stamp the files before reading them, so that the next connection detects a change in
          * between. */
-        stamp_files(tls, stamps);
+        read_file_stamps(tls, stamps);
         memcpy(tls->stamps, stamps, sizeof stamps);
         rc = read_files(tls, &tls->current, err);
     }
@@ -357,16 +358,16 @@ void neti_tls_close(struct net_tls *tls)
     if (!tls)
         return;
     certificates_release(tls->current);
-    for (int i = 0; i < FILES; i++)
+    for (int i = 0; i < FILE_COUNT; i++)
         free(tls->files[i]);
     free(tls);
 }
 
 /* Connections. */
 
-struct neti_tls_link *neti_tls_accept(struct net_tls *tls, gnutls_session_t session)
+struct neti_tls_connection *neti_tls_accept(struct net_tls *tls, gnutls_session_t session)
 {
-    struct neti_tls_link *link = calloc(1, sizeof *link);
+    struct neti_tls_connection *link = calloc(1, sizeof *link);
     if (!link)
         return NULL;
     reload_if_changed(tls);
@@ -377,7 +378,7 @@ struct neti_tls_link *neti_tls_accept(struct net_tls *tls, gnutls_session_t sess
     return link;
 }
 
-void neti_tls_link_free(struct neti_tls_link *link)
+void neti_tls_connection_free(struct neti_tls_connection *link)
 {
     if (!link)
         return;
@@ -385,15 +386,15 @@ void neti_tls_link_free(struct neti_tls_link *link)
     free(link);
 }
 
-void neti_tls_certificate(const struct neti_tls_link *link, gnutls_pcert_st **chain,
-                          unsigned *chain_len, gnutls_privkey_t *key)
+void neti_tls_get_certificate(const struct neti_tls_connection *link, gnutls_pcert_st **chain,
+                              unsigned *chain_len, gnutls_privkey_t *key)
 {
     *chain = link->certificates->chain;
     *chain_len = link->certificates->chain_len;
     *key = link->certificates->key;
 }
 
-bool neti_tls_covers_host(const struct neti_tls_link *link, const char *host)
+bool neti_tls_covers_host(const struct neti_tls_connection *link, const char *host)
 {
     gnutls_x509_crt_t certificate;
     if (gnutls_pcert_export_x509(&link->certificates->chain[0], &certificate) != 0)
@@ -404,28 +405,28 @@ bool neti_tls_covers_host(const struct neti_tls_link *link, const char *host)
 }
 
 /* Returns true if the connection's CA verifies the certificate chain that the client presented. */
-static bool verify(struct neti_tls_link *link, gnutls_session_t session)
+static bool verify_client_certificate(struct neti_tls_connection *link, gnutls_session_t session)
 {
     gnutls_x509_crt_t chain[CHAIN_LEN_MAX];
     unsigned len = 0, imported = 0;
-    const gnutls_datum_t *shown = gnutls_certificate_get_peers(session, &len);
-    if (!link->certificates->ca || !shown || len == 0 || len > CHAIN_LEN_MAX)
+    const gnutls_datum_t *presented = gnutls_certificate_get_peers(session, &len);
+    if (!link->certificates->ca || !presented || len == 0 || len > CHAIN_LEN_MAX)
         return false;
     bool ok = true;
     for (; ok && imported < len; imported += ok)
         ok = gnutls_x509_crt_init(&chain[imported]) == 0;
     for (unsigned i = 0; ok && i < len; i++)
-        ok = gnutls_x509_crt_import(chain[i], &shown[i], GNUTLS_X509_FMT_DER) == 0;
+        ok = gnutls_x509_crt_import(chain[i], &presented[i], GNUTLS_X509_FMT_DER) == 0;
     ok = ok && is_trusted(link->certificates->ca, chain, len, 0);
     for (unsigned i = 0; i < imported; i++)
         gnutls_x509_crt_deinit(chain[i]);
     return ok;
 }
 
-bool neti_tls_certified(struct neti_tls_link *link, gnutls_session_t session)
+bool neti_tls_is_client_trusted(struct neti_tls_connection *link, gnutls_session_t session)
 {
     if (!link->checked) {
-        link->certified = verify(link, session);
+        link->certified = verify_client_certificate(link, session);
         link->checked = true;
     }
     return link->certified;

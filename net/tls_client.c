@@ -18,7 +18,7 @@ struct net_tls_client {
     gnutls_certificate_credentials_t credentials;
 };
 
-const char *net_tls_authorities(void)
+const char *net_tls_find_system_ca(void)
 {
     static const char *const files[] = {
         "/etc/ssl/certs/ca-certificates.crt", /* Debian, Arch */
@@ -52,7 +52,7 @@ int net_tls_check_files(const struct net_tls_config *config, struct base_err *er
 static int load_credentials(struct net_tls_client *c, const struct net_tls_config *config,
                             struct base_err *err)
 {
-    const char *ca = config->ca ? config->ca : net_tls_authorities();
+    const char *ca = config->ca ? config->ca : net_tls_find_system_ca();
     int code = ca ? gnutls_certificate_set_x509_trust_file(c->credentials, ca, GNUTLS_X509_FMT_PEM)
                   : gnutls_certificate_set_x509_system_trust(c->credentials);
     if (code < 0 || (ca && code == 0))
@@ -106,7 +106,7 @@ int net_tls_client_open(int fd, const char *host, const struct net_tls_config *c
 
 /* Returns true if the server aborted the session because our certificate was missing or
  * unacceptable. */
-static bool is_refused(const struct net_tls_client *c, ssize_t code)
+static bool is_certificate_rejected(const struct net_tls_client *c, ssize_t code)
 {
     if (code != GNUTLS_E_FATAL_ALERT_RECEIVED)
         return false;
@@ -135,7 +135,7 @@ int net_tls_client_handshake(struct net_tls_client *c, struct base_err *err)
         return BASE_OK;
     if (code == GNUTLS_E_AGAIN || code == GNUTLS_E_INTERRUPTED)
         return BASE_E_BUSY;
-    if (is_refused(c, code))
+    if (is_certificate_rejected(c, code))
         return base_err_set(err, BASE_E_UNAUTHORIZED,
                             "TLS: the server requires a trusted client certificate");
     if (code != GNUTLS_E_CERTIFICATE_VERIFICATION_ERROR && code != GNUTLS_E_CERTIFICATE_ERROR)
@@ -155,7 +155,7 @@ bool net_tls_client_wants_write(const struct net_tls_client *c)
 }
 
 /* Converts a GnuTLS result to the return value and errno of recv() and send(). */
-static ssize_t as_recv(const struct net_tls_client *c, ssize_t n)
+static ssize_t to_socket_result(const struct net_tls_client *c, ssize_t n)
 {
     if (n >= 0)
         return n;
@@ -163,19 +163,19 @@ static ssize_t as_recv(const struct net_tls_client *c, ssize_t n)
         return 0;
     errno = n == GNUTLS_E_AGAIN || n == GNUTLS_E_INTERRUPTED || !gnutls_error_is_fatal((int)n)
                 ? EAGAIN
-            : is_refused(c, n) ? EACCES
-                               : EPROTO;
+            : is_certificate_rejected(c, n) ? EACCES
+                                            : EPROTO;
     return -1;
 }
 
 ssize_t net_tls_client_read(struct net_tls_client *c, void *out, size_t size)
 {
-    return as_recv(c, gnutls_record_recv(c->session, out, size));
+    return to_socket_result(c, gnutls_record_recv(c->session, out, size));
 }
 
 ssize_t net_tls_client_write(struct net_tls_client *c, const void *data, size_t size)
 {
-    return as_recv(c, gnutls_record_send(c->session, data, size));
+    return to_socket_result(c, gnutls_record_send(c->session, data, size));
 }
 
 void net_tls_client_close(struct net_tls_client *c)

@@ -16,7 +16,7 @@ struct net_tls_client;
 
 /* Returns the path of the system's CA bundle: $SSL_CERT_FILE, or the location that the distribution
  * uses. Returns NULL if none is found; the libraries then use their compiled-in default. */
-const char *net_tls_authorities(void);
+const char *net_tls_find_system_ca(void);
 
 /* Returns BASE_E_CONFIG unless each file that `config` names is a readable regular file. Call this
  * before a library opens those paths, because it would block on a FIFO. */

@@ -15,7 +15,7 @@
 
 enum { PATH_LEN_MAX = 4096, RANDOM_LEN = NET_TOKEN_BYTES };
 
-static void base64url(const uint8_t in[RANDOM_LEN], char out[NET_TOKEN_LEN + 1])
+static void encode_base64url(const uint8_t in[RANDOM_LEN], char out[NET_TOKEN_LEN + 1])
 {
     static const char digits[] = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_";
     for (int i = 0; i < NET_TOKEN_LEN; i++) {
@@ -28,7 +28,7 @@ static void base64url(const uint8_t in[RANDOM_LEN], char out[NET_TOKEN_LEN + 1])
 }
 
 /* Atomically replaces `path` with a file of mode 0600 that contains `text`. */
-static int write_private(const char *path, const char *text, struct base_err *err)
+static int write_private_file(const char *path, const char *text, struct base_err *err)
 {
     char temporary[PATH_LEN_MAX];
     snprintf(temporary, sizeof temporary, "%s.%ld", path, (long)getpid());
@@ -49,7 +49,7 @@ static int write_private(const char *path, const char *text, struct base_err *er
 }
 
 /* Reads a small private file into `text` and terminates it with a NUL. */
-static int read_private(const char *path, char *text, size_t size, struct base_err *err)
+static int read_private_file(const char *path, char *text, size_t size, struct base_err *err)
 {
     struct stat st;
     int fd = open(path, O_RDONLY | O_CLOEXEC | O_NOFOLLOW | O_NONBLOCK | O_NOCTTY);
@@ -76,7 +76,7 @@ int net_token_read(const char *path, char token[NET_TOKEN_LEN + 1], struct base_
 {
     char text[256];
     token[0] = 0;
-    int rc = read_private(path, text, sizeof text, err);
+    int rc = read_private_file(path, text, sizeof text, err);
     if (rc != BASE_OK)
         return rc;
     text[strcspn(text, "\r\n")] = 0;
@@ -90,8 +90,8 @@ int net_token_read(const char *path, char token[NET_TOKEN_LEN + 1], struct base_
 }
 
 /* Validates one line of a secret file and adds it to `out`. */
-static int take_secret(const char *path, const char *line, size_t len, struct net_secrets *out,
-                       struct base_err *err)
+static int add_secret(const char *path, const char *line, size_t len, struct net_secrets *out,
+                      struct base_err *err)
 {
     size_t at = 0;
     for (size_t i = 0; i < len; i++)
@@ -118,12 +118,12 @@ int net_secrets_read(const char *path, struct net_secrets *out, struct base_err 
 {
     char text[NET_SECRETS * (NET_SECRET_LEN_MAX + 2) + 64];
     memset(out, 0, sizeof *out);
-    int rc = read_private(path, text, sizeof text, err);
+    int rc = read_private_file(path, text, sizeof text, err);
     const char *at = text;
     do {
         size_t len = strcspn(at, "\r\n");
         if (rc == BASE_OK && (len || at == text))
-            rc = take_secret(path, at, len, out, err);
+            rc = add_secret(path, at, len, out, err);
         at += len + strspn(at + len, "\r\n");
     } while (rc == BASE_OK && *at);
     explicit_bzero(text, sizeof text);
@@ -132,26 +132,26 @@ int net_secrets_read(const char *path, struct net_secrets *out, struct base_err 
     return rc;
 }
 
-struct net_stamp net_stamp_of(const char *path)
+struct net_file_stamp net_file_stamp_read(const char *path)
 {
     struct stat st;
     if (!path || stat(path, &st) != 0)
-        return (struct net_stamp){0};
+        return (struct net_file_stamp){0};
     /* Unlike the modification time, the change time also reveals a new owner or mode. */
-    return (struct net_stamp){st.st_ctim, st.st_size, st.st_ino};
+    return (struct net_file_stamp){st.st_ctim, st.st_size, st.st_ino};
 }
 
-bool net_stamp_equal(const struct net_stamp *a, const struct net_stamp *b)
+bool net_file_stamp_equal(const struct net_file_stamp *a, const struct net_file_stamp *b)
 {
     return a->changed.tv_sec == b->changed.tv_sec && a->changed.tv_nsec == b->changed.tv_nsec &&
            a->size == b->size && a->inode == b->inode;
 }
 
-void net_token_draw(struct base_random *random, char token[NET_TOKEN_LEN + 1])
+void net_token_generate(struct base_random *random, char token[NET_TOKEN_LEN + 1])
 {
     uint8_t bytes[RANDOM_LEN];
     random->ops->fill(random, bytes, sizeof bytes);
-    base64url(bytes, token);
+    encode_base64url(bytes, token);
     explicit_bzero(bytes, sizeof bytes);
 }
 
@@ -165,9 +165,9 @@ int net_token_open(const char *dir, struct base_random *random, char token[NET_T
     int rc = net_token_read(path, token, err);
     if (rc != BASE_E_NOTFOUND)
         return rc;
-    net_token_draw(random, token);
+    net_token_generate(random, token);
     base_err_clear(err);
-    rc = write_private(path, token, err);
+    rc = write_private_file(path, token, err);
     if (rc != BASE_OK)
         token[0] = 0;
     return rc;
@@ -176,8 +176,8 @@ int net_token_open(const char *dir, struct base_random *random, char token[NET_T
 int net_token_write(const char *path, const uint8_t bytes[NET_TOKEN_BYTES], struct base_err *err)
 {
     char text[NET_TOKEN_LEN + 1];
-    base64url(bytes, text);
-    return write_private(path, text, err);
+    encode_base64url(bytes, text);
+    return write_private_file(path, text, err);
 }
 
 bool net_token_in_request(const struct net_http_request *request, const char *token)
@@ -196,8 +196,8 @@ bool net_token_in_request(const struct net_http_request *request, const char *to
 /* Builds the path of the record that locates the token of this user's node at host:port. If `make`
  * is set, creates the directories. */
 
-static int record_path(const char *host, uint16_t port, bool make, char path[PATH_LEN_MAX],
-                       struct base_err *err)
+static int build_record_path(const char *host, uint16_t port, bool make, char path[PATH_LEN_MAX],
+                             struct base_err *err)
 {
     const char *state = getenv("XDG_STATE_HOME"), *home = getenv("HOME");
     int n;
@@ -227,16 +227,16 @@ static int record_path(const char *host, uint16_t port, bool make, char path[PAT
     return BASE_OK;
 }
 
-int net_token_announce(const char *host, uint16_t port, const char *dir, struct base_err *err)
+int net_token_register_path(const char *host, uint16_t port, const char *dir, struct base_err *err)
 {
     char path[PATH_LEN_MAX], real[PATH_LEN_MAX], text[PATH_LEN_MAX + 16];
-    int rc = record_path(host, port, true, path, err);
+    int rc = build_record_path(host, port, true, path, err);
     if (rc != BASE_OK)
         return rc;
     if (!realpath(dir, real))
         return base_err_set(err, base_err_from_errno(errno), "%s: %s", dir, strerror(errno));
     snprintf(text, sizeof text, "%s/token", real);
-    return write_private(path, text, err);
+    return write_private_file(path, text, err);
 }
 
 int net_token_find(const char *host, uint16_t port, char token[NET_TOKEN_LEN + 1],
@@ -244,9 +244,9 @@ int net_token_find(const char *host, uint16_t port, char token[NET_TOKEN_LEN + 1
 {
     char path[PATH_LEN_MAX], file[PATH_LEN_MAX];
     token[0] = 0;
-    int rc = record_path(host, port, false, path, err);
+    int rc = build_record_path(host, port, false, path, err);
     if (rc == BASE_OK)
-        rc = read_private(path, file, sizeof file, err);
+        rc = read_private_file(path, file, sizeof file, err);
     if (rc == BASE_OK)
         rc = net_token_read(file, token, err);
     if (rc == BASE_E_NOTFOUND)
@@ -258,9 +258,9 @@ int net_token_find(const char *host, uint16_t port, char token[NET_TOKEN_LEN + 1
     return rc;
 }
 
-void net_token_withdraw(const char *host, uint16_t port)
+void net_token_unregister_path(const char *host, uint16_t port)
 {
     char path[PATH_LEN_MAX];
-    if (record_path(host, port, false, path, NULL) == BASE_OK)
+    if (build_record_path(host, port, false, path, NULL) == BASE_OK)
         unlink(path);
 }

@@ -27,13 +27,14 @@ BASE_MUST int neti_transfer_start(struct net_http_client *client, struct neti_tr
 void neti_transfer_cancel(struct net_http_client *client, struct neti_transfer *transfer);
 /* Makes libcurl begin the started transfers now instead of in the next loop iteration. Must not be
  * called from a transfer's callbacks. */
-void neti_client_kick(struct net_http_client *client);
+void neti_client_run_transfers(struct net_http_client *client);
 /* Sets the options common to all easy handles: no signals, proxies or redirects, and only http and
  * https. */
-void neti_transfer_options(CURL *easy);
+void neti_transfer_set_defaults(CURL *easy);
 /* Configures certificates if `url` is https. `tls` and its strings must outlive the transfers. A
  * new connection fails if net_tls_check_files() does. */
-BASE_MUST int neti_transfer_tls(CURL *easy, const char *url, const struct net_tls_config *tls);
+BASE_MUST int neti_transfer_configure_tls(CURL *easy, const char *url,
+                                          const struct net_tls_config *tls);
 /* Returns true, and sets `err` to the cause, if an unusable TLS file explains `code`. */
 bool neti_transfer_explain_tls_files(CURLcode code, const char *url,
                                      const struct net_tls_config *tls, struct base_err *err);

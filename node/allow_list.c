@@ -36,7 +36,8 @@ static const char *trim_entry(char *line)
 
 /* Returns true if `matches` returns true for any entry. A missing or unreadable list has no
  * entries. */
-static bool find_entry(bool (*matches)(const char *entry, const void *wanted), const void *wanted)
+static bool has_matching_entry(bool (*matches)(const char *entry, const void *wanted),
+                               const void *wanted)
 {
     FILE *list = open_list();
     char *line = NULL;
@@ -65,8 +66,8 @@ static bool matches_host(const char *entry, const void *host)
 }
 
 /* Parses `entry` into `listed`. Returns true if it is a URL that covers `wanted`. */
-static bool parse_covering(const char *entry, const struct node_location *wanted,
-                           struct node_location *listed)
+static bool is_covering_url(const char *entry, const struct node_location *wanted,
+                            struct node_location *listed)
 {
     const struct base_slice text = base_slice_str(entry);
     return node_is_url(text) && node_location_parse(text, listed, NULL) == BASE_OK &&
@@ -76,31 +77,32 @@ static bool parse_covering(const char *entry, const struct node_location *wanted
 static bool matches_location(const char *entry, const void *wanted)
 {
     struct node_location listed;
-    return parse_covering(entry, wanted, &listed);
+    return is_covering_url(entry, wanted, &listed);
 }
 
 static bool matches_login(const char *entry, const void *arg)
 {
     const struct node_location *wanted = arg;
     struct node_location listed;
-    return parse_covering(entry, wanted, &listed) && strcmp(listed.user, wanted->user) == 0;
+    return is_covering_url(entry, wanted, &listed) && strcmp(listed.user, wanted->user) == 0;
 }
 
 bool node_allow_list_has_directory(const char *path)
 {
     struct stat st;
-    return stat(path, &st) == 0 && find_entry(matches_directory, &st);
+    return stat(path, &st) == 0 && has_matching_entry(matches_directory, &st);
 }
 
 bool node_allow_list_has_location(const struct node_location *location)
 {
     size_t i = 0;
-    while (i < location->endpoint_count && find_entry(matches_host, location->endpoints[i].host))
+    while (i < location->endpoint_count &&
+           has_matching_entry(matches_host, location->endpoints[i].host))
         i++;
-    return i == location->endpoint_count || find_entry(matches_location, location);
+    return i == location->endpoint_count || has_matching_entry(matches_location, location);
 }
 
 bool node_allow_list_has_login(const struct node_location *location)
 {
-    return find_entry(matches_login, location);
+    return has_matching_entry(matches_login, location);
 }

@@ -161,11 +161,11 @@ BASE_MUST int node_read_next(struct node_read *read, struct base_live_row *row,
                              struct base_err *err);
 /* Returns how many reads a session can usefully have open at once. In a cluster they run
  * concurrently; otherwise the result is 1. */
-unsigned node_reads_ahead(const struct node_session *session);
+unsigned node_max_concurrent_reads(const struct node_session *session);
 /* Returns how many partitions of `table` one read may list in cmd->row_keys. Each entry has an
  * empty ckey, and the slices apply to all partitions. A result of 1 means one partition per read. A
  * result of 0 means that rows are so cheap to reach that prefetching is not worthwhile. */
-unsigned node_keys_ahead(const struct node_session *session, const struct base_table *table);
+unsigned node_max_keys_per_read(const struct node_session *session, const struct base_table *table);
 /* Releases the resources that the read pins, but keeps its memory for reuse. */
 void node_read_close(struct node_read *read);
 void node_read_free(struct node_read *read);
@@ -257,7 +257,7 @@ void node_txn_end(struct node_session *session);
 BASE_MUST int node_session_set_batch(struct node_session *session, bool unlogged,
                                      struct base_err *err);
 /* Returns true in unlogged mode, unless the transaction has read a transactional table. */
-bool node_session_batch_unlogged(const struct node_session *session);
+bool node_session_is_batch_unlogged(const struct node_session *session);
 
 /* Administration. */
 

@@ -58,7 +58,7 @@ static void on_ready(struct net_task *task)
 
 /* Handles a change of the node's membership state (joining, member, rejected or left). Runs on the
  * cluster thread. */
-static void on_stage(void *ctx, int stage)
+static void on_membership_change(void *ctx, int stage)
 {
     struct daemon *d = ctx;
     if (stage == REPL_JOINING)
@@ -72,7 +72,7 @@ static void on_stage(void *ctx, int stage)
 }
 
 /* Raises the limit on open files to the hard limit, because every client needs a descriptor. */
-static void raise_limits(void)
+static void raise_open_file_limit(void)
 {
     struct rlimit limit;
     if (getrlimit(RLIMIT_NOFILE, &limit) != 0 || limit.rlim_cur == limit.rlim_max)
@@ -84,10 +84,10 @@ static void raise_limits(void)
 int node_daemon_run(const struct node_daemon_config *config, struct base_err *err)
 {
     struct daemon d = {.signals.fd = -1, .ready.run = on_ready};
-    struct nodei_daemon hooks = {config->config_file, config->listen, config->program, on_stage,
-                                 &d};
-    char refused[512] = "";
-    raise_limits();
+    struct nodei_daemon hooks = {config->config_file, config->listen, config->program,
+                                 on_membership_change, &d};
+    char rejection[512] = "";
+    raise_open_file_limit();
     int rc = net_loop_new(&d.loop, err);
     if (rc == BASE_OK)
         rc = catch_signals(&d, err);
@@ -98,7 +98,7 @@ int node_daemon_run(const struct node_daemon_config *config, struct base_err *er
                   d.node->settings.internode_encryption ? "https" : "http",
                   nodei_cluster_address(d.node), node_dir(d.node));
         rc = net_loop_run(d.loop, err);
-        nodei_cluster_refusal(d.node, refused, sizeof refused);
+        nodei_cluster_get_refusal(d.node, rejection, sizeof rejection);
         base_logf(config->node.log, BASE_LOG_INFO, "draining");
         nodei_notify_supervisor("STOPPING=1\nSTATUS=draining");
     }
@@ -114,7 +114,7 @@ int node_daemon_run(const struct node_daemon_config *config, struct base_err *er
         close(d.signals.fd);
     }
     net_loop_free(d.loop);
-    if (rc == BASE_OK && refused[0])
-        return base_err_set(err, BASE_E_CONFIG, "%s", refused);
+    if (rc == BASE_OK && rejection[0])
+        return base_err_set(err, BASE_E_CONFIG, "%s", rejection);
     return rc;
 }

@@ -25,12 +25,12 @@
 /* Starts a new event loop for a coordinator-only node on the child's first request. The previous
  * loop's thread exists only in the parent. */
 
-static int restart_client(struct node *node, struct base_err *err)
+static int restart_coordinator_only(struct node *node, struct base_err *err)
 {
     int rc = BASE_OK;
     pthread_rwlock_wrlock(&node->owner_lock);
     if (!node->cluster)
-        rc = nodei_start_client(node, err);
+        rc = nodei_start_coordinator_only(node, err);
     pthread_rwlock_unlock(&node->owner_lock);
     return rc;
 }
@@ -38,22 +38,22 @@ static int restart_client(struct node *node, struct base_err *err)
 static int restart_and_wait(struct node *node, const struct node_session *session,
                             struct base_err *err)
 {
-    int rc = restart_client(node, err);
+    int rc = restart_coordinator_only(node, err);
     return rc == BASE_OK ? node->backend->wait(node, session, err) : rc;
 }
 
 static int restart_and_look_up(struct node_session *session, const struct base_table *table,
                                bool *durable, struct base_err *err)
 {
-    int rc = restart_client(session->node, err);
-    return rc == BASE_OK ? session->node->backend->look_up(session, table, durable, err) : rc;
+    int rc = restart_coordinator_only(session->node, err);
+    return rc == BASE_OK ? session->node->backend->check_table(session, table, durable, err) : rc;
 }
 
 static int restart_and_write(struct node_session *session, const struct base_table *table,
                              const struct base_write *spec, bool durable, struct base_buf *current,
                              struct base_err *err)
 {
-    int rc = restart_client(session->node, err);
+    int rc = restart_coordinator_only(session->node, err);
     return rc == BASE_OK
                ? session->node->backend->write(session, table, spec, durable, current, err)
                : rc;
@@ -62,7 +62,7 @@ static int restart_and_write(struct node_session *session, const struct base_tab
 static int restart_and_change(struct node *node, const struct base_change *change,
                               struct base_err *err)
 {
-    int rc = restart_client(node, err);
+    int rc = restart_coordinator_only(node, err);
     return rc == BASE_OK ? node->backend->change(node, change, err) : rc;
 }
 
@@ -72,7 +72,7 @@ static const struct nodei_backend restarting_backend = {
     .reads_ahead = 1,
     .evaluates_remotely = true,
     .wait = restart_and_wait,
-    .look_up = restart_and_look_up,
+    .check_table = restart_and_look_up,
     .write = restart_and_write,
     .change = restart_and_change,
 };
@@ -84,7 +84,7 @@ static void reset_sessions(struct node *node)
     struct node_session **at = &node->sessions;
     while (*at) {
         struct node_session *session = *at;
-        if (!session->is_callers) {
+        if (!session->is_external) {
             *at = session->next;
             continue;
         }
@@ -118,7 +118,7 @@ static void reset_in_child(struct node *node)
         node->backend = &restarting_backend;
 }
 
-void nodei_fork(struct node *node, enum nodei_fork_phase phase)
+void nodei_handle_fork(struct node *node, enum nodei_fork_phase phase)
 {
     switch (phase) {
     case NODEI_FORK_BEFORE:

@@ -23,9 +23,9 @@ extern const struct nodei_service *const nodei_services[]; /* NULL-terminated; s
 /* Shared by open.c and fork.c. */
 /* Starts a coordinator-only node: publishes an empty schema, sets up timestamps, and opens the
  * cluster's event loop or the native-protocol backend. */
-BASE_MUST int nodei_start_client(struct node *node, struct base_err *err);
+BASE_MUST int nodei_start_coordinator_only(struct node *node, struct base_err *err);
 /* Handles one phase of fork() for an open node. The registry's fork handlers call it. */
-void nodei_fork(struct node *node, enum nodei_fork_phase phase);
+void nodei_handle_fork(struct node *node, enum nodei_fork_phase phase);
 
 /* Makes this process the owner of the data directory, which must exist, or attaches it to the
  * current owner (ownership.c). */
@@ -40,13 +40,13 @@ BASE_MUST int nodei_enable_writes(struct node *node, struct base_err *err);
 BASE_MUST int nodei_take_over_or_attach(struct node *node, struct base_err *err);
 /* Gives up the directory so that a daemon can own it. This process stays the owner if its store
  * cannot be closed in time. */
-void nodei_yield(struct node *node);
+void nodei_yield_ownership(struct node *node);
 /* Flushes the store while attached processes are still being served, so that the next owner has
  * little commit log to replay. */
-void nodei_prepare_disown(struct node *node);
+void nodei_flush_before_release(struct node *node);
 /* Closes the store, executor and catalog and releases the lock, skipping those that are not
  * open. */
-void nodei_disown(struct node *node);
+void nodei_release_ownership(struct node *node);
 /* Removes the directory of a temporary node (open.c). */
 void nodei_remove_directory(struct node *node);
 

@@ -39,25 +39,25 @@
 
 /* The data directory. */
 
-static const char *const our_names[] = {"LOCK",  "catalog",      "store",
-                                        "token", "ringlet.yaml", "socket"};
+static const char *const data_directory_entries[] = {"LOCK",  "catalog",      "store",
+                                                     "token", "ringlet.yaml", "socket"};
 
 /* The result of listing a directory that is to become a data directory. */
 struct contents {
-    bool has_foreign, is_ours; /* it has an unknown entry; it has a LOCK file */
-    char foreign[64];          /* name of the first unknown entry */
+    bool has_unknown_entry, has_lock_file; /* it has an unknown entry; it has a LOCK file */
+    char unknown_entry[64];                /* name of the first unknown entry */
 };
 
 static int classify_entry(void *ctx, const char *name)
 {
     struct contents *c = ctx;
     bool known = strncmp(name, "token.", 6) == 0; /* a partly written token file */
-    for (size_t i = 0; i < BASE_COUNT(our_names); i++)
-        known = known || strcmp(name, our_names[i]) == 0;
-    c->is_ours = c->is_ours || strcmp(name, "LOCK") == 0;
-    if (!known && !c->has_foreign) {
-        c->has_foreign = true;
-        snprintf(c->foreign, sizeof c->foreign, "%s", name);
+    for (size_t i = 0; i < BASE_COUNT(data_directory_entries); i++)
+        known = known || strcmp(name, data_directory_entries[i]) == 0;
+    c->has_lock_file = c->has_lock_file || strcmp(name, "LOCK") == 0;
+    if (!known && !c->has_unknown_entry) {
+        c->has_unknown_entry = true;
+        snprintf(c->unknown_entry, sizeof c->unknown_entry, "%s", name);
     }
     return 0;
 }
@@ -68,13 +68,13 @@ static int claim_directory(struct node *node, struct base_err *err)
 {
     struct contents c = {0};
     int rc = base_fs_list(node->fs, node->dir, classify_entry, &c, err);
-    if (rc != BASE_OK || c.is_ours)
+    if (rc != BASE_OK || c.has_lock_file)
         return rc;
-    if (c.has_foreign)
+    if (c.has_unknown_entry)
         return base_err_set(err, BASE_E_CONFIG,
                             "directory %s is not a data directory and contains \"%s\"; specify a "
                             "new or empty directory",
-                            node->dir, c.foreign);
+                            node->dir, c.unknown_entry);
     int fd;
     rc = nodei_open_directory(node->dir, O_RDONLY, &fd, err);
     if (rc != BASE_OK)
@@ -124,7 +124,7 @@ void nodei_remove_directory(struct node *node)
 }
 
 /* Initializes the node's file system, clocks, random numbers, CQL limits and locks. */
-static void init_parts(struct node *node)
+static void init_node_fields(struct node *node)
 {
     node->fs = node_posix_fs();
     nodei_clocks_init(node);
@@ -143,7 +143,7 @@ static void init_parts(struct node *node)
     nodei_init_locks(node);
 }
 
-int nodei_start_client(struct node *node, struct base_err *err)
+int nodei_start_coordinator_only(struct node *node, struct base_err *err)
 {
     /* The schema and the membership must be at the same epoch. A node that starts without members,
      * including a forked child, therefore starts with an empty schema. */
@@ -164,28 +164,29 @@ int nodei_start_client(struct node *node, struct base_err *err)
     return rc;
 }
 
-static int start_coordinator_only(struct node *node, struct base_err *err)
+static int start_with_new_host_id(struct node *node, struct base_err *err)
 {
     node->identity.host_id = nodei_uuid_v4(node->random);
-    return nodei_start_client(node, err);
+    return nodei_start_coordinator_only(node, err);
 }
 
-static void stop(struct node *node);
+static void stop_node(struct node *node);
 
 /* Starts the node as a coordinator-only node, or as the directory's owner, a process attached to
  * the owner, or a read-only process. Releases everything on failure. */
-static int start(struct node *node, const struct nodei_daemon *daemon, struct base_err *err)
+static int start_node(struct node *node, const struct nodei_daemon *daemon, struct base_err *err)
 {
-    init_parts(node);
+    init_node_fields(node);
     int rc = node->log ? base_log_set_all(node->log, node->settings.logging_levels, err) : BASE_OK;
     if (rc != BASE_OK)
         rc = base_err_wrap(err, BASE_E_CONFIG, "option logging_levels");
     /* Every access rejects symbolic links too, but some files are optional or are opened much
      * later. */
     if (rc == BASE_OK && !node->coordinator_only)
-        rc = nodei_check_tree(node->dir, our_names, BASE_COUNT(our_names), err);
+        rc = nodei_check_tree(node->dir, data_directory_entries, BASE_COUNT(data_directory_entries),
+                              err);
     if (rc == BASE_OK)
-        rc = node->coordinator_only ? start_coordinator_only(node, err)
+        rc = node->coordinator_only ? start_with_new_host_id(node, err)
                                     : nodei_choose_access(node, err);
     if (rc == BASE_OK && !node->coordinator_only && !atomic_load(&node->is_reader))
         rc = claim_directory(node, err);
@@ -194,22 +195,22 @@ static int start(struct node *node, const struct nodei_daemon *daemon, struct ba
     if (rc == BASE_OK && !node->coordinator_only)
         rc = nodei_attach_schema(node, err);
     if (rc != BASE_OK)
-        stop(node);
+        stop_node(node);
     return rc;
 }
 
-static void stop(struct node *node)
+static void stop_node(struct node *node)
 {
     /* The listener's thread may be handing the store over to a daemon at this moment. */
     pthread_rwlock_rdlock(&node->owner_lock);
-    nodei_prepare_disown(node);
+    nodei_flush_before_release(node);
     pthread_rwlock_unlock(&node->owner_lock);
     nodei_ipc_close(node);
     nodei_detach(node);
     nodei_cluster_close(node);
     nodei_foreign_close(node);
     BASE_ASSERT(!node->sessions);
-    nodei_disown(node);
+    nodei_release_ownership(node);
     nodei_schema_close(node);
     if (node->coordinator_only && node->timestamps.renewal.step)
         nodei_timestamps_close(node);
@@ -222,16 +223,20 @@ static void stop(struct node *node)
 
 /* Entry points. */
 
-static const struct nodei_lifecycle life = {start,      stop,        nodei_take_over_or_attach,
-                                            nodei_fork, nodei_yield, nodei_enable_writes};
+static const struct nodei_lifecycle lifecycle = {start_node,
+                                                 stop_node,
+                                                 nodei_take_over_or_attach,
+                                                 nodei_handle_fork,
+                                                 nodei_yield_ownership,
+                                                 nodei_enable_writes};
 
 int nodei_open_configured(const struct node_config *config, const struct nodei_daemon *daemon,
                           struct node **out, struct base_err *err)
 {
-    return nodei_registry_open(&life, config, daemon, out, err);
+    return nodei_registry_open(&lifecycle, config, daemon, out, err);
 }
 
 int node_open(const struct node_config *config, struct node **out, struct base_err *err)
 {
-    return nodei_registry_open(&life, config, NULL, out, err);
+    return nodei_registry_open(&lifecycle, config, NULL, out, err);
 }

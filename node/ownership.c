@@ -95,7 +95,7 @@ static int load_identity(struct node *node, struct base_err *err)
         if (rc != BASE_OK)
             return rc;
         *id = (struct cat_identity){.host_id = nodei_uuid_v4(node->random),
-                                    .format_version = node->settings.listens
+                                    .format_version = node->settings.is_cluster_member
                                                           ? BASE_VERSION_LEAST
                                                           : nodei_versions().greatest};
         snprintf(id->cluster_name, sizeof id->cluster_name, "%s", node->settings.cluster_name);
@@ -164,7 +164,7 @@ static int check_standalone(struct node *node, struct base_err *err)
 static int replay_log(struct node *node, struct base_err *err)
 {
     struct ring_state *ring = NULL;
-    int rc = node->settings.listens ? nodei_ring_load(node, &ring, err) : BASE_OK;
+    int rc = node->settings.is_cluster_member ? nodei_ring_load(node, &ring, err) : BASE_OK;
     if (rc != BASE_OK)
         return rc;
     bool has_peers = ring && ring->member_count > 1;
@@ -184,7 +184,7 @@ static int replay_log(struct node *node, struct base_err *err)
 
 /* Flushes the tables of keyspaces without durable_writes, so that their writes, which are not in
  * the commit log, survive a clean shutdown. Returns false if a flush failed. */
-static bool flush_unlogged(struct node *node)
+static bool flush_non_durable_tables(struct node *node)
 {
     bool done = true;
     struct base_err err = {0};
@@ -202,7 +202,7 @@ static bool flush_unlogged(struct node *node)
     return done;
 }
 
-void nodei_prepare_disown(struct node *node)
+void nodei_flush_before_release(struct node *node)
 {
     struct base_err err = {0};
     if (node->store && !node->temporary &&
@@ -216,7 +216,7 @@ static int close_store(struct node *node)
     struct base_err err = {0};
     if (!node->store)
         return BASE_OK;
-    bool flushed = node->temporary || flush_unlogged(node);
+    bool flushed = node->temporary || flush_non_durable_tables(node);
     const uint64_t log_end = lsm_get_log_end(node->store);
     /* keeps the truncation job from using the store while it closes */
     pthread_mutex_lock(&node->ddl_mutex);
@@ -237,7 +237,7 @@ static int close_store(struct node *node)
 }
 
 /* The schema snapshot is kept, because an attached process needs one too. */
-void nodei_disown(struct node *node)
+void nodei_release_ownership(struct node *node)
 {
     bool owned = node->lock_fd >= 0;
     int rc = close_store(node);
@@ -294,7 +294,7 @@ static int create_for_directory_owner(struct node *node, struct base_err *err)
 }
 
 /* Resumes the unfinished builds of materialized views, and logs the failures. */
-static void build_views(struct node *node)
+static void resume_view_builds(struct node *node)
 {
     struct base_schema *schema = node_schema(node);
     for (size_t i = 0; i < schema->table_count; i++) {
@@ -309,25 +309,25 @@ static void build_views(struct node *node)
 /* Returns CONFIG if an option of an untrusted ringlet.yaml was not applied, because the owner would
  * then differ from the node that the directory describes. Every way of becoming the owner calls
  * this, including a takeover and a reader's first write. */
-static int check_nothing_withheld(const struct node *node, struct base_err *err)
+static int check_no_untrusted_options(const struct node *node, struct base_err *err)
 {
-    if (!node->settings.withheld[0])
+    if (!node->settings.rejected_option[0])
         return BASE_OK;
     return base_err_set(
         err, BASE_E_CONFIG,
         "ringlet.yaml sets %s, which requires a trusted directory; remove the option, or reconnect "
         "and run SELECT ringlet_open('%s') before the first query",
-        node->settings.withheld, node->dir);
+        node->settings.rejected_option, node->dir);
 }
 
 /* Opens the directory as its owner and starts serving. The caller has acquired the lock. */
 static int open_as_owner(struct node *node, const struct nodei_daemon *daemon, struct base_err *err)
 {
-    int rc = check_nothing_withheld(node, err);
+    int rc = check_no_untrusted_options(node, err);
     if (rc == BASE_OK)
-        rc = nodei_ipc_prepare(node, err);
+        rc = nodei_ipc_create_shared_state(node, err);
     /* Compaction starts before gossip has compared the clocks. */
-    nodei_set_time_reference(node, node->settings.listens && node->settings.clock_fail_ns
+    nodei_set_time_reference(node, node->settings.is_cluster_member && node->settings.clock_fail_ns
                                        ? BASE_REFERENCE_UNCONFIRMED
                                        : BASE_REFERENCE_NONE);
     if (rc == BASE_OK)
@@ -353,17 +353,19 @@ static int open_as_owner(struct node *node, const struct nodei_daemon *daemon, s
     if (rc == BASE_OK)
         rc = nodei_schema_recover(node, err);
     if (rc == BASE_OK)
-        rc = node->settings.listens ? nodei_cluster_open(node, daemon, nodei_services, err)
-                                    : check_standalone(node, err);
+        rc = node->settings.is_cluster_member
+                 ? nodei_cluster_open(node, daemon, nodei_services, err)
+                 : check_standalone(node, err);
     if (rc == BASE_OK)
         rc = nodei_ipc_open(node, err);
     if (rc != BASE_OK)
         return rc;
-    node->backend = node->settings.listens ? &nodei_backend_cluster : &nodei_backend_local;
-    atomic_store(&node->elsewhere, NULL);
+    node->backend =
+        node->settings.is_cluster_member ? &nodei_backend_cluster : &nodei_backend_local;
+    atomic_store(&node->remote_owner, NULL);
     nodei_ipc_start_accepting(node);
-    if (!node->settings.listens)
-        build_views(node);
+    if (!node->settings.is_cluster_member)
+        resume_view_builds(node);
     return BASE_OK;
 }
 
@@ -379,8 +381,8 @@ static void pause_polling(unsigned *poll_us)
  * instead of attaching. It retries, because no process responds during a change of owner and an
  * owner may be at capacity. The timeout restarts with each new owner, since a series of short-lived
  * owners is progress. */
-static int attach_as_writer(struct node *node, const struct nodei_daemon *daemon,
-                            struct base_err *err)
+static int acquire_or_attach_as_writer(struct node *node, const struct nodei_daemon *daemon,
+                                       struct base_err *err)
 {
     uint64_t end = base_clock_mono(node->clock).ns + OWNER_WAIT_NS;
     const uint64_t defer_until = base_clock_mono(node->clock).ns + DAEMON_PRIORITY_NS;
@@ -439,12 +441,12 @@ int nodei_choose_access(struct node *node, struct base_err *err)
     struct stat dir;
     if (!atomic_load(&node->is_reader)) {
         atomic_store(&node->is_reader,
-                     !node->settings.listens && may_access(node, "store/CURRENT", F_OK) &&
+                     !node->settings.is_cluster_member && may_access(node, "store/CURRENT", F_OK) &&
                          stat(node->dir, &dir) == 0 &&
                          (dir.st_uid != geteuid() || !has_write_permission(node)));
         return BASE_OK;
     }
-    if (node->settings.listens && node->options_given.len)
+    if (node->settings.is_cluster_member && node->options_given.len)
         return base_err_set(err, BASE_E_READONLY,
                             "a read-only connection cannot run a member of a cluster: use "
                             "ringlet_connect");
@@ -481,7 +483,7 @@ int nodei_own_or_attach(struct node *node, const struct nodei_daemon *daemon, st
     if (atomic_load(&node->is_reader))
         return attach_as_reader(node, err);
     const int announcement = daemon ? nodei_dirlock_announce_daemon(node->dir) : -1;
-    int rc = attach_as_writer(node, daemon, err);
+    int rc = acquire_or_attach_as_writer(node, daemon, err);
     if (announcement >= 0)
         close(announcement);
     return rc;
@@ -496,9 +498,9 @@ int nodei_enable_writes(struct node *node, struct base_err *err)
     pthread_rwlock_wrlock(&node->owner_lock);
     if (atomic_load(&node->reads_files)) {
         nodei_detach_from_files(node);
-        rc = attach_as_writer(node, NULL, err);
+        rc = acquire_or_attach_as_writer(node, NULL, err);
         if (rc != BASE_OK && node->lock_fd >= 0)
-            nodei_disown(node);
+            nodei_release_ownership(node);
         atomic_store(&node->reads_files, rc != BASE_OK);
     }
     if (rc == BASE_OK)
@@ -513,17 +515,17 @@ int nodei_take_over_or_attach(struct node *node, struct base_err *err)
 {
     int rc = nodei_own_or_attach(node, NULL, err);
     if (rc != BASE_OK && node->lock_fd >= 0)
-        nodei_disown(node); /* undo the partial takeover */
+        nodei_release_ownership(node); /* undo the partial takeover */
     return rc;
 }
 
 /* Sessions are redirected to the next owner first. The store is closed once the last statement that
  * reads it has finished; if that takes too long, this process resumes serving. */
-void nodei_yield(struct node *node)
+void nodei_yield_ownership(struct node *node)
 {
     struct base_err err = {0};
     const uint64_t end = base_clock_mono(node->clock).ns + OWNER_WAIT_NS / 2;
-    nodei_prepare_disown(node);
+    nodei_flush_before_release(node);
     pthread_rwlock_wrlock(&node->owner_lock);
     pthread_mutex_lock(&node->ddl_mutex);
     int rc = nodei_ipc_become_client(node);
@@ -534,10 +536,10 @@ void nodei_yield(struct node *node)
             usleep(OWNER_POLL_US);
     }
     if (rc == BASE_OK) {
-        nodei_disown(node);
+        nodei_release_ownership(node);
     } else {
         node->backend = &nodei_backend_local;
-        atomic_store(&node->elsewhere, NULL);
+        atomic_store(&node->remote_owner, NULL);
         if (nodei_ipc_open(node, &err) == BASE_OK)
             nodei_ipc_start_accepting(node);
         else

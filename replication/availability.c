@@ -16,7 +16,7 @@ static bool all_members_alive(const struct repl *repl)
     return true;
 }
 
-static bool all_ranges_available(const struct repl *repl, const struct repli_need *need,
+static bool all_ranges_available(const struct repl *repl, const struct repli_requirement *need,
                                  const struct ring_placement *placement)
 {
     struct repl_outcome ignored;
@@ -35,9 +35,9 @@ static int check_replicas(struct repl *repl, struct repl_availability *check)
     const struct base_keyspace *keyspace = base_schema_keyspace(repl->schema, check->keyspace);
     const struct ring_placement *placement = keyspace ? repl_placement(repl, keyspace) : NULL;
     const bool is_plain = check->consistency != BASE_CL_SERIAL;
-    struct repli_need need;
-    if (!placement ||
-        repli_need_of(repl, placement, check->consistency, is_plain, &need, NULL) != BASE_OK)
+    struct repli_requirement need;
+    if (!placement || repli_get_requirement(repl, placement, check->consistency, is_plain, &need,
+                                            NULL) != BASE_OK)
         return BASE_OK; /* the write itself reports these errors */
     int rc = repli_check_alive(repl, &need, placement, ring_placement_find(placement, check->token),
                                true, &check->outcome);

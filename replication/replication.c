@@ -19,16 +19,16 @@
 #include "ring/members.h"
 #include "ring/ring.h"
 
-#define DEFAULT_MS(n) ((uint64_t)(n)*1000000u)
+#define MS_TO_NS(n) ((uint64_t)(n)*1000000u)
 /* limit on deferred requests (see must_wait()); more fail with OVERLOADED */
-#define BEHIND_MAX 4096
+#define DEFERRED_MAX 4096
 
-static const char unknown_text[] =
+static const char unsupported_item_format[] =
     "the message contains item %u, which this node does not support; upgrade this node";
 
 /* Returns true for the verbs that only carry addresses. Nodes still exchange these after their
  * metadata logs have diverged. */
-static bool crosses_divergence(uint8_t verb)
+static bool is_allowed_after_divergence(uint8_t verb)
 {
     return verb == REPL_VERB_META_SEED || verb == REPL_VERB_LOCATE;
 }
@@ -47,7 +47,7 @@ void repl_on_reply(struct repl *repl, const struct base_message *message)
     repl->stats.messages_received++;
     static const struct base_uuid any_host;
     if (call && message->unknown) { /* the request may have been executed */
-        base_logf(repl->ports.log, BASE_LOG_WARN, unknown_text, message->unknown);
+        base_logf(repl->ports.log, BASE_LOG_WARN, unsupported_item_format, message->unknown);
         repli_call_end(repl, call, BASE_E_TIMEOUT, NULL);
         call = NULL;
     }
@@ -57,7 +57,7 @@ void repl_on_reply(struct repl *repl, const struct base_message *message)
     if (diverged)
         /* a node that gives up after divergence cancels its calls */
         call = repli_call_find(repl, message->id);
-    if (call && diverged && !crosses_divergence(call->verb)) {
+    if (call && diverged && !is_allowed_after_divergence(call->verb)) {
         if (repli_divergence_is_rejection(message))
             repl_on_undelivered(repl, message->id);
         else
@@ -141,13 +141,13 @@ static void dispatch(struct repl *repl, struct repl_inbound *in)
 {
     uint8_t verb = in->message.verb;
     char text[100];
-    if (repli_divergence_check(repl, &in->message) && !crosses_divergence(verb)) {
+    if (repli_divergence_check(repl, &in->message) && !is_allowed_after_divergence(verb)) {
         repli_divergence_reject(repl, in);
         return;
     }
     note_epoch(repl, in->message.sender, in->message.epoch);
     if (in->message.unknown)
-        snprintf(text, sizeof text, unknown_text, in->message.unknown);
+        snprintf(text, sizeof text, unsupported_item_format, in->message.unknown);
     else
         snprintf(text, sizeof text, "this node does not support message type %u; upgrade this node",
                  verb);
@@ -184,10 +184,10 @@ static bool must_wait(struct repl *repl, const struct repl_inbound *in)
 
 /* Arms the timer for the earliest time at which a deferred request expires or must be checked
  * again. */
-static void arm_behind(struct repl *repl)
+static void arm_deferred_timer(struct repl *repl)
 {
     uint64_t first = UINT64_MAX;
-    for (const struct repl_inbound *in = repl->behind; in; in = in->next) {
+    for (const struct repl_inbound *in = repl->deferred; in; in = in->next) {
         /* A request that is not ahead of this node polls the other conditions of must_wait(). */
         const uint64_t due_ns = in->message.epoch > repl_epoch(repl)
                                     ? in->deadline_ns
@@ -195,18 +195,18 @@ static void arm_behind(struct repl *repl)
         first = due_ns < first ? due_ns : first;
     }
     if (first == UINT64_MAX)
-        repli_timer_disarm(repl, &repl->behind_timer);
+        repli_timer_disarm(repl, &repl->deferred_timer);
     else
-        repli_timer_arm(repl, &repl->behind_timer, first);
+        repli_timer_arm(repl, &repl->deferred_timer, first);
 }
 
 /* Re-examines the deferred requests. Drops those that have expired, dispatches those that need not
  * wait any longer, and keeps the rest. */
-static void behind_on_epoch(struct repl *repl)
+static void process_deferred(struct repl *repl)
 {
-    struct repl_inbound *list = repl->behind;
-    repl->behind = NULL;
-    repl->behind_end = &repl->behind;
+    struct repl_inbound *list = repl->deferred;
+    repl->deferred = NULL;
+    repl->deferred_tail = &repl->deferred;
     for (struct repl_inbound *next; list; list = next) {
         next = list->next;
         list->next = NULL;
@@ -216,23 +216,23 @@ static void behind_on_epoch(struct repl *repl)
         } else if (!must_wait(repl, list)) {
             dispatch(repl, list);
         } else {
-            *repl->behind_end = list;
-            repl->behind_end = &list->next;
+            *repl->deferred_tail = list;
+            repl->deferred_tail = &list->next;
         }
     }
-    arm_behind(repl);
+    arm_deferred_timer(repl);
 }
 
-static void behind_timed_out(struct repl *repl, struct repli_timer *timer)
+static void deferred_timer_fired(struct repl *repl, struct repli_timer *timer)
 {
     (void)timer;
-    behind_on_epoch(repl);
+    process_deferred(repl);
 }
 
-static size_t behind_count(const struct repl *repl)
+static size_t count_deferred(const struct repl *repl)
 {
     size_t n = 0;
-    for (const struct repl_inbound *in = repl->behind; in; in = in->next)
+    for (const struct repl_inbound *in = repl->deferred; in; in = in->next)
         n++;
     return n;
 }
@@ -243,21 +243,21 @@ void repl_on_request(struct repl *repl, struct repl_inbound *in)
     repli_event_begin(repl);
     repl->stats.messages_received++;
     in->next = NULL;
-    bool later = !repl->closing && must_wait(repl, in);
+    bool must_defer = !repl->closing && must_wait(repl, in);
     if (repl->closing || repli_is_coordinator_only(repl)) {
         repli_drop(repl, in);
     } else if (repli_is_expired(repl, in)) {
         repl->stats.messages_expired++;
         repli_drop(repl, in);
-    } else if (later && behind_count(repl) >= BEHIND_MAX) {
+    } else if (must_defer && count_deferred(repl) >= DEFERRED_MAX) {
         repli_reply_failure(repl, in, BASE_E_OVERLOADED, none,
                             "too many requests are waiting for the metadata log");
-    } else if (later) {
+    } else if (must_defer) {
         struct base_uuid sender = in->message.sender;
         uint64_t epoch = in->message.epoch;
-        *repl->behind_end = in;
-        repl->behind_end = &in->next;
-        arm_behind(repl);
+        *repl->deferred_tail = in;
+        repl->deferred_tail = &in->next;
+        arm_deferred_timer(repl);
         note_epoch(repl, sender, epoch);
     } else {
         dispatch(repl, in);
@@ -283,16 +283,16 @@ void repl_config_init(struct repl_config *config)
     *config = (struct repl_config){
         .versions = BASE_VERSIONS,
         .num_tokens = RING_TOKENS_DEFAULT,
-        .read_timeout_ns = DEFAULT_MS(5000),
-        .range_timeout_ns = DEFAULT_MS(10000),
-        .write_timeout_ns = DEFAULT_MS(2000),
-        .conditional_timeout_ns = DEFAULT_MS(1800),
-        .counter_timeout_ns = DEFAULT_MS(5000),
-        .metadata_timeout_ns = DEFAULT_MS(10000),
+        .read_timeout_ns = MS_TO_NS(5000),
+        .range_timeout_ns = MS_TO_NS(10000),
+        .write_timeout_ns = MS_TO_NS(2000),
+        .conditional_timeout_ns = MS_TO_NS(1800),
+        .counter_timeout_ns = MS_TO_NS(5000),
+        .metadata_timeout_ns = MS_TO_NS(10000),
         .phi_convict_threshold = 8,
-        .gossip_interval_ns = DEFAULT_MS(1000),
+        .gossip_interval_ns = MS_TO_NS(1000),
         .hinted_handoff_enabled = true,
-        .max_hint_window_ns = DEFAULT_MS(3 * 3600 * 1000),
+        .max_hint_window_ns = MS_TO_NS(3 * 3600 * 1000),
         .hints_size_max = UINT64_C(1) << 30,
         .hint_dispatch_bytes_s = 1024 * 1024,
         .stream_bytes_s = 24u << 20,
@@ -303,7 +303,7 @@ void repl_config_init(struct repl_config *config)
         .page_size_bytes = UINT64_C(1) << 20,
         .metadata_log_entries = 1000,
         .dynamic_snitch_badness = 1.0,
-        .clock_warn_ns = DEFAULT_MS(100),
+        .clock_warn_ns = MS_TO_NS(100),
     };
 }
 
@@ -324,7 +324,7 @@ static int copy_config(struct repl *repl, const struct repl_config *config)
     return rc;
 }
 
-static const struct repli_subsystem behind_subsystem = {.on_epoch = behind_on_epoch};
+static const struct repli_subsystem deferred_subsystem = {.on_epoch = process_deferred};
 
 /* The subsystems, in the order in which they are opened. They are closed in reverse. Views and
  * counters precede the write coordinator, because closing it completes the writes that they have
@@ -352,7 +352,7 @@ static const struct repli_subsystem *const subsystems[] = {
     &repli_old_copy_subsystem,
     &repli_repairs_subsystem,
     &repli_heal_subsystem,
-    &behind_subsystem,
+    &deferred_subsystem,
     NULL,
 };
 
@@ -384,16 +384,16 @@ int repl_open(const struct repl_config *config, const struct repl_ports *ports,
     repl->ports = *ports;
     repl->schema = base_schema_acquire(initial->schema);
     repl->ring = ring_state_acquire(initial->ring);
-    repl->version = ring_version(repl->ring);
+    repl->version = ring_cluster_version(repl->ring);
     repl->horizon_epoch = ring_repaired_s(repl->ring) ? repl->ring->epoch : 0;
-    repl->behind_end = &repl->behind;
-    repl->behind_timer.fired = behind_timed_out;
+    repl->deferred_tail = &repl->deferred;
+    repl->deferred_timer.fired = deferred_timer_fired;
     repl->next_id = 1;
     repl->alarm_ns = UINT64_MAX;
     repli_event_begin(repl);
     int rc = copy_config(repl, config);
     if (rc != BASE_OK)
-        rc = base_err_set(err, rc, "cluster: %s", base_err_words(rc));
+        rc = base_err_set(err, rc, "cluster: %s", base_err_describe(rc));
     if (rc == BASE_OK)
         rc = repli_check_cluster_version(repl, err);
     if (rc == BASE_OK)
@@ -428,12 +428,12 @@ void repl_close(struct repl *repl)
     for (size_t i = BASE_COUNT(subsystems) - 1; i > 0; i--)
         if (subsystems[i - 1]->close)
             subsystems[i - 1]->close(repl);
-    while (repl->behind) {
-        struct repl_inbound *in = repl->behind;
-        repl->behind = in->next;
+    while (repl->deferred) {
+        struct repl_inbound *in = repl->deferred;
+        repl->deferred = in->next;
         repli_drop(repl, in);
     }
-    repli_timer_disarm(repl, &repl->behind_timer);
+    repli_timer_disarm(repl, &repl->deferred_timer);
     repli_fences_close(repl);
     BASE_ASSERT(repl->calls.count == 0 && repl->store_ops == 0 && repl->meta_ops == 0);
     BASE_ASSERT(!repl->timers.first);
@@ -465,7 +465,7 @@ bool repl_is_idle(const struct repl *repl)
     if (!subsystem->is_idle(repl))
         return false;
     return repl->client_requests == 0 && repl->stats.requests_in_flight == 0 &&
-           repl->store_ops == 0 && repl->meta_ops == 0 && !repl->behind;
+           repl->store_ops == 0 && repl->meta_ops == 0 && !repl->deferred;
 }
 
 void repl_peer_get(const struct repl *repl, size_t member, struct repl_peer_info *out)

@@ -46,10 +46,11 @@ void repl_view_progress_fini(struct repl_view_progress *p);
 /* Marks the tokens (after, upto] as built. Returns NOMEM on failure. */
 BASE_MUST int repl_view_progress_add(struct repl_view_progress *p, int64_t after, int64_t upto);
 /* Drops every built range that does not lie entirely within one range of `bounds`. */
-void repl_view_progress_keep(struct repl_view_progress *p, const int64_t *bounds, size_t count);
+void repl_view_progress_retain_within(struct repl_view_progress *p, const int64_t *bounds,
+                                      size_t count);
 /* Finds the first subrange of `bounds` that is not built yet. Returns false if there is none. */
-bool repl_view_progress_next(const struct repl_view_progress *p, const int64_t *bounds,
-                             size_t count, int64_t *after, int64_t *upto);
+bool repl_view_progress_find_unbuilt(const struct repl_view_progress *p, const int64_t *bounds,
+                                     size_t count, int64_t *after, int64_t *upto);
 /* Appends the mutation that stores the view's progress. */
 BASE_MUST int repl_view_progress_put(struct base_buf *out, struct base_uuid view_id,
                                      const struct repl_view_progress *p, int64_t ts_us);
@@ -150,8 +151,9 @@ const struct ring_placement *repl_placement(struct repl *repl,
                                             const struct base_keyspace *keyspace);
 
 /* Returns how many replicas must respond to a read at `consistency`, and in which data centre. */
-struct repl_read_need repl_read_need(const struct repl *repl,
-                                     const struct ring_placement *placement, int consistency);
+struct repl_read_requirement repl_read_requirement(const struct repl *repl,
+                                                   const struct ring_placement *placement,
+                                                   int consistency);
 
 /* Protocol versions (replication/core/features.c). */
 
@@ -161,13 +163,14 @@ unsigned repl_version(const struct repl *repl);
  * state that it is applied to. Call it before base_schema_apply(). */
 void repl_change_set_features(struct base_change *change, const struct ring_state *ring);
 /* Returns whether all members support the feature. */
-bool repl_has(const struct repl *repl, enum repl_feature feature);
+bool repl_has_feature(const struct repl *repl, enum repl_feature feature);
 /* Returns INVALID unless all members support the feature. `err` names the members that do not. */
-BASE_MUST int repl_need(const struct repl *repl, enum repl_feature feature, struct base_err *err);
+BASE_MUST int repl_require_feature(const struct repl *repl, enum repl_feature feature,
+                                   struct base_err *err);
 /* Returns the number of members that do not support `version`, and writes as many of their
  * addresses to `text` as fit. */
-size_t repl_version_lacking(const struct ring_state *ring, unsigned version, char *text,
-                            size_t size);
+size_t repl_list_members_below_version(const struct ring_state *ring, unsigned version, char *text,
+                                       size_t size);
 
 /* Returns how far the local clock is ahead of the cluster time, in microseconds. */
 int64_t repl_clock_ahead_us(const struct repl *repl);
@@ -253,7 +256,7 @@ void repl_quorum_recovery_start(struct repl *repl, struct repl_quorum_recovery *
  * is not the host ID: the node generates a new one whenever it cannot be certain what it wrote
  * under the previous one (docs/decisions/0034). Call it before repl_close(), once the node is
  * idle. */
-struct base_uuid repl_counter_host(const struct repl *repl);
+struct base_uuid repl_get_counter_id(const struct repl *repl);
 
 /* Administration. */
 

@@ -28,42 +28,42 @@
 #include "ring/ring_private.h"
 
 enum {
-    RF_MAX = 7,         /* larger replication factors are treated as this one */
-    BACK_MAX = 64,      /* most ranges that a token can affect and still be scored exactly */
-    WORK_MAX = 6000000, /* budget of ring walk steps for scoring all tokens */
-    SCORED_MAX = 2048,  /* most ranges scored per token */
-    EDGE = 4,           /* a token is at least 1/EDGE of its range's width away from both ends */
+    RF_MAX = 7,               /* larger replication factors are treated as this one */
+    AFFECTED_RANGES_MAX = 64, /* most ranges that a token can affect and still be scored exactly */
+    WORK_MAX = 6000000,       /* budget of ring walk steps for scoring all tokens */
+    SCORED_MAX = 2048,        /* most ranges scored per token */
+    MARGIN_DIVISOR = 4, /* a token is at least 1/EDGE of its range's width away from both ends */
     UNIT_SHIFT = 24,    /* a load unit is 2^UNIT_SHIFT tokens */
 };
-#define WHOLE (INT64_C(1) << (64 - UNIT_SHIFT)) /* the whole ring, in load units */
+#define RING_UNITS (INT64_C(1) << (64 - UNIT_SHIFT)) /* the whole ring, in load units */
 
 struct list { /* a range's replicas */
     uint16_t members[RF_MAX];
     uint16_t count;
 };
 /* The working state of one allocation. An entry is a token of the data centre's ring; `tokens`,
- * `owners` and `lists` have one element per entry. A walk follows the ring from an entry to find
+ * `owners` and `replica_lists` have one element per entry. A walk follows the ring from an entry to find
  * the replicas of its range. */
-struct alloc {
+struct allocator {
     size_t entry_count;
-    int64_t *tokens;        /* the data centre's ring, ascending */
-    uint16_t *owners;       /* the member that has each token */
-    struct list *lists;     /* replicas of the range that ends at each token */
-    size_t member_count;    /* members of the data centre; the new member is the last */
-    uint16_t *racks;        /* rack number per member */
-    uint32_t *weights;      /* number of tokens per member */
-    uint64_t weight;        /* total number of tokens */
-    int64_t *loads, *owned; /* per member: replicated load and primary ownership */
-    int64_t *delta;         /* per member: load change of the current candidate, else 0 */
+    int64_t *tokens;            /* the data centre's ring, ascending */
+    uint16_t *owners;           /* the member that has each token */
+    struct list *replica_lists; /* replicas of the range that ends at each token */
+    size_t member_count;        /* members of the data centre; the new member is the last */
+    uint16_t *racks;            /* rack number per member */
+    uint32_t *weights;          /* number of tokens per member */
+    uint64_t weight;            /* total number of tokens */
+    int64_t *loads, *owned;     /* per member: replicated load and primary ownership */
+    int64_t *delta;             /* per member: load change of the current candidate, else 0 */
     /* the number of the last walk that chose each member and each rack */
     uint64_t *member_seen, *rack_seen;
-    uint64_t number; /* sequence number of the current walk */
+    uint64_t walk_number; /* sequence number of the current walk */
     unsigned rf, rack_count;
-    unsigned replica_count; /* replicas per range once the new member has joined */
-    unsigned found_max;     /* replicas that a walk finds without the new member */
-    bool placed;            /* the new member has a token */
+    unsigned replica_count;        /* replicas per range once the new member has joined */
+    unsigned replicas_without_new; /* replicas that a walk finds without the new member */
+    bool has_new_token;            /* the new member has a token */
     /* The new member's tokens so far, including the candidate. Its target load scales with this. */
-    uint32_t chosen;
+    uint32_t new_token_count;
     uint64_t work; /* ring walk steps taken so far */
 };
 /* A possible position for the next token. */
@@ -77,28 +77,28 @@ struct candidate {
 
 /* Appends `member` to `list`, unless the current walk has chosen it already, or has used its rack
  * and *repeats, the number of rack repeats still allowed, is not positive. */
-static void add_replica(struct alloc *a, uint16_t member, int *repeats, struct list *list)
+static void add_replica(struct allocator *a, uint16_t member, int *repeats, struct list *list)
 {
     uint64_t *rack_seen = &a->rack_seen[a->racks[member]];
-    if (a->member_seen[member] == a->number || (*rack_seen == a->number && *repeats <= 0))
+    if (a->member_seen[member] == a->walk_number || (*rack_seen == a->walk_number && *repeats <= 0))
         return;
-    *repeats -= *rack_seen == a->number;
-    *rack_seen = a->member_seen[member] = a->number;
+    *repeats -= *rack_seen == a->walk_number;
+    *rack_seen = a->member_seen[member] = a->walk_number;
     list->members[list->count++] = member;
 }
 
 /* Fills `list` with the replicas of the range that ends at entry `at`, as if the new member had a
- * token just before entry `joint`. Pass SIZE_MAX for no such token. */
-static void walk(struct alloc *a, size_t at, size_t joint, struct list *list)
+ * token just before entry `new_token_entry`. Pass SIZE_MAX for no such token. */
+static void find_replicas(struct allocator *a, size_t at, size_t new_token_entry, struct list *list)
 {
-    bool with_new = a->placed || joint != SIZE_MAX;
-    unsigned wanted = with_new ? a->replica_count : a->found_max;
+    bool with_new = a->has_new_token || new_token_entry != SIZE_MAX;
+    unsigned wanted = with_new ? a->replica_count : a->replicas_without_new;
     int repeats = (int)a->rf - (int)a->rack_count;
     uint16_t new_member = (uint16_t)(a->member_count - 1);
     list->count = 0;
-    a->number++;
+    a->walk_number++;
     for (size_t step = 0; step < a->entry_count && list->count < wanted; step++) {
-        if (at == joint)
+        if (at == new_token_entry)
             add_replica(a, new_member, &repeats, list);
         if (list->count < wanted)
             add_replica(a, a->owners[at], &repeats, list);
@@ -122,14 +122,14 @@ static bool list_contains(const struct list *list, uint16_t member)
 }
 
 /* Returns the number of tokens in the range that ends at `entry`. */
-static uint64_t width(const struct alloc *a, size_t entry)
+static uint64_t range_width(const struct allocator *a, size_t entry)
 {
     uint64_t distance =
         (uint64_t)a->tokens[entry] - (uint64_t)a->tokens[entry ? entry - 1 : a->entry_count - 1];
     return distance ? distance : UINT64_MAX; /* a single token owns the whole ring */
 }
 
-static int64_t units(uint64_t distance)
+static int64_t to_load_units(uint64_t distance)
 {
     return (int64_t)(distance >> UNIT_SHIFT);
 }
@@ -138,35 +138,35 @@ static int64_t units(uint64_t distance)
 
 /* Returns the member's target share of a total load of `replicas` times the ring. The new member's
  * share grows with each token chosen. */
-static int64_t target_load(const struct alloc *a, uint16_t member, unsigned replicas)
+static int64_t target_load(const struct allocator *a, uint16_t member, unsigned replicas)
 {
-    uint32_t weight = member == a->member_count - 1 ? a->chosen : a->weights[member];
-    return (int64_t)((uint64_t)WHOLE * replicas / a->weight * weight);
+    uint32_t weight = member == a->member_count - 1 ? a->new_token_count : a->weights[member];
+    return (int64_t)((uint64_t)RING_UNITS * replicas / a->weight * weight);
 }
 
 /* Returns the member's load minus its target load. */
-static int64_t excess(const struct alloc *a, uint16_t member)
+static int64_t excess_load(const struct allocator *a, uint16_t member)
 {
     return a->loads[member] + a->delta[member] - target_load(a, member, a->replica_count);
 }
 
 /* Returns the member's primary ownership minus its target. */
-static int64_t excess_owned(const struct alloc *a, uint16_t member)
+static int64_t excess_ownership(const struct allocator *a, uint16_t member)
 {
     return a->owned[member] - target_load(a, member, 1);
 }
 
 struct score { /* the members whose load a candidate changes, and its cost */
-    uint16_t touched[BACK_MAX * 2 * RF_MAX];
+    uint16_t touched[AFFECTED_RANGES_MAX * 2 * RF_MAX];
     size_t touched_count;
     __int128 cost;
 };
 
 /* Tentatively adds `by` to the member's load, and adds the resulting change in its squared
  * deviation to the cost. */
-static void add_load_delta(struct alloc *a, struct score *j, uint16_t member, int64_t by)
+static void add_load_delta(struct allocator *a, struct score *j, uint16_t member, int64_t by)
 {
-    __int128 before = excess(a, member);
+    __int128 before = excess_load(a, member);
     j->cost += 2 * before * by + (__int128)by * by;
     a->delta[member] += by;
     j->touched[j->touched_count++] = member;
@@ -174,27 +174,27 @@ static void add_load_delta(struct alloc *a, struct score *j, uint16_t member, in
 
 /* Scores the ranges before the split one whose replicas the new token changes. Their cost does not
  * depend on the token's position within its range. */
-static void score_preceding_ranges(struct alloc *a, size_t entry, struct score *j)
+static void score_preceding_ranges(struct allocator *a, size_t entry, struct score *j)
 {
     size_t at = entry;
     struct list list;
-    for (size_t back = 1; back < a->entry_count && back < BACK_MAX; back++) {
+    for (size_t back = 1; back < a->entry_count && back < AFFECTED_RANGES_MAX; back++) {
         at = at ? at - 1 : a->entry_count - 1;
-        walk(a, at, entry, &list);
-        if (lists_equal(&list, &a->lists[at])) /* all earlier ranges are unchanged too */
+        find_replicas(a, at, entry, &list);
+        if (lists_equal(&list, &a->replica_lists[at])) /* all earlier ranges are unchanged too */
             return;
-        int64_t w = units(width(a, at));
+        int64_t w = to_load_units(range_width(a, at));
         for (uint16_t i = 0; i < list.count; i++)
-            if (!list_contains(&a->lists[at], list.members[i]))
+            if (!list_contains(&a->replica_lists[at], list.members[i]))
                 add_load_delta(a, j, list.members[i], w);
-        for (uint16_t i = 0; i < a->lists[at].count; i++)
-            if (!list_contains(&list, a->lists[at].members[i]))
-                add_load_delta(a, j, a->lists[at].members[i], -w);
+        for (uint16_t i = 0; i < a->replica_lists[at].count; i++)
+            if (!list_contains(&list, a->replica_lists[at].members[i]))
+                add_load_delta(a, j, a->replica_lists[at].members[i], -w);
     }
 }
 
 /* Returns the best position for a new token in the range that ends at `entry`, with its cost. */
-static struct candidate score_range(struct alloc *a, size_t entry)
+static struct candidate score_range(struct allocator *a, size_t entry)
 {
     struct score j;
     j.touched_count = 0;
@@ -202,28 +202,31 @@ static struct candidate score_range(struct alloc *a, size_t entry)
     struct list list;
     uint16_t new_member = (uint16_t)(a->member_count - 1), owner = a->owners[entry];
     score_preceding_ranges(a, entry, &j);
-    walk(a, entry, entry, &list);
+    find_replicas(a, entry, entry, &list);
     /* cost(x) = square * x² + 2 * slope * x */
     __int128 square = 0, slope = 0;
     for (uint16_t i = 0; i < list.count; i++)
-        if (!list_contains(&a->lists[entry], list.members[i])) {
+        if (!list_contains(&a->replica_lists[entry], list.members[i])) {
             square++;
-            slope += excess(a, list.members[i]);
+            slope += excess_load(a, list.members[i]);
         }
-    for (uint16_t i = 0; i < a->lists[entry].count; i++)
-        if (!list_contains(&list, a->lists[entry].members[i])) {
+    for (uint16_t i = 0; i < a->replica_lists[entry].count; i++)
+        if (!list_contains(&list, a->replica_lists[entry].members[i])) {
             square++;
-            slope -= excess(a, a->lists[entry].members[i]);
+            slope -= excess_load(a, a->replica_lists[entry].members[i]);
         }
     if (owner != new_member) {
         square += 2;
-        slope += excess_owned(a, new_member) - excess_owned(a, owner);
+        slope += excess_ownership(a, new_member) - excess_ownership(a, owner);
     }
-    int64_t whole = units(width(a, entry));
-    square += 2; /* the two parts of the split range: x² + (`whole` - x)² */
-    slope -= whole;
+    int64_t range_units = to_load_units(range_width(a, entry));
+    square += 2; /* the two parts of the split range: x² + (`range_units` - x)² */
+    slope -= range_units;
     int64_t x = (int64_t)(-slope / square);
-    x = x < whole / EDGE ? whole / EDGE : x > whole - whole / EDGE ? whole - whole / EDGE : x;
+    x = x < range_units / MARGIN_DIVISOR ? range_units / MARGIN_DIVISOR
+        : x > range_units - range_units / MARGIN_DIVISOR
+            ? range_units - range_units / MARGIN_DIVISOR
+            : x;
     j.cost += square * x * x + 2 * slope * x;
     for (size_t i = 0; i < j.touched_count; i++)
         a->delta[j.touched[i]] = 0;
@@ -233,39 +236,40 @@ static struct candidate score_range(struct alloc *a, size_t entry)
 /* Placing tokens. */
 
 /* Replaces the replicas of the range that ends at `entry`, and moves its load to the new ones. */
-static void list_replace(struct alloc *a, size_t entry, const struct list *list)
+static void replace_replicas(struct allocator *a, size_t entry, const struct list *list)
 {
-    int64_t w = units(width(a, entry));
-    for (uint16_t i = 0; i < a->lists[entry].count; i++)
-        a->loads[a->lists[entry].members[i]] -= w;
+    int64_t w = to_load_units(range_width(a, entry));
+    for (uint16_t i = 0; i < a->replica_lists[entry].count; i++)
+        a->loads[a->replica_lists[entry].members[i]] -= w;
     for (uint16_t i = 0; i < list->count; i++)
         a->loads[list->members[i]] += w;
-    a->lists[entry] = *list;
+    a->replica_lists[entry] = *list;
 }
 
 /* Inserts the token before entry `at`, and updates the replica lists and loads of all affected
  * ranges. */
-static void insert_token(struct alloc *a, size_t at, int64_t token)
+static void insert_token(struct allocator *a, size_t at, int64_t token)
 {
     uint16_t new_member = (uint16_t)(a->member_count - 1);
-    struct list list = a->lists[at < a->entry_count ? at : 0];
-    size_t behind = a->entry_count - at;
-    memmove(a->tokens + at + 1, a->tokens + at, behind * sizeof *a->tokens);
-    memmove(a->owners + at + 1, a->owners + at, behind * sizeof *a->owners);
-    memmove(a->lists + at + 1, a->lists + at, behind * sizeof *a->lists);
+    struct list list = a->replica_lists[at < a->entry_count ? at : 0];
+    size_t tail_count = a->entry_count - at;
+    memmove(a->tokens + at + 1, a->tokens + at, tail_count * sizeof *a->tokens);
+    memmove(a->owners + at + 1, a->owners + at, tail_count * sizeof *a->owners);
+    memmove(a->replica_lists + at + 1, a->replica_lists + at,
+            tail_count * sizeof *a->replica_lists);
     a->tokens[at] = token;
     a->owners[at] = new_member;
-    a->lists[at] = list; /* start with the replicas of the range that was split */
+    a->replica_lists[at] = list; /* start with the replicas of the range that was split */
     a->entry_count++;
-    a->placed = true;
-    int64_t w = units(width(a, at));
+    a->has_new_token = true;
+    int64_t w = to_load_units(range_width(a, at));
     a->owned[a->owners[at + 1 < a->entry_count ? at + 1 : 0]] -= w;
     a->owned[new_member] += w;
     for (size_t step = 0; step < a->entry_count; step++) {
-        walk(a, at, SIZE_MAX, &list);
-        if (step > 0 && lists_equal(&list, &a->lists[at]))
+        find_replicas(a, at, SIZE_MAX, &list);
+        if (step > 0 && lists_equal(&list, &a->replica_lists[at]))
             return;
-        list_replace(a, at, &list);
+        replace_replicas(a, at, &list);
         at = at ? at - 1 : a->entry_count - 1;
     }
 }
@@ -277,7 +281,7 @@ static bool has_tokens_in_dc(const struct ring_member *member, struct base_slice
 }
 
 /* Returns true if the token is valid and no member has it. */
-static bool is_free(const struct ring_state *state, int64_t token)
+static bool is_token_free(const struct ring_state *state, int64_t token)
 {
     return token != INT64_MIN &&
            (state->ring_count == 0 ||
@@ -285,7 +289,7 @@ static bool is_free(const struct ring_state *state, int64_t token)
 }
 
 /* Returns the index of the first entry whose token is not less than `token`. */
-static size_t entry_of(const struct alloc *a, int64_t token)
+static size_t lower_bound(const struct allocator *a, int64_t token)
 {
     size_t low = 0, high = a->entry_count;
     while (low < high) {
@@ -300,7 +304,7 @@ static size_t entry_of(const struct alloc *a, int64_t token)
 
 /* Returns a stride near 0.618 * `count` (the golden ratio) that is coprime to `count`. It visits
  * every index, and any prefix of the visits is well spread. */
-static size_t spread_step(size_t count)
+static size_t coprime_stride(size_t count)
 {
     for (size_t step = count * 618 / 1000 + 1;; step++) {
         size_t x = step, y = count;
@@ -316,16 +320,17 @@ static size_t spread_step(size_t count)
 
 /* Scores a sample of the ranges, within about `work_max` walk steps, and inserts the new member's
  * token number `index` at the cheapest unused position. */
-static void choose_token(struct alloc *a, const struct ring_state *state, size_t index,
+static void choose_token(struct allocator *a, const struct ring_state *state, size_t index,
                          uint64_t work_max)
 {
     struct candidate best = {0};
-    size_t entries = a->entry_count, step = spread_step(entries), scored = 0, k = index % entries;
+    size_t entries = a->entry_count, step = coprime_stride(entries), scored = 0,
+           k = index % entries;
     uint64_t begin = a->work, width_min = UINT64_MAX / entries / 2;
     for (size_t i = 0; i < entries; i++, k = (k + step) % entries) {
         /* Skip narrow ranges. A token does the least harm there, so they would be split
          * repeatedly. */
-        if (width(a, k) < width_min)
+        if (range_width(a, k) < width_min)
             continue;
         struct candidate c = score_range(a, k);
         if (scored++ == 0 || c.cost < best.cost)
@@ -336,19 +341,20 @@ static void choose_token(struct alloc *a, const struct ring_state *state, size_t
     BASE_ASSERT(scored > 0); /* at least one range is as wide as the mean */
     uint64_t from = (uint64_t)a->tokens[best.entry ? best.entry - 1 : entries - 1],
              at = from + best.offset;
-    size_t before = entry_of(a, (int64_t)at);
-    while ((before < entries && a->tokens[before] == (int64_t)at) || !is_free(state, (int64_t)at))
-        before = entry_of(a, (int64_t)++at);
+    size_t before = lower_bound(a, (int64_t)at);
+    while ((before < entries && a->tokens[before] == (int64_t)at) ||
+           !is_token_free(state, (int64_t)at))
+        before = lower_bound(a, (int64_t)++at);
     insert_token(a, before, (int64_t)at);
 }
 
 /* Setup. */
 
-static void alloc_fini(struct alloc *a)
+static void allocator_fini(struct allocator *a)
 {
     free(a->tokens);
     free(a->owners);
-    free(a->lists);
+    free(a->replica_lists);
     free(a->racks);
     free(a->weights);
     free(a->loads);
@@ -358,12 +364,12 @@ static void alloc_fini(struct alloc *a)
     free(a->rack_seen);
 }
 
-static int alloc_init(struct alloc *a, size_t entries, size_t members)
+static int allocator_init(struct allocator *a, size_t entries, size_t members)
 {
-    *a = (struct alloc){.member_count = members};
+    *a = (struct allocator){.member_count = members};
     a->tokens = calloc(entries, sizeof *a->tokens);
     a->owners = calloc(entries, sizeof *a->owners);
-    a->lists = calloc(entries, sizeof *a->lists);
+    a->replica_lists = calloc(entries, sizeof *a->replica_lists);
     a->racks = calloc(members, sizeof *a->racks);
     a->weights = calloc(members, sizeof *a->weights);
     a->loads = calloc(members, sizeof *a->loads);
@@ -371,10 +377,10 @@ static int alloc_init(struct alloc *a, size_t entries, size_t members)
     a->delta = calloc(members, sizeof *a->delta);
     a->member_seen = calloc(members, sizeof *a->member_seen);
     a->rack_seen = calloc(members, sizeof *a->rack_seen);
-    if (a->tokens && a->owners && a->lists && a->racks && a->weights && a->loads && a->owned &&
-        a->delta && a->member_seen && a->rack_seen)
+    if (a->tokens && a->owners && a->replica_lists && a->racks && a->weights && a->loads &&
+        a->owned && a->delta && a->member_seen && a->rack_seen)
         return BASE_OK;
-    alloc_fini(a);
+    allocator_fini(a);
     return BASE_E_NOMEM;
 }
 
@@ -382,57 +388,59 @@ struct owned {
     int64_t token;
     uint16_t member;
 };
-struct racked {
+struct rack_member {
     struct base_slice rack;
     uint16_t member;
 };
 
-static int compare_owned(const void *a, const void *b)
+static int compare_tokens(const void *a, const void *b)
 {
     const struct owned *x = a, *y = b;
     return (x->token > y->token) - (x->token < y->token);
 }
 
-static int compare_racked(const void *a, const void *b)
+static int compare_racks(const void *a, const void *b)
 {
-    return base_slice_compare(((const struct racked *)a)->rack, ((const struct racked *)b)->rack);
+    return base_slice_compare(((const struct rack_member *)a)->rack,
+                              ((const struct rack_member *)b)->rack);
 }
 
 /* Numbers the racks and computes how many replicas a walk can find. Returns NOMEM on failure. */
-static int fill_racks(struct alloc *a, const struct ring_state *state, struct base_slice dc,
-                      struct base_slice rack)
+static int number_racks(struct allocator *a, const struct ring_state *state, struct base_slice dc,
+                        struct base_slice rack)
 {
-    struct racked *all = malloc(a->member_count * sizeof *all);
+    struct rack_member *all = malloc(a->member_count * sizeof *all);
     uint16_t member = 0;
-    unsigned sharing = 0;
+    unsigned same_rack_count = 0;
     if (!all)
         return BASE_E_NOMEM;
     for (size_t i = 0; i < state->member_count; i++) {
         if (!has_tokens_in_dc(&state->members[i], dc))
             continue;
-        sharing += base_slice_equal(state->members[i].rack, rack);
-        all[member] = (struct racked){state->members[i].rack, member};
+        same_rack_count += base_slice_equal(state->members[i].rack, rack);
+        all[member] = (struct rack_member){state->members[i].rack, member};
         member++;
     }
-    all[member] = (struct racked){rack, member};
+    all[member] = (struct rack_member){rack, member};
     BASE_ASSERT((size_t)member + 1 == a->member_count);
-    qsort(all, a->member_count, sizeof *all, compare_racked);
+    qsort(all, a->member_count, sizeof *all, compare_racks);
     for (size_t i = 0; i < a->member_count; i++) {
-        a->rack_count += i == 0 || compare_racked(&all[i - 1], &all[i]) != 0;
+        a->rack_count += i == 0 || compare_racks(&all[i - 1], &all[i]) != 0;
         a->racks[all[i].member] = (uint16_t)(a->rack_count - 1);
     }
     free(all);
-    unsigned members = (unsigned)a->member_count, others_racks = a->rack_count - (sharing == 0);
+    unsigned members = (unsigned)a->member_count,
+             others_racks = a->rack_count - (same_rack_count == 0);
     unsigned repeats = a->rf > a->rack_count ? a->rf - a->rack_count : 0;
     a->replica_count = a->rf < members ? a->rf : members;
-    a->found_max = a->rf < members - 1 ? a->rf : members - 1;
-    if (a->found_max > others_racks + repeats)
-        a->found_max = others_racks + repeats;
+    a->replicas_without_new = a->rf < members - 1 ? a->rf : members - 1;
+    if (a->replicas_without_new > others_racks + repeats)
+        a->replicas_without_new = others_racks + repeats;
     return BASE_OK;
 }
 
 /* Builds the data centre's ring with its replica lists and loads. Returns NOMEM on failure. */
-static int fill_ring(struct alloc *a, const struct ring_state *state, struct base_slice dc)
+static int build_dc_ring(struct allocator *a, const struct ring_state *state, struct base_slice dc)
 {
     size_t entries = 0;
     uint16_t member = 0;
@@ -450,7 +458,7 @@ static int fill_ring(struct alloc *a, const struct ring_state *state, struct bas
         a->weights[member++] = m->token_count;
     }
     BASE_ASSERT(a->entry_count == entries && (size_t)member + 1 == a->member_count);
-    qsort(all, entries, sizeof *all, compare_owned);
+    qsort(all, entries, sizeof *all, compare_tokens);
     for (size_t i = 0; i < entries; i++) {
         a->tokens[i] = all[i].token;
         a->owners[i] = all[i].member;
@@ -458,9 +466,9 @@ static int fill_ring(struct alloc *a, const struct ring_state *state, struct bas
     free(all);
     for (size_t i = 0; i < entries; i++) {
         struct list list;
-        walk(a, i, SIZE_MAX, &list);
-        list_replace(a, i, &list);
-        a->owned[a->owners[i]] += units(width(a, i));
+        find_replicas(a, i, SIZE_MAX, &list);
+        replace_replicas(a, i, &list);
+        a->owned[a->owners[i]] += to_load_units(range_width(a, i));
     }
     return BASE_OK;
 }
@@ -471,7 +479,7 @@ static void allocate_first(const struct ring_state *state, size_t count, int64_t
 {
     ring_allocate_first(count, tokens);
     for (size_t i = 0; i < count;) {
-        if (is_free(state, tokens[i])) {
+        if (is_token_free(state, tokens[i])) {
             i++;
             continue;
         }
@@ -483,30 +491,30 @@ static void allocate_first(const struct ring_state *state, size_t count, int64_t
 
 /* Allocates `count` tokens for a new member of a data centre that already has `members` members
  * with `entries` tokens in total. Returns NOMEM on failure. */
-static int allocate_next(const struct ring_state *state, struct base_slice dc,
-                         struct base_slice rack, size_t members, size_t entries, size_t count,
-                         unsigned rf, int64_t *tokens)
+static int allocate_balanced(const struct ring_state *state, struct base_slice dc,
+                             struct base_slice rack, size_t members, size_t entries, size_t count,
+                             unsigned rf, int64_t *tokens)
 {
-    struct alloc a;
-    int rc = alloc_init(&a, entries + count, members + 1);
+    struct allocator a;
+    int rc = allocator_init(&a, entries + count, members + 1);
     if (rc != BASE_OK)
         return rc;
     a.rf = rf < RF_MAX ? rf : RF_MAX;
-    rc = fill_racks(&a, state, dc, rack);
+    rc = number_racks(&a, state, dc, rack);
     if (rc == BASE_OK)
-        rc = fill_ring(&a, state, dc);
+        rc = build_dc_ring(&a, state, dc);
     if (rc != BASE_OK)
         goto out;
     a.weight = entries + count;
     for (size_t i = 0; i < count; i++) {
-        a.chosen = (uint32_t)(i + 1);
+        a.new_token_count = (uint32_t)(i + 1);
         choose_token(&a, state, i, WORK_MAX / count);
     }
     for (size_t i = 0, k = 0; i < a.entry_count; i++)
         if (a.owners[i] == members)
             tokens[k++] = a.tokens[i];
 out:
-    alloc_fini(&a);
+    allocator_fini(&a);
     return rc;
 }
 
@@ -534,6 +542,6 @@ int ring_allocate(const struct ring_state *state, struct base_slice dc, struct b
     if (members == 0)
         allocate_first(state, count, tokens);
     else
-        rc = allocate_next(state, dc, rack, members, entries, count, rf, tokens);
+        rc = allocate_balanced(state, dc, rack, members, entries, count, rf, tokens);
     return rc == BASE_OK ? rc : base_err_set(err, rc, "tokens: out of memory");
 }

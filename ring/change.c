@@ -17,29 +17,37 @@
 #include "ring/ring.h"
 #include "ring/ring_private.h"
 
-enum { VERSION = 2, VERSION_WITHOUT_VERSIONS = 1, KINDS = RING_CHANGE_REBUILD + 1 };
+enum { FORMAT_VERSION = 2, FORMAT_WITHOUT_HOST_VERSION = 1, KIND_COUNT = RING_CHANGE_REBUILD + 1 };
 
 /* The fields that each kind of change carries in addition to the host id. In order, the flags stand
  * for: address, data centre, rack and version; tokens; cluster id and name; the id of the replaced
  * member or voter; token ranges; the repair's start time and epoch; the lost hosts and the new
  * epoch of a quorum recovery. */
-enum { PLACE = 1, TOKENS = 2, CLUSTER = 4, OTHER = 8, SPANS = 16, REPAIR = 32, LOST = 128 };
-static const uint8_t parts_of[KINDS] = {
-    [RING_CHANGE_FORM] = CLUSTER | PLACE | TOKENS,
-    [RING_CHANGE_JOIN] = PLACE | TOKENS,
-    [RING_CHANGE_ADDRESS] = PLACE,
-    [RING_CHANGE_REPLACE] = PLACE | OTHER,
-    [RING_CHANGE_READY] = SPANS,
-    [RING_CHANGE_FINALIZED] = SPANS,
-    [RING_CHANGE_REPAIRED] = REPAIR,
-    [RING_CHANGE_VOTER] = OTHER,
-    [RING_CHANGE_RECOVER] = LOST,
+enum {
+    HAS_LOCATION = 1,
+    HAS_TOKENS = 2,
+    HAS_CLUSTER = 4,
+    HAS_OTHER_HOST = 8,
+    HAS_SPANS = 16,
+    HAS_REPAIR = 32,
+    HAS_LOST_HOSTS = 128
+};
+static const uint8_t fields_by_kind[KIND_COUNT] = {
+    [RING_CHANGE_FORM] = HAS_CLUSTER | HAS_LOCATION | HAS_TOKENS,
+    [RING_CHANGE_JOIN] = HAS_LOCATION | HAS_TOKENS,
+    [RING_CHANGE_ADDRESS] = HAS_LOCATION,
+    [RING_CHANGE_REPLACE] = HAS_LOCATION | HAS_OTHER_HOST,
+    [RING_CHANGE_READY] = HAS_SPANS,
+    [RING_CHANGE_FINALIZED] = HAS_SPANS,
+    [RING_CHANGE_REPAIRED] = HAS_REPAIR,
+    [RING_CHANGE_VOTER] = HAS_OTHER_HOST,
+    [RING_CHANGE_RECOVER] = HAS_LOST_HOSTS,
 };
 
-static bool is_kind(unsigned kind)
+static bool is_valid_kind(unsigned kind)
 {
-    return kind < KINDS && (parts_of[kind] || kind == RING_CHANGE_LEAVE ||
-                            kind == RING_CHANGE_REMOVE || ringi_is_exclusion(kind));
+    return kind < KIND_COUNT && (fields_by_kind[kind] || kind == RING_CHANGE_LEAVE ||
+                                 kind == RING_CHANGE_REMOVE || ringi_is_exclusion(kind));
 }
 
 /* Returns true if there are 1 to RING_SPANS_MAX non-empty token ranges, sorted by keyspace and
@@ -59,27 +67,27 @@ static bool spans_valid(const struct ring_change *c)
 }
 
 /* Validates a change in isolation. Returns a message for the user, or NULL if it is well-formed. */
-static const char *change_fault(const struct ring_change *c)
+static const char *validate_change(const struct ring_change *c)
 {
-    unsigned parts = parts_of[c->kind];
+    unsigned field_mask = fields_by_kind[c->kind];
     if (ringi_uuid_is_zero(c->host_id))
         return "the host id is zero";
-    if (parts & PLACE && !ring_address_is_valid(c->address))
+    if (field_mask & HAS_LOCATION && !ring_address_is_valid(c->address))
         return "the address is not HOST:PORT";
-    if (parts & PLACE && (!ringi_name_valid(c->dc) || !ringi_name_valid(c->rack)))
+    if (field_mask & HAS_LOCATION && (!ringi_name_valid(c->dc) || !ringi_name_valid(c->rack)))
         return "the data centre or rack name is empty or invalid";
-    if (parts & TOKENS && !ringi_tokens_valid(c->tokens, c->token_count))
+    if (field_mask & HAS_TOKENS && !ringi_tokens_valid(c->tokens, c->token_count))
         return "the token list is empty, too long or unsorted";
-    if (parts & CLUSTER &&
+    if (field_mask & HAS_CLUSTER &&
         (ringi_uuid_is_zero(c->cluster_id) || !ringi_cluster_name_valid(c->cluster_name)))
         return "the cluster has no id or no name";
-    if (parts & OTHER && ringi_uuid_is_zero(c->other))
+    if (field_mask & HAS_OTHER_HOST && ringi_uuid_is_zero(c->other))
         return "the id of the replaced host is zero";
-    if (parts & REPAIR && !ringi_time_valid(c->repaired_s))
+    if (field_mask & HAS_REPAIR && !ringi_time_valid(c->repaired_s))
         return "invalid repair time";
-    if (parts & LOST && !ringi_lost_valid(c))
+    if (field_mask & HAS_LOST_HOSTS && !ringi_is_recovery_valid(c))
         return "the list of lost members is empty, unsorted or invalid";
-    return parts & SPANS && !spans_valid(c) ? "the range list is empty or unsorted" : NULL;
+    return field_mask & HAS_SPANS && !spans_valid(c) ? "the range list is empty or unsorted" : NULL;
 }
 
 /* Encoding and decoding. */
@@ -90,8 +98,8 @@ static int put_spans(const struct ring_change *c, struct base_buf *out)
     int rc = base_buf_put_varint(out, c->span_count);
     for (size_t i = 0; i < c->span_count && rc == BASE_OK; i++) {
         const struct ring_span *span = &c->spans[i];
-        bool again = i && base_slice_equal(span[-1].keyspace, span->keyspace);
-        rc = base_buf_put_bytes(out, again ? (struct base_slice){0} : span->keyspace);
+        bool same_keyspace = i && base_slice_equal(span[-1].keyspace, span->keyspace);
+        rc = base_buf_put_bytes(out, same_keyspace ? (struct base_slice){0} : span->keyspace);
         if (rc == BASE_OK)
             rc = base_buf_put_le64(out, (uint64_t)span->after);
         if (rc == BASE_OK)
@@ -102,18 +110,18 @@ static int put_spans(const struct ring_change *c, struct base_buf *out)
 
 static int put_change(const struct ring_change *c, struct base_buf *out)
 {
-    unsigned parts = parts_of[c->kind];
-    int rc = base_buf_put_u8(out, VERSION);
+    unsigned field_mask = fields_by_kind[c->kind];
+    int rc = base_buf_put_u8(out, FORMAT_VERSION);
     if (rc == BASE_OK)
         rc = base_buf_put_u8(out, (uint8_t)c->kind);
     if (rc == BASE_OK)
         rc = base_buf_put(out, c->host_id.b, sizeof c->host_id.b);
-    if (rc == BASE_OK && parts & CLUSTER) {
+    if (rc == BASE_OK && field_mask & HAS_CLUSTER) {
         rc = base_buf_put(out, c->cluster_id.b, sizeof c->cluster_id.b);
         if (rc == BASE_OK)
             rc = base_buf_put_bytes(out, c->cluster_name);
     }
-    if (rc == BASE_OK && parts & PLACE) {
+    if (rc == BASE_OK && field_mask & HAS_LOCATION) {
         rc = base_buf_put_bytes(out, c->address);
         if (rc == BASE_OK)
             rc = base_buf_put_bytes(out, c->dc);
@@ -122,23 +130,23 @@ static int put_change(const struct ring_change *c, struct base_buf *out)
         if (rc == BASE_OK)
             rc = base_buf_put_u8(out, c->version);
     }
-    if (rc == BASE_OK && parts & TOKENS)
+    if (rc == BASE_OK && field_mask & HAS_TOKENS)
         rc = ringi_put_tokens(out, c->tokens, c->token_count);
-    if (rc == BASE_OK && parts & OTHER)
+    if (rc == BASE_OK && field_mask & HAS_OTHER_HOST)
         rc = base_buf_put(out, c->other.b, sizeof c->other.b);
-    if (rc == BASE_OK && parts & REPAIR)
+    if (rc == BASE_OK && field_mask & HAS_REPAIR)
         rc = base_buf_put_le64(out, (uint64_t)c->repaired_s);
-    if (rc == BASE_OK && parts & REPAIR)
+    if (rc == BASE_OK && field_mask & HAS_REPAIR)
         rc = base_buf_put_varint(out, c->since);
-    if (rc == BASE_OK && parts & LOST)
-        rc = ringi_put_lost(c, out);
-    return rc == BASE_OK && parts & SPANS ? put_spans(c, out) : rc;
+    if (rc == BASE_OK && field_mask & HAS_LOST_HOSTS)
+        rc = ringi_put_recovery(c, out);
+    return rc == BASE_OK && field_mask & HAS_SPANS ? put_spans(c, out) : rc;
 }
 
 int ring_change_encode(const struct ring_change *change, struct base_buf *out)
 {
     size_t before = out->len;
-    BASE_ASSERT(is_kind(change->kind));
+    BASE_ASSERT(is_valid_kind(change->kind));
     int rc = put_change(change, out);
     if (rc != BASE_OK)
         out->len = before;
@@ -173,38 +181,39 @@ static int get_change(struct base_reader *in, struct base_arena *arena, struct r
     uint8_t version, kind;
     uint64_t repaired = 0;
     struct base_slice s;
-    if (!base_get_u8(in, &version) || version < VERSION_WITHOUT_VERSIONS || !base_get_u8(in, &kind))
+    if (!base_get_u8(in, &version) || version < FORMAT_WITHOUT_HOST_VERSION ||
+        !base_get_u8(in, &kind))
         return BASE_E_CORRUPT;
-    if (version > VERSION || kind >= KINDS)
+    if (version > FORMAT_VERSION || kind >= KIND_COUNT)
         return BASE_E_VERSION;
-    if (!is_kind(kind) || !ringi_get_uuid(in, &c->host_id))
+    if (!is_valid_kind(kind) || !ringi_get_uuid(in, &c->host_id))
         return BASE_E_CORRUPT;
-    unsigned parts = parts_of[kind];
+    unsigned field_mask = fields_by_kind[kind];
     int rc = BASE_OK;
     c->kind = (enum ring_change_kind)kind;
-    if (parts & CLUSTER) {
+    if (field_mask & HAS_CLUSTER) {
         if (!ringi_get_uuid(in, &c->cluster_id) || !base_get_bytes(in, &s))
             return BASE_E_CORRUPT;
         rc = base_arena_copy(arena, s, &c->cluster_name);
     }
-    if (parts & PLACE) {
+    if (field_mask & HAS_LOCATION) {
         struct base_slice *const fields[] = {&c->address, &c->dc, &c->rack};
         for (size_t i = 0; i < BASE_COUNT(fields) && rc == BASE_OK; i++)
             rc = base_get_bytes(in, &s) ? base_arena_copy(arena, s, fields[i]) : BASE_E_CORRUPT;
-        if (rc == BASE_OK && version > VERSION_WITHOUT_VERSIONS && !base_get_u8(in, &c->version))
+        if (rc == BASE_OK && version > FORMAT_WITHOUT_HOST_VERSION && !base_get_u8(in, &c->version))
             rc = BASE_E_CORRUPT;
     }
-    if (rc == BASE_OK && parts & TOKENS)
+    if (rc == BASE_OK && field_mask & HAS_TOKENS)
         rc = ringi_get_tokens(in, arena, &c->tokens, &c->token_count);
-    if (rc == BASE_OK && parts & OTHER && !ringi_get_uuid(in, &c->other))
+    if (rc == BASE_OK && field_mask & HAS_OTHER_HOST && !ringi_get_uuid(in, &c->other))
         rc = BASE_E_CORRUPT;
-    if (rc == BASE_OK && parts & REPAIR &&
+    if (rc == BASE_OK && field_mask & HAS_REPAIR &&
         (!base_get_u64le(in, &repaired) || !base_get_varint(in, &c->since)))
         rc = BASE_E_CORRUPT;
     c->repaired_s = (int64_t)repaired;
-    if (rc == BASE_OK && parts & LOST)
-        rc = ringi_get_lost(in, arena, c);
-    if (rc == BASE_OK && parts & SPANS)
+    if (rc == BASE_OK && field_mask & HAS_LOST_HOSTS)
+        rc = ringi_get_recovery(in, arena, c);
+    if (rc == BASE_OK && field_mask & HAS_SPANS)
         rc = get_spans(in, arena, c);
     return rc == BASE_OK && base_reader_left(in) ? BASE_E_CORRUPT : rc;
 }
@@ -221,9 +230,9 @@ int ring_change_decode(struct base_arena *arena, struct base_slice bytes, struct
         base_err_set(err, rc, "topology change: written by a newer release; upgrade this node");
     else if (rc != BASE_OK)
         base_err_set(err, rc, "topology change: malformed data (expected format version %d)",
-                     VERSION);
-    else if (change_fault(out))
-        rc = base_err_set(err, BASE_E_CORRUPT, "topology change: %s", change_fault(out));
+                     FORMAT_VERSION);
+    else if (validate_change(out))
+        rc = base_err_set(err, BASE_E_CORRUPT, "topology change: %s", validate_change(out));
     if (rc != BASE_OK)
         *out = (struct ring_change){0};
     return rc;
@@ -236,7 +245,7 @@ unsigned ring_change_kind(struct base_slice bytes)
 
 /* Preconditions. */
 
-static int may_form(const struct ring_state *state, struct base_err *err)
+static int check_form(const struct ring_state *state, struct base_err *err)
 {
     return state->member_count == 0
                ? BASE_OK
@@ -245,8 +254,8 @@ static int may_form(const struct ring_state *state, struct base_err *err)
 }
 
 /* Returns EXISTS if a member other than the one with index `member` has `address`. */
-static int address_is_free(const struct ring_state *state, struct base_slice address, int member,
-                           struct base_err *err)
+static int check_address_free(const struct ring_state *state, struct base_slice address, int member,
+                              struct base_err *err)
 {
     char text[37];
     int other = ring_member_find_address(state, address);
@@ -269,7 +278,7 @@ static int find_member(const struct ring_state *state, struct base_uuid host_id,
 }
 
 /* Returns the message version of the change's host. A change without one implies version 1. */
-static uint8_t version_of(const struct ring_change *c)
+static uint8_t host_version(const struct ring_change *c)
 {
     return c->version ? c->version : 1;
 }
@@ -280,14 +289,14 @@ static int check_cluster_version(const struct ring_state *state, const struct ri
                                  struct base_err *err)
 {
     char text[37];
-    unsigned needed = ring_version(state);
-    if (version_of(c) >= needed)
+    unsigned needed = ring_cluster_version(state);
+    if (host_version(c) >= needed)
         return BASE_OK;
     base_uuid_print(c->host_id, text);
     return base_err_set(
         err, BASE_E_VERSION,
         "host %s supports message version %u, but the cluster uses version %u; upgrade that host",
-        text, version_of(c), needed);
+        text, host_version(c), needed);
 }
 
 /* Checks that a NORMAL member other than `member` remains, to serve as a voter. */
@@ -300,8 +309,8 @@ static int check_not_last_member(const struct ring_state *state, int member, str
 }
 
 /* Checks the preconditions of JOIN and REPLACE. */
-static int may_join(const struct ring_state *state, const struct ring_change *c,
-                    struct base_err *err)
+static int check_join(const struct ring_state *state, const struct ring_change *c,
+                      struct base_err *err)
 {
     char text[37];
     int other = -1;
@@ -314,7 +323,7 @@ static int may_join(const struct ring_state *state, const struct ring_change *c,
     if (rc == BASE_OK && c->kind == RING_CHANGE_REPLACE)
         rc = find_member(state, c->other, &other, err);
     if (rc == BASE_OK)
-        rc = address_is_free(state, c->address, other, err);
+        rc = check_address_free(state, c->address, other, err);
     if (rc != BASE_OK)
         return rc;
     if (other >= 0 && state->members[other].state != RING_MEMBER_NORMAL &&
@@ -337,8 +346,8 @@ static int may_join(const struct ring_state *state, const struct ring_change *c,
 }
 
 /* Checks the preconditions of LEAVE and REMOVE. */
-static int may_leave(const struct ring_state *state, const struct ring_change *c,
-                     struct base_err *err)
+static int check_leave(const struct ring_state *state, const struct ring_change *c,
+                       struct base_err *err)
 {
     int member;
     int rc = find_member(state, c->host_id, &member, err);
@@ -349,8 +358,8 @@ static int may_leave(const struct ring_state *state, const struct ring_change *c
     return check_not_last_member(state, member, err);
 }
 
-static int may_change_address(const struct ring_state *state, const struct ring_change *c,
-                              struct base_err *err)
+static int check_address_change(const struct ring_state *state, const struct ring_change *c,
+                                struct base_err *err)
 {
     char text[37];
     int member;
@@ -358,7 +367,7 @@ static int may_change_address(const struct ring_state *state, const struct ring_
     if (rc == BASE_OK)
         rc = check_cluster_version(state, c, err);
     if (rc == BASE_OK)
-        rc = address_is_free(state, c->address, member, err);
+        rc = check_address_free(state, c->address, member, err);
     if (rc != BASE_OK)
         return rc;
     const struct ring_member *m = &state->members[member];
@@ -373,8 +382,8 @@ static int may_change_address(const struct ring_state *state, const struct ring_
     return BASE_OK;
 }
 
-static int may_record_repair(const struct ring_state *state, const struct ring_change *c,
-                             struct base_err *err)
+static int check_repair_record(const struct ring_state *state, const struct ring_change *c,
+                               struct base_err *err)
 {
     int member;
     int rc = find_member(state, c->host_id, &member, err);
@@ -385,8 +394,8 @@ static int may_record_repair(const struct ring_state *state, const struct ring_c
     return rc;
 }
 
-static int may_exclude(const struct ring_state *state, const struct ring_change *c,
-                       struct base_err *err)
+static int check_exclusion(const struct ring_state *state, const struct ring_change *c,
+                           struct base_err *err)
 {
     int member;
     int rc = find_member(state, c->host_id, &member, err);
@@ -399,16 +408,17 @@ static int may_exclude(const struct ring_state *state, const struct ring_change 
     if (state->members[member].state != RING_MEMBER_NORMAL)
         return base_err_set(err, BASE_E_INVALID,
                             "the member is joining or leaving; use removenode");
-    const char *need =
-        c->kind == RING_CHANGE_REBUILD ? NULL : ringi_exclusion_blocker(state, (uint16_t)member);
-    return need ? base_err_set(err, BASE_E_BUSY, "%s; restart it, or use removenode", need)
-                : BASE_OK;
+    const char *blocker = c->kind == RING_CHANGE_REBUILD
+                              ? NULL
+                              : ringi_find_exclusion_blocker(state, (uint16_t)member);
+    return blocker ? base_err_set(err, BASE_E_BUSY, "%s; restart it, or use removenode", blocker)
+                   : BASE_OK;
 }
 
 /* Checks that `other` is a voter, and that the member to replace it is NORMAL and not yet a
  * voter. */
-static int may_vote(const struct ring_state *state, const struct ring_change *c,
-                    struct base_err *err)
+static int check_voter_change(const struct ring_state *state, const struct ring_change *c,
+                              struct base_err *err)
 {
     int member, other;
     int rc = find_member(state, c->host_id, &member, err);
@@ -425,36 +435,36 @@ static int may_vote(const struct ring_state *state, const struct ring_change *c,
 }
 
 /* Checks that the change is well-formed and that its preconditions hold in `state`. */
-static int may_apply(const struct ring_state *state, const struct ring_change *c,
-                     struct base_err *err)
+static int check_preconditions(const struct ring_state *state, const struct ring_change *c,
+                               struct base_err *err)
 {
     int member;
-    const char *fault = is_kind(c->kind) ? change_fault(c) : "unknown change type";
-    if (fault)
-        return base_err_set(err, BASE_E_INVALID, "topology change: %s", fault);
+    const char *problem = is_valid_kind(c->kind) ? validate_change(c) : "unknown change type";
+    if (problem)
+        return base_err_set(err, BASE_E_INVALID, "topology change: %s", problem);
     switch (c->kind) {
     case RING_CHANGE_FORM:
-        return may_form(state, err);
+        return check_form(state, err);
     case RING_CHANGE_JOIN:
     case RING_CHANGE_REPLACE:
-        return may_join(state, c, err);
+        return check_join(state, c, err);
     case RING_CHANGE_LEAVE:
     case RING_CHANGE_REMOVE:
-        return may_leave(state, c, err);
+        return check_leave(state, c, err);
     case RING_CHANGE_ADDRESS:
-        return may_change_address(state, c, err);
+        return check_address_change(state, c, err);
     case RING_CHANGE_READY:
     case RING_CHANGE_FINALIZED:
         return find_member(state, c->host_id, &member, err);
     case RING_CHANGE_REPAIRED:
-        return may_record_repair(state, c, err);
+        return check_repair_record(state, c, err);
     case RING_CHANGE_VOTER:
-        return may_vote(state, c, err);
+        return check_voter_change(state, c, err);
     case RING_CHANGE_RECOVER:
-        return ringi_may_recover(state, c, err);
-    case RING_CHANGE_LEAVE_OUT:
+        return ringi_check_recovery(state, c, err);
+    case RING_CHANGE_EXCLUDE:
     case RING_CHANGE_REBUILD:
-        return may_exclude(state, c, err);
+        return check_exclusion(state, c, err);
     }
     return base_err_set(err, BASE_E_INVALID, "topology change: unknown change type");
 }
@@ -462,7 +472,7 @@ static int may_apply(const struct ring_state *state, const struct ring_change *c
 /* Building the new snapshot. */
 
 /* Returns the index at which the host id is, or would be inserted, among the members. */
-static size_t position(const struct ring_state *state, struct base_uuid host_id)
+static size_t find_insert_position(const struct ring_state *state, struct base_uuid host_id)
 {
     size_t at = 0;
     while (at < state->member_count &&
@@ -477,7 +487,7 @@ static int copy_members(const struct ring_state *state, const struct ring_member
                         struct ring_state *next, uint16_t *map)
 {
     size_t count = state->member_count + (new_member != NULL),
-           at = new_member ? position(state, new_member->host_id) : count;
+           at = new_member ? find_insert_position(state, new_member->host_id) : count;
     struct ring_member *members = base_arena_alloc(&next->arena, (count + 1) * sizeof *members);
     int rc = members ? BASE_OK : BASE_E_NOMEM;
     for (size_t i = 0, from = 0; i < count && rc == BASE_OK; i++) {
@@ -492,7 +502,7 @@ static int copy_members(const struct ring_state *state, const struct ring_member
 }
 
 /* Returns the members as a mutable array. This is safe because `next` is not shared yet. */
-static struct ring_member *members_of(struct ring_state *next)
+static struct ring_member *mutable_members(struct ring_state *next)
 {
     return (struct ring_member *)next->members;
 }
@@ -509,10 +519,10 @@ static void set_member_normal(struct ring_state *next, struct ring_member *m)
 
 /* Applies the change to the existing member that it concerns, which for REPLACE is the replaced
  * one. */
-static void edit_members(struct ring_state *next, const struct ring_change *c)
+static void apply_member_change(struct ring_state *next, const struct ring_change *c)
 {
     int at = ring_member_find(next, c->kind == RING_CHANGE_REPLACE ? c->other : c->host_id);
-    struct ring_member *m = &members_of(next)[at];
+    struct ring_member *m = &mutable_members(next)[at];
     BASE_ASSERT(at >= 0);
     if (c->kind == RING_CHANGE_LEAVE || c->kind == RING_CHANGE_REMOVE ||
         c->kind == RING_CHANGE_REPLACE) {
@@ -530,12 +540,12 @@ static void edit_members(struct ring_state *next, const struct ring_change *c)
         set_member_normal(next, m);
     } else if (c->kind == RING_CHANGE_ADDRESS) {
         m->address = c->address;
-        m->version = version_of(c);
+        m->version = host_version(c);
     } else if (c->kind == RING_CHANGE_REPAIRED && m->repaired_s < c->repaired_s) {
         m->repaired_s = c->repaired_s;
     } else if (c->kind == RING_CHANGE_VOTER) {
         m->voter = true;
-        members_of(next)[ring_member_find(next, c->other)].voter = false;
+        mutable_members(next)[ring_member_find(next, c->other)].voter = false;
     }
 }
 
@@ -566,7 +576,7 @@ static void mark_members(const struct ring_set *set, bool *marks)
 }
 
 /* Renumbers the members of `set` in place: index i becomes map[i]. */
-static void remap(const struct ring_set *set, const uint16_t *map)
+static void remap_set(const struct ring_set *set, const uint16_t *map)
 {
     uint16_t *members = (uint16_t *)set->members;
     for (uint16_t i = 0; i < set->count; i++)
@@ -575,19 +585,19 @@ static void remap(const struct ring_set *set, const uint16_t *map)
 
 /* Resets every member's repaired_s to the cluster's minimum after an ownership change, because a
  * different member may now be responsible for repairing a range. */
-static void reset_repair_times(const struct ringi_step *step)
+static void reset_repair_times(const struct ringi_transition *step)
 {
     struct ring_state *next = step->next;
     int64_t least = ring_repaired_s(step->before);
     for (size_t i = 0; i < next->member_count; i++)
-        if (step->places_change || next->fence == next->epoch)
-            members_of(next)[i].repaired_s = least;
+        if (step->may_change_placement || next->fence == next->epoch)
+            mutable_members(next)[i].repaired_s = least;
 }
 
 /* Drops the `gone` members that are not part of any pending range, and renumbers the others. */
 static void drop_members(struct ring_state *next, const bool *involved, uint16_t *map)
 {
-    struct ring_member *members = members_of(next);
+    struct ring_member *members = mutable_members(next);
     size_t count = 0;
     for (size_t i = 0; i < next->member_count; i++) {
         map[i] = (uint16_t)count;
@@ -603,9 +613,9 @@ static void drop_members(struct ring_state *next, const bool *involved, uint16_t
     for (size_t g = 0; g < next->moves_count; g++)
         for (size_t i = 0; i < next->moves[g].count; i++) {
             const struct ring_move *move = &next->moves[g].moves[i];
-            remap(&move->from, map);
-            remap(&move->to, map);
-            remap(&move->lacking, map);
+            remap_set(&move->from, map);
+            remap_set(&move->to, map);
+            remap_set(&move->lacking, map);
         }
 }
 
@@ -613,7 +623,7 @@ static void drop_members(struct ring_state *next, const bool *involved, uint16_t
  * with the fewest, then the lowest host id. */
 static void choose_voters(struct ring_state *next)
 {
-    struct ring_member *members = members_of(next);
+    struct ring_member *members = mutable_members(next);
     for (size_t voters = ring_voter_count(next); voters < RING_VOTERS_MAX; voters++) {
         struct ring_member *best = NULL;
         unsigned best_score = UINT_MAX;
@@ -640,7 +650,7 @@ static void choose_voters(struct ring_state *next)
 /* Promotes JOINING members that lack no data, drops departed members, and adds voters. */
 static int update_member_states(struct ring_state *next)
 {
-    struct ring_member *members = members_of(next);
+    struct ring_member *members = mutable_members(next);
     size_t count = next->member_count;
     bool *involved = calloc(count + 1, sizeof *involved), *lacks = calloc(count + 1, sizeof *lacks);
     uint16_t *map = malloc((count + 1) * sizeof *map);
@@ -667,7 +677,7 @@ static int update_member_states(struct ring_state *next)
 
 /* Builds the members, ring and pending ranges of step->next. `new_member` is added unless it is
  * NULL. Fills `map` with the new index of each old member. */
-static int fill_snapshot(struct ringi_step *step, const struct ring_member *new_member,
+static int fill_snapshot(struct ringi_transition *step, const struct ring_member *new_member,
                          uint16_t *map)
 {
     const struct ring_state *state = step->before;
@@ -678,17 +688,18 @@ static int fill_snapshot(struct ringi_step *step, const struct ring_member *new_
     bool distinct = true;
     int rc = copy_members(state, new_member, next, map);
     if (rc == BASE_OK && c && (!new_member || c->kind == RING_CHANGE_REPLACE))
-        edit_members(next, c);
+        apply_member_change(next, c);
     if (rc == BASE_OK && c && c->kind == RING_CHANGE_ADDRESS)
         rc = base_arena_copy(&next->arena, c->address,
-                             &members_of(next)[ring_member_find(next, c->host_id)].address);
+                             &mutable_members(next)[ring_member_find(next, c->host_id)].address);
     if (rc == BASE_OK)
-        rc = step->places_change ? ringi_ring_make(next, &distinct) : copy_ring(state, map, next);
+        rc = step->may_change_placement ? ringi_build_ring(next, &distinct)
+                                        : copy_ring(state, map, next);
     if (rc == BASE_OK && name.len)
         rc = base_arena_copy(&next->arena, name, &next->cluster_name);
-    BASE_ASSERT(distinct); /* checked by may_join() */
+    BASE_ASSERT(distinct); /* checked by check_join() */
     if (rc == BASE_OK)
-        rc = ringi_moves_make(step);
+        rc = ringi_compute_moves(step);
     if (rc != BASE_OK)
         return rc;
     reset_repair_times(step);
@@ -696,7 +707,7 @@ static int fill_snapshot(struct ringi_step *step, const struct ring_member *new_
 }
 
 /* Sets *out to the snapshot at `epoch` that results from `step`, with one reference. */
-static int make_snapshot(struct ringi_step *step, const struct ring_member *new_member,
+static int make_snapshot(struct ringi_transition *step, const struct ring_member *new_member,
                          uint64_t epoch, struct ring_state **out, struct base_err *err)
 {
     const struct ring_change *c = step->change;
@@ -714,7 +725,7 @@ static int make_snapshot(struct ringi_step *step, const struct ring_member *new_
     free(map);
     if (rc != BASE_OK) {
         ring_state_release(next);
-        return base_err_set(err, rc, "topology change: %s", base_err_words(rc));
+        return base_err_set(err, rc, "topology change: %s", base_err_describe(rc));
     }
     *out = next;
     return BASE_OK;
@@ -725,13 +736,13 @@ int ring_state_apply(const struct ring_state *state, const struct ring_change *c
                      struct base_err *err)
 {
     *out = NULL;
-    int rc = may_apply(state, c, err);
+    int rc = check_preconditions(state, c, err);
     if (rc != BASE_OK)
         return rc;
     if (c->kind == RING_CHANGE_RECOVER)
-        return ringi_recover(state, c, schema, out, err);
-    unsigned parts = parts_of[c->kind];
-    bool enters = parts & PLACE && c->kind != RING_CHANGE_ADDRESS;
+        return ringi_apply_recovery(state, c, schema, out, err);
+    unsigned field_mask = fields_by_kind[c->kind];
+    bool adds_member = field_mask & HAS_LOCATION && c->kind != RING_CHANGE_ADDRESS;
     struct ring_member new_member = {
         .host_id = c->host_id,
         .state = c->kind == RING_CHANGE_FORM ? RING_MEMBER_NORMAL : RING_MEMBER_JOINING,
@@ -740,29 +751,30 @@ int ring_state_apply(const struct ring_state *state, const struct ring_change *c
         .rack = c->rack,
         .tokens = c->tokens,
         .token_count = (uint32_t)c->token_count,
-        .version = version_of(c),
+        .version = host_version(c),
     };
     if (c->kind == RING_CHANGE_REPLACE) {
         const struct ring_member *other = &state->members[ring_member_find(state, c->other)];
         new_member.tokens = other->tokens;
         new_member.token_count = other->token_count;
     }
-    struct ringi_step step = {
+    struct ringi_transition step = {
         .before = state,
         .change = c,
         .schema_before = schema,
         .schema_after = schema,
-        .places_change = !(parts & (SPANS | REPAIR)) && c->kind != RING_CHANGE_ADDRESS &&
-                         c->kind != RING_CHANGE_VOTER,
+        .may_change_placement = !(field_mask & (HAS_SPANS | HAS_REPAIR)) &&
+                                c->kind != RING_CHANGE_ADDRESS && c->kind != RING_CHANGE_VOTER,
     };
-    return make_snapshot(&step, enters ? &new_member : NULL, epoch, out, err);
+    return make_snapshot(&step, adds_member ? &new_member : NULL, epoch, out, err);
 }
 
 int ring_state_advance(const struct ring_state *state, uint64_t epoch,
                        const struct base_schema *before, const struct base_schema *after,
                        struct ring_state **out, struct base_err *err)
 {
-    struct ringi_step step = {.before = state, .schema_before = before, .schema_after = after};
+    struct ringi_transition step = {
+        .before = state, .schema_before = before, .schema_after = after};
     *out = NULL;
     return make_snapshot(&step, NULL, epoch, out, err);
 }

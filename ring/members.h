@@ -42,7 +42,7 @@ struct ring_member {
     bool gone;
     bool voter; /* an acceptor for the next metadata log entry */
     /* Set on a JOINING member that was excluded from repair while it was down, so that the others
-     * could purge tombstones without it (RING_CHANGE_LEAVE_OUT). At each start, its data in the
+     * could purge tombstones without it (RING_CHANGE_EXCLUDE). At each start, its data in the
      * ranges that it still has to stream counts as stale. */
     bool excluded;
     struct base_slice address; /* HOST:PORT of its HTTP listener */
@@ -91,19 +91,19 @@ void ring_state_release(struct ring_state *state);
 /* Returns the index of the member with this host id, or -1. */
 int ring_member_find(const struct ring_state *state, struct base_uuid host_id);
 /* Returns the index of the member that a user names by host id, HOST:PORT or HOST, or -1. */
-int ring_member_named(const struct ring_state *state, const char *name);
+int ring_member_find_by_name(const struct ring_state *state, const char *name);
 /* Returns the index of the member at `address`, preferring one that is not LEAVING, or -1. */
 int ring_member_find_address(const struct ring_state *state, struct base_slice address);
 /* Returns true for HOST:PORT in at most RING_ADDRESS_LEN_MAX printable ASCII characters. */
 bool ring_address_is_valid(struct base_slice address);
 /* Formats the placeholder address for a member whose real address another member has taken:
  * HOST_ID.invalid:7000, which never resolves (RFC 2606). Returns it as a slice of `text`. */
-struct base_slice ring_address_unknown(struct base_uuid host_id,
-                                       char text[RING_ADDRESS_LEN_MAX + 1]);
-/* Returns true for a placeholder from ring_address_unknown(). */
-bool ring_address_is_unknown(struct base_slice address);
+struct base_slice ring_address_make_placeholder(struct base_uuid host_id,
+                                                char text[RING_ADDRESS_LEN_MAX + 1]);
+/* Returns true for a placeholder from ring_address_make_placeholder(). */
+bool ring_address_is_placeholder(struct base_slice address);
 /* Returns the hash of log entry `epoch`, or 0 if the history does not include it. */
-static inline uint32_t ring_entry_hash(const struct ring_state *state, uint64_t epoch)
+static inline uint32_t ring_history_get_hash(const struct ring_state *state, uint64_t epoch)
 {
     return epoch <= state->epoch && state->epoch - epoch < state->history_count
                ? state->history[state->history_count - 1 - (state->epoch - epoch)]
@@ -120,7 +120,7 @@ BASE_MUST int ring_history_extend(const struct ring_state *before, struct base_s
 size_t ring_voter_count(const struct ring_state *state);
 /* Returns the cluster version: the lowest version of any member that is not `gone`, or 0 if there
  * are no members. It never decreases, because nodes with a lower version are not admitted. */
-unsigned ring_version(const struct ring_state *state);
+unsigned ring_cluster_version(const struct ring_state *state);
 /* Returns the time, in seconds, before which all replicas have all tombstones, so that replicated
  * keyspaces may purge them. This is the lowest repaired_s of the members that own tokens and are
  * not excluded from repair. 0 means that no tombstone may be purged. */
@@ -166,13 +166,15 @@ struct ring_moves {                     /* the moves shared by a group of keyspa
     size_t count;
 };
 /* Returns the pending ranges of the keyspace, or NULL if it has none. */
-const struct ring_moves *ring_moves_of(const struct ring_state *state, struct base_slice keyspace);
+const struct ring_moves *ring_find_keyspace_moves(const struct ring_state *state,
+                                                  struct base_slice keyspace);
 /* Returns the index of the single replica from which `member` can stream the range: the only old
  * replica, or the one that `member` replaces in its data centre while all others stay. Returns -1
  * if `member` must stream from a quorum of `from` in each data centre. (If two new replicas both
  * streamed from one departing replica, rows that only the other departing replica had would be
  * lost.) */
-int ring_move_source(const struct ring_state *state, const struct ring_move *move, uint16_t member);
+int ring_move_find_source(const struct ring_state *state, const struct ring_move *move,
+                          uint16_t member);
 /* Returns true if all pending ranges, if any, only wait for members that are excluded from repair.
  * A completed repair is recorded only in this state. */
 bool ring_is_stable(const struct ring_state *state);
@@ -219,8 +221,8 @@ enum ring_change_kind {
     /* Excludes a down member from repair, so that the others can purge tombstones without it. It
      * keeps its tokens and streams all its data again when it returns. Rejected with BUSY if it
      * shares ranges with another excluded member, or is the only source of a pending range. */
-    RING_CHANGE_LEAVE_OUT = 14,
-    /* Like RING_CHANGE_LEAVE_OUT, but proposed by the member itself because its data is too old to
+    RING_CHANGE_EXCLUDE = 14,
+    /* Like RING_CHANGE_EXCLUDE, but proposed by the member itself because its data is too old to
      * be served. It is accepted even if another replica of the same ranges is excluded, since their
      * data is unusable. */
     RING_CHANGE_REBUILD = 15,
@@ -262,11 +264,11 @@ static inline uint64_t ring_group(uint64_t epoch)
 }
 /* Returns the first epoch of the group after that of `epoch`. The second argument is any random
  * number and selects the branch. */
-static inline uint64_t ring_group_next(uint64_t epoch, uint64_t chance)
+static inline uint64_t ring_group_next(uint64_t epoch, uint64_t random_value)
 {
     const uint64_t branches = (UINT64_C(1) << (RING_GROUP_SHIFT - RING_BRANCH_SHIFT)) - 1;
     return ((ring_group(epoch) + 1) << RING_GROUP_SHIFT) |
-           ((chance % branches + 1) << RING_BRANCH_SHIFT);
+           ((random_value % branches + 1) << RING_BRANCH_SHIFT);
 }
 #define RING_SPANS_MAX (1u << 20)
 /* Appends the encoded change to `out`, which keeps its length on failure. */
@@ -368,14 +370,15 @@ static inline int64_t ring_gc_before(int64_t repaired_s, int32_t gc_grace_s, int
 /* Fills `bounds` with the token ranges for which the member receives writes, as ascending (after,
  * upto] pairs with neighbours merged. `bounds` must hold 2 * range_count values. Returns the number
  * of pairs. */
-size_t ring_placement_written(const struct ring_placement *placement, struct base_uuid host_id,
-                              int64_t *bounds);
-/* Like ring_placement_written(), for the ranges that the member serves reads for. These exclude
+size_t ring_placement_get_write_ranges(const struct ring_placement *placement,
+                                       struct base_uuid host_id, int64_t *bounds);
+/* Like ring_placement_get_write_ranges(), for the ranges that the member serves reads for. These exclude
  * pending ranges whose data is still being streamed to it. */
-size_t ring_placement_read(const struct ring_placement *placement, struct base_uuid host_id,
-                           int64_t *bounds);
+size_t ring_placement_get_read_ranges(const struct ring_placement *placement,
+                                      struct base_uuid host_id, int64_t *bounds);
 /* Returns the fraction of the ring, from 0 to 1, for which the member is a read replica (nodetool's
  * "Owns (effective)"). The sum over all members is the number of replicas. */
-double ring_placement_owns(const struct ring_placement *placement, struct base_uuid host_id);
+double ring_placement_get_ownership(const struct ring_placement *placement,
+                                    struct base_uuid host_id);
 
 #endif

@@ -28,7 +28,8 @@
 /* Invariant 5 applies only once all members support this version, to preserve invariant 4. */
 #define VERSION_WITH_HANDOVER 3u
 
-const struct ring_moves *ring_moves_of(const struct ring_state *state, struct base_slice keyspace)
+const struct ring_moves *ring_find_keyspace_moves(const struct ring_state *state,
+                                                  struct base_slice keyspace)
 {
     for (size_t i = 0; i < state->moves_count; i++)
         for (size_t k = 0; k < state->moves[i].keyspace_count; k++)
@@ -59,7 +60,7 @@ static bool same_order(const struct ring_set *a, const struct ring_set *b)
 }
 
 /* Returns the only member of `set` that is not in `others`, or -1 if there are none or several. */
-static int only_in(const struct ring_set *set, const struct ring_set *others)
+static int find_sole_difference(const struct ring_set *set, const struct ring_set *others)
 {
     int found = -1;
     for (uint16_t i = 0; i < set->count; i++) {
@@ -72,28 +73,30 @@ static int only_in(const struct ring_set *set, const struct ring_set *others)
     return found;
 }
 
-int ring_move_source(const struct ring_state *state, const struct ring_move *move, uint16_t member)
+int ring_move_find_source(const struct ring_state *state, const struct ring_move *move,
+                          uint16_t member)
 {
     if (move->from.count == 1) /* the only replica has all the data */
         return move->from.members[0];
-    int leaves = only_in(&move->from, &move->to), comes = only_in(&move->to, &move->from);
-    return leaves >= 0 && comes == member &&
-                   base_slice_equal(state->members[leaves].dc, state->members[member].dc)
-               ? leaves
+    int departing = find_sole_difference(&move->from, &move->to),
+        arriving = find_sole_difference(&move->to, &move->from);
+    return departing >= 0 && arriving == member &&
+                   base_slice_equal(state->members[departing].dc, state->members[member].dc)
+               ? departing
                : -1;
 }
 
-const char *ringi_exclusion_blocker(const struct ring_state *state, uint16_t member)
+const char *ringi_find_exclusion_blocker(const struct ring_state *state, uint16_t member)
 {
     for (size_t g = 0; g < state->moves_count; g++)
         for (size_t i = 0; i < state->moves[g].count; i++) {
             const struct ring_move *move = &state->moves[g].moves[i];
-            bool mine = ring_set_has(&move->from, member);
-            if (mine && move->from.count == 1 && move->lacking.count)
+            bool is_source = ring_set_has(&move->from, member);
+            if (is_source && move->from.count == 1 && move->lacking.count)
                 return "the member is the only source of rows that are still being streamed";
             for (uint16_t k = 0; k < move->lacking.count; k++)
                 if (state->members[move->lacking.members[k]].excluded &&
-                    (mine || ring_set_has(&move->to, member)))
+                    (is_source || ring_set_has(&move->to, member)))
                     return "the member shares ranges with another excluded member, so too few "
                            "replicas would remain";
         }
@@ -128,7 +131,7 @@ bool ring_is_data_stale(const struct ring_state *before, const struct ring_state
 {
     int member = ring_member_find(after, host_id),
         was = before ? ring_member_find(before, host_id) : -1;
-    const struct ring_moves *moves = ring_moves_of(after, keyspace);
+    const struct ring_moves *moves = ring_find_keyspace_moves(after, keyspace);
     bool lacks = false;
     if (before && before->member_count && was < 0 && member >= 0)
         return true; /* a joining node; a cluster's first member keeps its data */
@@ -141,28 +144,28 @@ bool ring_is_data_stale(const struct ring_state *before, const struct ring_state
 }
 
 /* A replica set under construction, with its own storage. */
-struct draft {
+struct set_builder {
     struct ring_set set;
     uint16_t *members;
 };
 
-static void draft_clear(struct draft *d)
+static void set_clear(struct set_builder *d)
 {
     d->set = (struct ring_set){d->members, 0};
 }
 
-static void draft_put(struct draft *d, uint16_t member)
+static void set_add(struct set_builder *d, uint16_t member)
 {
     d->members[d->set.count++] = member;
 }
 
-static void draft_copy(struct draft *d, const struct ring_set *from)
+static void set_assign(struct set_builder *d, const struct ring_set *from)
 {
     memmove(d->members, from->members, from->count * sizeof *d->members);
     d->set = (struct ring_set){d->members, from->count};
 }
 
-static void draft_remove(struct draft *d, uint16_t member)
+static void set_remove(struct set_builder *d, uint16_t member)
 {
     uint16_t n = 0;
     for (uint16_t i = 0; i < d->set.count; i++)
@@ -173,70 +176,72 @@ static void draft_remove(struct draft *d, uint16_t member)
 
 /* The moves computed for one keyspace. */
 
-struct made {
+struct keyspace_moves {
     struct ring_move *moves;
     size_t count, cap;
-    bool fences;    /* a read set or write set has changed */
-    size_t same_as; /* index of the first keyspace with the same moves */
+    bool changes_replicas; /* a read set or write set has changed */
+    size_t same_as;        /* index of the first keyspace with the same moves */
 };
 
 /* The working state for computing the moves of one transition between snapshots. */
-struct maker {
-    const struct ringi_step *step;
+struct move_builder {
+    const struct ringi_transition *step;
     /* Indexes of the change's host, the member that is permanently removed, and the member that is
      * excluded from repair. Each is UINT16_MAX if there is none. */
-    uint16_t subject, gone, excluded;
-    struct draft from, to, lacking; /* the move of the current range */
-    struct draft were;              /* `to` before its lacking members were removed */
-    struct draft reads, writes;     /* read and write sets before the change */
-    bool per_dc;                    /* the keyspace has, or had, a factor for each data centre */
-    struct made *made;              /* receives the moves of the current keyspace */
+    uint16_t subject, removed, excluded;
+    struct set_builder from, to, lacking; /* the move of the current range */
+    struct set_builder previous_to;       /* `to` before its lacking members were removed */
+    struct set_builder old_read_set, old_write_set; /* read and write sets before the change */
+    bool per_dc; /* the keyspace has, or had, a factor for each data centre */
+    struct keyspace_moves *keyspace_moves; /* receives the moves of the current keyspace */
 };
 
-static int maker_init(struct maker *m, const struct ringi_step *step)
+static int move_builder_init(struct move_builder *m, const struct ringi_transition *step)
 {
-    struct draft *const drafts[] = {&m->from, &m->to, &m->lacking, &m->were, &m->reads, &m->writes};
+    struct set_builder *const builders[] = {&m->from,        &m->to,           &m->lacking,
+                                            &m->previous_to, &m->old_read_set, &m->old_write_set};
     const size_t cap = 2 * step->next->member_count + 1;
-    uint16_t *memory = malloc(BASE_COUNT(drafts) * cap * sizeof *memory);
-    *m = (struct maker){
-        .step = step, .subject = UINT16_MAX, .gone = UINT16_MAX, .excluded = UINT16_MAX};
+    uint16_t *memory = malloc(BASE_COUNT(builders) * cap * sizeof *memory);
+    *m = (struct move_builder){
+        .step = step, .subject = UINT16_MAX, .removed = UINT16_MAX, .excluded = UINT16_MAX};
     if (!memory)
         return BASE_E_NOMEM;
-    for (size_t i = 0; i < BASE_COUNT(drafts); i++)
-        drafts[i]->members = memory + i * cap;
+    for (size_t i = 0; i < BASE_COUNT(builders); i++)
+        builders[i]->members = memory + i * cap;
     if (step->change) {
         int at = ring_member_find(step->next, step->change->host_id);
         m->subject = at < 0 ? UINT16_MAX : (uint16_t)at;
         if (step->change->kind == RING_CHANGE_REMOVE)
-            m->gone = m->subject;
+            m->removed = m->subject;
         else if (step->change->kind == RING_CHANGE_REPLACE)
-            m->gone = (uint16_t)ring_member_find(step->next, step->change->other);
+            m->removed = (uint16_t)ring_member_find(step->next, step->change->other);
         else if (ringi_is_exclusion(step->change->kind))
             m->excluded = m->subject;
     }
     return BASE_OK;
 }
 
-static void maker_fini(struct maker *m)
+static void move_builder_fini(struct move_builder *m)
 {
     free(m->from.members);
 }
 
 /* Translates a set of the old snapshot to the new member indexes, omitting the removed member. */
-static void draft_map(const struct maker *m, struct draft *d, const struct ring_set *old)
+static void set_assign_mapped(const struct move_builder *m, struct set_builder *d,
+                              const struct ring_set *old)
 {
-    draft_clear(d);
+    set_clear(d);
     for (uint16_t i = 0; i < old->count; i++) {
         uint16_t member = m->step->map[old->members[i]];
-        if (member != m->gone)
-            draft_put(d, member);
+        if (member != m->removed)
+            set_add(d, member);
     }
 }
 
 /* Returns the number of members of `set` in the data centre `dc`, or in all of them if it is
  * NULL. */
-static unsigned count_in(const struct ring_state *state, const struct ring_set *set,
-                         const struct base_slice *dc)
+static unsigned count_in_dc(const struct ring_state *state, const struct ring_set *set,
+                            const struct base_slice *dc)
 {
     unsigned n = 0;
     for (uint16_t i = 0; i < set->count; i++)
@@ -251,19 +256,19 @@ static bool may_miss_quorum_write(const struct ring_state *state, const struct r
 {
     const struct base_slice *dc = &state->members[member].dc;
     return to->count / 2 < from->count / 2 ||
-           count_in(state, to, dc) / 2 < count_in(state, from, dc) / 2;
+           count_in_dc(state, to, dc) / 2 < count_in_dc(state, from, dc) / 2;
 }
 
 /* Returns true if the range loses replicas without a successor (invariant 5): there will be fewer
  * replicas, or a data centre will have none. */
-static bool needs_handover(const struct maker *m, const struct ring_set *target)
+static bool needs_handover(const struct move_builder *m, const struct ring_set *target)
 {
     const struct ring_state *state = m->step->next;
     const struct ring_set *from = &m->from.set;
     bool shrinks = target->count < from->count;
     for (uint16_t i = 0; m->per_dc && !shrinks && i < from->count; i++)
-        shrinks = count_in(state, target, &state->members[from->members[i]].dc) == 0;
-    return shrinks && ring_version(m->step->before) >= VERSION_WITH_HANDOVER;
+        shrinks = count_in_dc(state, target, &state->members[from->members[i]].dc) == 0;
+    return shrinks && ring_cluster_version(m->step->before) >= VERSION_WITH_HANDOVER;
 }
 
 /* Sets m->lacking to the members of `target` that must stream the range. `retargets` is true if a
@@ -273,98 +278,100 @@ static bool needs_handover(const struct maker *m, const struct ring_set *target)
  * none. Within each group, at most a minority missed any write, but the two minorities combined
  * could form a majority of `target`. So if `target` has members that are only in the first group
  * and members that are only in the second, the less numerous kind streams. */
-static void find_lacking(struct maker *m, const struct ring_set *target, bool retargets)
+static void find_lacking(struct move_builder *m, const struct ring_set *target, bool retargets)
 {
     const struct ring_state *state = m->step->next;
-    unsigned returning = 0, ready = 0;
-    draft_copy(&m->were, &m->to.set);
+    unsigned only_in_from = 0, only_in_to = 0;
+    set_assign(&m->previous_to, &m->to.set);
     for (uint16_t i = 0; i < m->lacking.set.count; i++)
-        draft_remove(&m->to, m->lacking.members[i]);
+        set_remove(&m->to, m->lacking.members[i]);
     for (uint16_t i = 0; i < target->count; i++) {
         bool before = ring_set_has(&m->from.set, target->members[i]),
              after = ring_set_has(&m->to.set, target->members[i]);
-        returning += retargets && before && !after;
-        ready += !before && after;
+        only_in_from += retargets && before && !after;
+        only_in_to += !before && after;
     }
-    bool by_from = ready < returning, all_copy = needs_handover(m, target);
-    draft_clear(&m->lacking);
+    bool trusts_from = only_in_to < only_in_from, all_must_stream = needs_handover(m, target);
+    set_clear(&m->lacking);
     for (uint16_t i = 0; i < target->count; i++) {
         uint16_t member = target->members[i];
         bool before = ring_set_has(&m->from.set, member), after = ring_set_has(&m->to.set, member),
-             has_rows = ready == 0 || by_from ? before : after;
-        if (all_copy || !has_rows || may_miss_quorum_write(state, &m->from.set, target, member) ||
-            (ready && !by_from && may_miss_quorum_write(state, &m->were.set, target, member)))
-            draft_put(&m->lacking, member);
+             has_rows = only_in_to == 0 || trusts_from ? before : after;
+        if (all_must_stream || !has_rows ||
+            may_miss_quorum_write(state, &m->from.set, target, member) ||
+            (only_in_to && !trusts_from &&
+             may_miss_quorum_write(state, &m->previous_to.set, target, member)))
+            set_add(&m->lacking, member);
     }
 }
 
 /* Removes the excluded member from `from` and marks it as lacking data. This is safe because it was
  * only one member of any write's majority. A sole replica keeps its data. */
-static void exclude_member(struct maker *m)
+static void exclude_member(struct move_builder *m)
 {
     if (m->from.set.count > 1)
-        draft_remove(&m->from, m->excluded);
+        set_remove(&m->from, m->excluded);
     if (ring_set_has(&m->to.set, m->excluded) && !ring_set_has(&m->from.set, m->excluded) &&
         !ring_set_has(&m->lacking.set, m->excluded))
-        draft_put(&m->lacking, m->excluded);
+        set_add(&m->lacking, m->excluded);
 }
 
 /* Computes the next move of a range into m->from, m->to and m->lacking. Returns false if the range
  * has no move. `kind` is the kind of the change if one of its spans covers the range, or else 0. */
-static bool compute_range_move(struct maker *m, const struct ring_range *old,
+static bool compute_range_move(struct move_builder *m, const struct ring_range *old,
                                const struct ring_set *target, enum ring_change_kind kind)
 {
     const struct ring_move *move = old->move;
-    draft_map(m, &m->from, move ? &move->from : &old->read);
-    draft_clear(&m->to);
-    draft_clear(&m->lacking);
+    set_assign_mapped(m, &m->from, move ? &move->from : &old->read);
+    set_clear(&m->to);
+    set_clear(&m->lacking);
     if (move) {
-        draft_map(m, &m->to, &move->to);
-        draft_map(m, &m->lacking, &move->lacking);
+        set_assign_mapped(m, &m->to, &move->to);
+        set_assign_mapped(m, &m->lacking, &move->lacking);
     }
     if (m->excluded != UINT16_MAX)
         exclude_member(m);
     if (kind == RING_CHANGE_READY)
-        draft_remove(&m->lacking, m->subject);
+        set_remove(&m->lacking, m->subject);
     bool finalizes = move && m->lacking.set.count == 0 && m->to.set.count > 0 &&
                      (move->lacking.count == 0 || kind == RING_CHANGE_READY),
          is_finalized = finalizes && kind == RING_CHANGE_FINALIZED && move->lacking.count == 0;
     if (finalizes && !is_finalized && m->from.set.count && !same_set(&m->from.set, &m->to.set))
         return true; /* awaits FINALIZED, which is unnecessary without old replicas */
     if (finalizes) {
-        draft_copy(&m->from, &m->to.set);
+        set_assign(&m->from, &m->to.set);
         move = NULL;
     }
     if (m->from.set.count == 0)
         return false;         /* invariant 2 */
     if (target->count == 0) { /* invariant 3 */
-        draft_copy(&m->to, &m->from.set);
-        draft_clear(&m->lacking);
+        set_assign(&m->to, &m->from.set);
+        set_clear(&m->lacking);
         return true;
     }
     if (move && same_set(&m->to.set, target))
         return true;
     find_lacking(m, target, move != NULL);
-    draft_copy(&m->to, target);
+    set_assign(&m->to, target);
     return !same_set(&m->from.set, target);
 }
 
 /* Returns true if the change alters the range's read set or write set. `moves` is true if the range
  * now has the move in `m`, and false if its replicas are simply `target`. */
-static bool is_fenced(struct maker *m, const struct ring_range *old, const struct ring_set *target,
-                      bool moves)
+static bool changes_replica_sets(struct move_builder *m, const struct ring_range *old,
+                                 const struct ring_set *target, bool moves)
 {
-    draft_map(m, &m->reads, &old->read);
-    draft_map(m, &m->writes, &old->write);
+    set_assign_mapped(m, &m->old_read_set, &old->read);
+    set_assign_mapped(m, &m->old_write_set, &old->write);
     if (!moves)
-        return !same_set(&m->reads.set, target) || !same_set(&m->writes.set, target);
+        return !same_set(&m->old_read_set.set, target) || !same_set(&m->old_write_set.set, target);
     const struct ring_set *read = m->lacking.set.count ? &m->from.set : &m->to.set;
-    if (!same_set(&m->reads.set, read) || !is_subset(&m->from.set, &m->writes.set) ||
-        !is_subset(&m->to.set, &m->writes.set))
+    if (!same_set(&m->old_read_set.set, read) || !is_subset(&m->from.set, &m->old_write_set.set) ||
+        !is_subset(&m->to.set, &m->old_write_set.set))
         return true;
-    for (uint16_t i = 0; i < m->writes.set.count; i++)
-        if (!ring_set_has(&m->from.set, m->writes.members[i]) &&
-            !ring_set_has(&m->to.set, m->writes.members[i]))
+    for (uint16_t i = 0; i < m->old_write_set.set.count; i++)
+        if (!ring_set_has(&m->from.set, m->old_write_set.members[i]) &&
+            !ring_set_has(&m->to.set, m->old_write_set.members[i]))
             return true;
     return false;
 }
@@ -380,10 +387,11 @@ static int copy_set(struct base_arena *arena, const struct ring_set *set, struct
 }
 
 /* Appends the move in `m` for (after, upto], merging it into an equal, adjacent previous move. */
-static int put_move(struct maker *m, int64_t after, int64_t upto, uint64_t since)
+static int append_move(struct move_builder *m, int64_t after, int64_t upto, uint64_t since)
 {
-    struct made *made = m->made;
-    struct ring_move *last = made->count ? &made->moves[made->count - 1] : NULL;
+    struct keyspace_moves *keyspace_moves = m->keyspace_moves;
+    struct ring_move *last =
+        keyspace_moves->count ? &keyspace_moves->moves[keyspace_moves->count - 1] : NULL;
     struct base_arena *arena = &m->step->next->arena;
     if (last && last->upto == after && last->since == since &&
         same_order(&last->from, &m->from.set) && same_order(&last->to, &m->to.set) &&
@@ -391,24 +399,24 @@ static int put_move(struct maker *m, int64_t after, int64_t upto, uint64_t since
         last->upto = upto;
         return BASE_OK;
     }
-    int rc =
-        base_array_reserve((void **)&made->moves, &made->cap, made->count + 1, sizeof *made->moves);
+    int rc = base_array_reserve((void **)&keyspace_moves->moves, &keyspace_moves->cap,
+                                keyspace_moves->count + 1, sizeof *keyspace_moves->moves);
     if (rc != BASE_OK)
         return rc;
-    struct ring_move *move = &made->moves[made->count];
+    struct ring_move *move = &keyspace_moves->moves[keyspace_moves->count];
     *move = (struct ring_move){.after = after, .upto = upto, .since = since};
     rc = copy_set(arena, &m->from.set, &move->from);
     if (rc == BASE_OK)
         rc = copy_set(arena, &m->to.set, &move->to);
     if (rc == BASE_OK)
         rc = copy_set(arena, &m->lacking.set, &move->lacking);
-    made->count += rc == BASE_OK;
+    keyspace_moves->count += rc == BASE_OK;
     return rc;
 }
 
 /* Computes a keyspace's moves range by range. The ring is split at the boundaries of both
  * placements and of the change's spans. */
-static int compute_moves(struct maker *m, const struct ring_placement *old,
+static int compute_moves(struct move_builder *m, const struct ring_placement *old,
                          const struct ring_placement *new, const struct ring_span *spans,
                          size_t span_count)
 {
@@ -420,17 +428,18 @@ static int compute_moves(struct maker *m, const struct ring_placement *old,
         int64_t upto = was->upto < is->upto ? was->upto : is->upto;
         while (s < span_count && spans[s].upto <= after)
             s++;
-        bool named = s < span_count && spans[s].after <= after;
-        if (named && spans[s].upto < upto)
+        bool in_span = s < span_count && spans[s].after <= after;
+        if (in_span && spans[s].upto < upto)
             upto = spans[s].upto;
-        else if (!named && s < span_count && spans[s].after < upto)
+        else if (!in_span && s < span_count && spans[s].after < upto)
             upto = spans[s].after;
-        bool moves = compute_range_move(m, was, &is->read, named ? m->step->change->kind : 0);
-        bool fences = is_fenced(m, was, &is->read, moves);
-        m->made->fences |= fences;
+        bool moves = compute_range_move(m, was, &is->read, in_span ? m->step->change->kind : 0);
+        bool changes_replicas = changes_replica_sets(m, was, &is->read, moves);
+        m->keyspace_moves->changes_replicas |= changes_replicas;
         if (moves)
-            rc = put_move(m, after, upto,
-                          fences || !was->move ? m->step->next->epoch : was->move->since);
+            rc = append_move(m, after, upto,
+                             changes_replicas || !was->move ? m->step->next->epoch
+                                                            : was->move->since);
         after = upto;
         i += was->upto == upto;
         k += is->upto == upto;
@@ -439,9 +448,9 @@ static int compute_moves(struct maker *m, const struct ring_placement *old,
 }
 
 /* Computes one keyspace's moves from its placements before and after the change. */
-static int move_keyspace(struct maker *m, const struct base_keyspace *before,
-                         const struct base_keyspace *after, const struct ring_span *spans,
-                         size_t span_count)
+static int compute_keyspace_moves(struct move_builder *m, const struct base_keyspace *before,
+                                  const struct base_keyspace *after, const struct ring_span *spans,
+                                  size_t span_count)
 {
     static const struct base_uuid zero_id;
     struct ring_placement *old, *new;
@@ -460,21 +469,21 @@ static int move_keyspace(struct maker *m, const struct base_keyspace *before,
 }
 
 /* Copies a keyspace's moves unchanged, except for the member indexes. */
-static int copy_moves(struct maker *m, const struct ring_moves *old)
+static int copy_moves(struct move_builder *m, const struct ring_moves *old)
 {
     int rc = BASE_OK;
     for (size_t i = 0; rc == BASE_OK && old && i < old->count; i++) {
-        draft_map(m, &m->from, &old->moves[i].from);
-        draft_map(m, &m->to, &old->moves[i].to);
-        draft_map(m, &m->lacking, &old->moves[i].lacking);
-        rc = put_move(m, old->moves[i].after, old->moves[i].upto, old->moves[i].since);
+        set_assign_mapped(m, &m->from, &old->moves[i].from);
+        set_assign_mapped(m, &m->to, &old->moves[i].to);
+        set_assign_mapped(m, &m->lacking, &old->moves[i].lacking);
+        rc = append_move(m, old->moves[i].after, old->moves[i].upto, old->moves[i].since);
     }
     return rc;
 }
 
 /* Combining the moves of all keyspaces. */
 
-static bool same_moves(const struct made *a, const struct made *b)
+static bool same_moves(const struct keyspace_moves *a, const struct keyspace_moves *b)
 {
     if (a->count != b->count)
         return false;
@@ -488,7 +497,7 @@ static bool same_moves(const struct made *a, const struct made *b)
     return true;
 }
 
-static bool is_local(const struct base_keyspace *keyspace)
+static bool uses_local_strategy(const struct base_keyspace *keyspace)
 {
     return base_slice_equal(base_options_get(&keyspace->replication, "class"),
                             BASE_SLICE_LIT("LocalStrategy"));
@@ -496,23 +505,24 @@ static bool is_local(const struct base_keyspace *keyspace)
 
 /* The inputs that determine a keyspace's moves. Keyspaces with equal inputs share one
  * computation. */
-struct cause {
+struct move_inputs {
     /* `before` is NULL if the keyspace is new or has no data to move */
     const struct base_keyspace *before, *after;
     const struct ring_moves *old;  /* its moves in the previous snapshot, or NULL */
     const struct ring_span *spans; /* the token ranges of this keyspace that the change names */
     size_t span_count;
-    bool changes; /* the moves must be recomputed rather than copied */
+    bool needs_recompute; /* the moves must be recomputed rather than copied */
 };
 
-static struct cause cause_of(const struct ringi_step *step, const struct base_keyspace *after)
+static struct move_inputs get_move_inputs(const struct ringi_transition *step,
+                                          const struct base_keyspace *after)
 {
-    struct cause c = {.after = after};
+    struct move_inputs c = {.after = after};
     const struct ring_change *change = step->change;
-    if (is_local(after) || !step->schema_before)
+    if (uses_local_strategy(after) || !step->schema_before)
         return c;
     c.before = base_schema_keyspace(step->schema_before, after->name);
-    c.old = ring_moves_of(step->before, after->name);
+    c.old = ring_find_keyspace_moves(step->before, after->name);
     for (size_t i = 0; change && i < change->span_count; i++) {
         if (!base_slice_equal(change->spans[i].keyspace, after->name))
             continue;
@@ -520,36 +530,39 @@ static struct cause cause_of(const struct ringi_step *step, const struct base_ke
             c.spans = &change->spans[i];
         c.span_count++;
     }
-    c.changes = c.before && (step->places_change || c.span_count ||
-                             !base_options_equal(&c.before->replication, &after->replication));
+    c.needs_recompute =
+        c.before && (step->may_change_placement || c.span_count ||
+                     !base_options_equal(&c.before->replication, &after->replication));
     return c;
 }
 
-static bool same_cause(const struct cause *a, const struct cause *b)
+static bool are_inputs_equal(const struct move_inputs *a, const struct move_inputs *b)
 {
-    return a->old == b->old && a->changes == b->changes && !a->span_count && !b->span_count &&
-           !a->before == !b->before &&
-           (!a->changes || (base_options_equal(&a->before->replication, &b->before->replication) &&
-                            base_options_equal(&a->after->replication, &b->after->replication)));
+    return a->old == b->old && a->needs_recompute == b->needs_recompute && !a->span_count &&
+           !b->span_count && !a->before == !b->before &&
+           (!a->needs_recompute ||
+            (base_options_equal(&a->before->replication, &b->before->replication) &&
+             base_options_equal(&a->after->replication, &b->after->replication)));
 }
 
 /* Computes the moves of each of the `count` keyspaces into `all`, and links keyspaces with equal
  * moves through `same_as`. */
-static int make_all(struct maker *m, struct cause *causes, struct made *all, size_t count)
+static int compute_all_moves(struct move_builder *m, struct move_inputs *inputs,
+                             struct keyspace_moves *all, size_t count)
 {
     int rc = BASE_OK;
     for (size_t i = 0; rc == BASE_OK && i < count; i++) {
-        struct cause *c = &causes[i];
+        struct move_inputs *c = &inputs[i];
         size_t same = 0;
-        *c = cause_of(m->step, &m->step->schema_after->keyspaces[i]);
-        while (same < i && !same_cause(&causes[same], c))
+        *c = get_move_inputs(m->step, &m->step->schema_after->keyspaces[i]);
+        while (same < i && !are_inputs_equal(&inputs[same], c))
             same++;
         all[i].same_as = same < i ? all[same].same_as : i;
         if (same < i)
             continue;
-        m->made = &all[i];
-        if (c->changes)
-            rc = move_keyspace(m, c->before, c->after, c->spans, c->span_count);
+        m->keyspace_moves = &all[i];
+        if (c->needs_recompute)
+            rc = compute_keyspace_moves(m, c->before, c->after, c->spans, c->span_count);
         else if (c->before)
             rc = copy_moves(m, c->old);
         for (size_t k = 0; rc == BASE_OK && k < i && all[i].same_as == i; k++)
@@ -561,8 +574,8 @@ static int make_all(struct maker *m, struct cause *causes, struct made *all, siz
 
 /* Copies the moves of keyspace `first`, and the names of all keyspaces that share them, into the
  * new snapshot's arena. */
-static int store_group(struct ringi_step *step, const struct made *all, size_t first, size_t count,
-                       struct ring_moves *out)
+static int store_group(struct ringi_transition *step, const struct keyspace_moves *all,
+                       size_t first, size_t count, struct ring_moves *out)
 {
     struct base_arena *arena = &step->next->arena;
     size_t names = 0;
@@ -581,7 +594,8 @@ static int store_group(struct ringi_step *step, const struct made *all, size_t f
 }
 
 /* Stores one group in the new snapshot for each distinct, non-empty list of moves. */
-static int store_groups(struct ringi_step *step, const struct made *all, size_t count)
+static int store_groups(struct ringi_transition *step, const struct keyspace_moves *all,
+                        size_t count)
 {
     size_t groups = 0;
     for (size_t i = 0; i < count; i++)
@@ -596,25 +610,25 @@ static int store_groups(struct ringi_step *step, const struct made *all, size_t 
     return rc;
 }
 
-int ringi_moves_make(struct ringi_step *step)
+int ringi_compute_moves(struct ringi_transition *step)
 {
     size_t count = step->schema_after ? step->schema_after->keyspace_count : 0;
-    struct maker m;
-    struct made *all = calloc(count + 1, sizeof *all);
-    struct cause *causes = calloc(count + 1, sizeof *causes);
-    int rc = maker_init(&m, step);
+    struct move_builder m;
+    struct keyspace_moves *all = calloc(count + 1, sizeof *all);
+    struct move_inputs *inputs = calloc(count + 1, sizeof *inputs);
+    int rc = move_builder_init(&m, step);
     if (rc == BASE_OK)
-        rc = all && causes ? make_all(&m, causes, all, count) : BASE_E_NOMEM;
+        rc = all && inputs ? compute_all_moves(&m, inputs, all, count) : BASE_E_NOMEM;
     if (rc == BASE_OK)
         rc = store_groups(step, all, count);
     step->next->fence = step->before->fence;
     for (size_t i = 0; all && i < count; i++) {
-        if (all[i].fences)
+        if (all[i].changes_replicas)
             step->next->fence = step->next->epoch;
         free(all[i].moves);
     }
     free(all);
-    free(causes);
-    maker_fini(&m);
+    free(inputs);
+    move_builder_fini(&m);
     return rc;
 }

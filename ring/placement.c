@@ -41,7 +41,7 @@ struct walk {
     size_t dc_count;
     uint16_t *member_dc, *member_rack; /* per member; rack numbers are unique across data centres */
     uint32_t *member_seen, *rack_seen; /* number of the last walk that chose each */
-    uint32_t number;                   /* sequence number of the current walk */
+    uint32_t walk_number;              /* sequence number of the current walk */
     /* If false, all members count as one data centre, each in a rack of its own. */
     bool by_dc;
 };
@@ -63,7 +63,7 @@ static bool parse_factor(struct base_slice text, unsigned *factor)
     return true;
 }
 
-static int bad_factor(struct base_err *err, struct base_slice of, struct base_slice text)
+static int invalid_factor_error(struct base_err *err, struct base_slice of, struct base_slice text)
 {
     return base_err_set(err, BASE_E_INVALID,
                         "replication: %.*s: invalid replication factor %.*s (must be 0 to %d)",
@@ -135,12 +135,12 @@ static int walk_init(struct walk *w, const struct ring_state *state, bool by_dc)
 
 /* Fills `out` with the replicas found by walking the ring from entry `at`, in that order, and
  * returns their number. `out` must be large enough for all of them. */
-static uint16_t walk_from(struct walk *w, size_t at, uint16_t *out)
+static uint16_t find_replicas(struct walk *w, size_t at, uint16_t *out)
 {
     const struct ring_state *state = w->state;
     unsigned left = 0;
     uint16_t count = 0;
-    w->number++;
+    w->walk_number++;
     for (size_t d = 0; d < w->dc_count; d++) {
         struct walk_dc *dc = &w->dcs[d];
         dc->left = dc->rf < dc->members ? dc->rf : dc->members;
@@ -151,15 +151,15 @@ static uint16_t walk_from(struct walk *w, size_t at, uint16_t *out)
         uint16_t member = state->ring_members[at];
         struct walk_dc *dc = &w->dcs[w->member_dc[member]];
         at = at + 1 < state->ring_count ? at + 1 : 0;
-        if (dc->left == 0 || w->member_seen[member] == w->number)
+        if (dc->left == 0 || w->member_seen[member] == w->walk_number)
             continue;
         uint32_t *rack_seen = &w->rack_seen[w->member_rack[member]];
-        if (*rack_seen == w->number) {
+        if (*rack_seen == w->walk_number) {
             if (dc->repeats_left <= 0)
                 continue;
             dc->repeats_left--;
         }
-        *rack_seen = w->member_seen[member] = w->number;
+        *rack_seen = w->member_seen[member] = w->walk_number;
         dc->left--;
         left--;
         out[count++] = member;
@@ -170,7 +170,7 @@ static uint16_t walk_from(struct walk *w, size_t at, uint16_t *out)
 
 /* Builds the placement's ranges, one per token, with the factors in `w`. Returns NOMEM on
  * failure. */
-static int ranges_by_walk(struct ring_placement *p, struct walk *w)
+static int build_ranges(struct ring_placement *p, struct walk *w)
 {
     const struct ring_state *state = p->state;
     size_t count = state->ring_count, replicas = 0;
@@ -183,7 +183,7 @@ static int ranges_by_walk(struct ring_placement *p, struct walk *w)
     if (!ranges || !members)
         return BASE_E_NOMEM;
     for (size_t i = 0; i < count; i++) {
-        struct ring_set set = {members, walk_from(w, i, members)};
+        struct ring_set set = {members, find_replicas(w, i, members)};
         members += set.count;
         ranges[i] = (struct ring_range){.upto = state->ring[i].token, .read = set, .write = set};
     }
@@ -198,28 +198,28 @@ static int ranges_by_walk(struct ring_placement *p, struct walk *w)
 
 /* Strategies. */
 
-static int simple(struct ring_placement *p, const struct base_options *options,
-                  struct base_uuid local, struct base_err *err)
+static int build_simple(struct ring_placement *p, const struct base_options *options,
+                        struct base_uuid local, struct base_err *err)
 {
     struct walk w;
     unsigned rf;
     (void)local;
     struct base_slice text = base_options_get(options, "replication_factor");
     if (!text.data || !parse_factor(text, &rf))
-        return bad_factor(err, BASE_SLICE_LIT("replication_factor"), text);
+        return invalid_factor_error(err, BASE_SLICE_LIT("replication_factor"), text);
     int rc = walk_init(&w, p->state, false);
     if (rc != BASE_OK)
         return rc;
     for (size_t d = 0; d < w.dc_count; d++)
         w.dcs[d].rf = rf;
     p->rf_total = rf;
-    rc = ranges_by_walk(p, &w);
+    rc = build_ranges(p, &w);
     walk_fini(&w);
     return rc;
 }
 
 /* Records the replication factor of a data centre, unless it is 0. */
-static int dc_add(struct ring_placement *p, struct base_slice name, unsigned rf)
+static int add_dc_factor(struct ring_placement *p, struct base_slice name, unsigned rf)
 {
     if (rf == 0)
         return BASE_OK;
@@ -237,11 +237,11 @@ static int compare_dcs(const void *a, const void *b)
 
 /* Sets the factor of each data centre from the options. `replication_factor` applies to every
  * existing data centre that they do not name. */
-static int topology_factors(struct ring_placement *p, struct walk *w,
-                            const struct base_options *options, struct base_err *err)
+static int set_dc_factors(struct ring_placement *p, struct walk *w,
+                          const struct base_options *options, struct base_err *err)
 {
     int rc = BASE_OK;
-    unsigned rf, rf_others = 0;
+    unsigned rf, default_rf = 0;
     p->dcs = base_arena_alloc(&p->arena, (options->count + w->dc_count) * sizeof *p->dcs);
     if (!p->dcs)
         return BASE_E_NOMEM;
@@ -250,12 +250,12 @@ static int topology_factors(struct ring_placement *p, struct walk *w,
         if (base_slice_equal(o->key, BASE_SLICE_LIT("class")))
             continue;
         if (!parse_factor(o->value, &rf))
-            return bad_factor(err, o->key, o->value);
+            return invalid_factor_error(err, o->key, o->value);
         if (!base_slice_equal(o->key, BASE_SLICE_LIT("replication_factor")))
-            rc = dc_add(p, o->key, rf);
+            rc = add_dc_factor(p, o->key, rf);
     }
     struct base_slice others = base_options_get(options, "replication_factor");
-    bool for_others = others.data && parse_factor(others, &rf_others);
+    bool has_default_rf = others.data && parse_factor(others, &default_rf);
     for (size_t d = 0; d < w->dc_count && rc == BASE_OK; d++) {
         size_t i = 0;
         while (i < options->count && !base_slice_equal(options->items[i].key, w->dcs[d].name))
@@ -263,17 +263,17 @@ static int topology_factors(struct ring_placement *p, struct walk *w,
         if (i < options->count) {
             bool parsed = parse_factor(options->items[i].value, &w->dcs[d].rf);
             BASE_ASSERT(parsed); /* validated above */
-        } else if (for_others) {
-            w->dcs[d].rf = rf_others;
-            rc = dc_add(p, w->dcs[d].name, rf_others);
+        } else if (has_default_rf) {
+            w->dcs[d].rf = default_rf;
+            rc = add_dc_factor(p, w->dcs[d].name, default_rf);
         }
     }
     qsort(p->dcs, p->dc_count, sizeof *p->dcs, compare_dcs);
     return rc;
 }
 
-static int topology(struct ring_placement *p, const struct base_options *options,
-                    struct base_uuid local, struct base_err *err)
+static int build_network_topology(struct ring_placement *p, const struct base_options *options,
+                                  struct base_uuid local, struct base_err *err)
 {
     struct walk w;
     (void)local;
@@ -281,15 +281,15 @@ static int topology(struct ring_placement *p, const struct base_options *options
     if (rc != BASE_OK)
         return rc;
     p->per_dc = true;
-    rc = topology_factors(p, &w, options, err);
+    rc = set_dc_factors(p, &w, options, err);
     if (rc == BASE_OK)
-        rc = ranges_by_walk(p, &w);
+        rc = build_ranges(p, &w);
     walk_fini(&w);
     return rc;
 }
 
 /* Gives the placement a single range that covers all tokens, with these replicas. */
-static int one_range(struct ring_placement *p, const uint16_t *members, uint16_t count)
+static int build_single_range(struct ring_placement *p, const uint16_t *members, uint16_t count)
 {
     struct ring_range *range = base_arena_alloc(&p->arena, sizeof *range);
     if (!range)
@@ -301,8 +301,8 @@ static int one_range(struct ring_placement *p, const uint16_t *members, uint16_t
     return BASE_OK;
 }
 
-static int local_only(struct ring_placement *p, const struct base_options *options,
-                      struct base_uuid local, struct base_err *err)
+static int build_local(struct ring_placement *p, const struct base_options *options,
+                       struct base_uuid local, struct base_err *err)
 {
     (void)options;
     (void)err;
@@ -312,11 +312,11 @@ static int local_only(struct ring_placement *p, const struct base_options *optio
         return BASE_E_NOMEM;
     *members = (uint16_t)(member < 0 ? 0 : member);
     p->rf_total = 1;
-    return one_range(p, members, member >= 0);
+    return build_single_range(p, members, member >= 0);
 }
 
-static int everywhere(struct ring_placement *p, const struct base_options *options,
-                      struct base_uuid local, struct base_err *err)
+static int build_everywhere(struct ring_placement *p, const struct base_options *options,
+                            struct base_uuid local, struct base_err *err)
 {
     (void)options;
     (void)local;
@@ -329,7 +329,7 @@ static int everywhere(struct ring_placement *p, const struct base_options *optio
         if (p->state->members[i].token_count)
             members[count++] = (uint16_t)i;
     p->rf_total = count;
-    return one_range(p, members, count);
+    return build_single_range(p, members, count);
 }
 
 static const struct {
@@ -337,10 +337,10 @@ static const struct {
     int (*make)(struct ring_placement *p, const struct base_options *options,
                 struct base_uuid local, struct base_err *err);
 } strategies[] = {
-    {"SimpleStrategy", simple},
-    {"NetworkTopologyStrategy", topology},
-    {"LocalStrategy", local_only},
-    {"EverywhereStrategy", everywhere},
+    {"SimpleStrategy", build_simple},
+    {"NetworkTopologyStrategy", build_network_topology},
+    {"LocalStrategy", build_local},
+    {"EverywhereStrategy", build_everywhere},
 };
 
 /* Pending ranges. */
@@ -398,7 +398,8 @@ int ring_placement_new(struct ring_state *state, struct base_slice keyspace,
                        const struct base_options *replication, struct base_uuid local,
                        struct ring_placement **out, struct base_err *err)
 {
-    const struct ring_moves *moves = keyspace.len ? ring_moves_of(state, keyspace) : NULL;
+    const struct ring_moves *moves =
+        keyspace.len ? ring_find_keyspace_moves(state, keyspace) : NULL;
     struct base_slice class = base_options_get(replication, "class");
     size_t k = 0;
     *out = NULL;
@@ -474,8 +475,8 @@ unsigned ring_placement_rf(const struct ring_placement *placement, struct base_s
 /* Fills `bounds` with the (after, upto] pairs of the ranges that have the member in their read set,
  * or in their write set if `read` is false. Merges adjacent ranges and returns the number of
  * pairs. */
-static size_t tokens_of(const struct ring_placement *placement, struct base_uuid host_id, bool read,
-                        int64_t *bounds)
+static size_t get_member_ranges(const struct ring_placement *placement, struct base_uuid host_id,
+                                bool read, int64_t *bounds)
 {
     int member = ring_member_find(placement->state, host_id);
     int64_t after = INT64_MIN;
@@ -494,19 +495,20 @@ static size_t tokens_of(const struct ring_placement *placement, struct base_uuid
     return count;
 }
 
-size_t ring_placement_written(const struct ring_placement *placement, struct base_uuid host_id,
-                              int64_t *bounds)
+size_t ring_placement_get_write_ranges(const struct ring_placement *placement,
+                                       struct base_uuid host_id, int64_t *bounds)
 {
-    return tokens_of(placement, host_id, false, bounds);
+    return get_member_ranges(placement, host_id, false, bounds);
 }
 
-size_t ring_placement_read(const struct ring_placement *placement, struct base_uuid host_id,
-                           int64_t *bounds)
+size_t ring_placement_get_read_ranges(const struct ring_placement *placement,
+                                      struct base_uuid host_id, int64_t *bounds)
 {
-    return tokens_of(placement, host_id, true, bounds);
+    return get_member_ranges(placement, host_id, true, bounds);
 }
 
-double ring_placement_owns(const struct ring_placement *placement, struct base_uuid host_id)
+double ring_placement_get_ownership(const struct ring_placement *placement,
+                                    struct base_uuid host_id)
 {
     int member = ring_member_find(placement->state, host_id);
     unsigned __int128 owned = 0;

@@ -9,23 +9,23 @@
 #include "ring/members.h"
 #include "ring/ring_private.h"
 
-static int compare(struct base_uuid a, struct base_uuid b)
+static int compare_uuids(struct base_uuid a, struct base_uuid b)
 {
     return memcmp(a.b, b.b, sizeof a.b);
 }
 
-bool ringi_lost_valid(const struct ring_change *c)
+bool ringi_is_recovery_valid(const struct ring_change *c)
 {
     if (c->host_count == 0 || c->host_count > RING_LOST_MAX || ring_group(c->since) == 0)
         return false;
     for (size_t i = 0; i < c->host_count; i++)
-        if (ringi_uuid_is_zero(c->hosts[i]) || compare(c->hosts[i], c->host_id) == 0 ||
-            (i && compare(c->hosts[i - 1], c->hosts[i]) >= 0))
+        if (ringi_uuid_is_zero(c->hosts[i]) || compare_uuids(c->hosts[i], c->host_id) == 0 ||
+            (i && compare_uuids(c->hosts[i - 1], c->hosts[i]) >= 0))
             return false;
     return true;
 }
 
-int ringi_put_lost(const struct ring_change *c, struct base_buf *out)
+int ringi_put_recovery(const struct ring_change *c, struct base_buf *out)
 {
     int rc = base_buf_put_varint(out, c->since);
     if (rc == BASE_OK)
@@ -35,7 +35,7 @@ int ringi_put_lost(const struct ring_change *c, struct base_buf *out)
     return rc;
 }
 
-int ringi_get_lost(struct base_reader *in, struct base_arena *arena, struct ring_change *c)
+int ringi_get_recovery(struct base_reader *in, struct base_arena *arena, struct ring_change *c)
 {
     uint64_t count;
     if (!base_get_varint(in, &c->since) || !base_get_varint(in, &count) || count > RING_LOST_MAX ||
@@ -52,8 +52,8 @@ int ringi_get_lost(struct base_reader *in, struct base_arena *arena, struct ring
     return BASE_OK;
 }
 
-int ringi_may_recover(const struct ring_state *state, const struct ring_change *c,
-                      struct base_err *err)
+int ringi_check_recovery(const struct ring_state *state, const struct ring_change *c,
+                         struct base_err *err)
 {
     char text[37];
     for (size_t i = 0; i <= c->host_count; i++) {
@@ -68,14 +68,15 @@ int ringi_may_recover(const struct ring_state *state, const struct ring_change *
                               "the epoch of the quorum recovery is not newer than the current one");
 }
 
-int ringi_recover(const struct ring_state *state, const struct ring_change *c,
-                  const struct base_schema *schema, struct ring_state **out, struct base_err *err)
+int ringi_apply_recovery(const struct ring_state *state, const struct ring_change *c,
+                         const struct base_schema *schema, struct ring_state **out,
+                         struct base_err *err)
 {
     struct ring_state *before = ring_state_acquire((struct ring_state *)state), *next = NULL;
     int rc = BASE_OK;
     for (size_t i = 0; rc == BASE_OK && i < c->host_count; i++) {
-        const struct ring_change one = {.kind = RING_CHANGE_REMOVE, .host_id = c->hosts[i]};
-        rc = ring_state_apply(before, &one, c->since, schema, &next, err);
+        const struct ring_change removal = {.kind = RING_CHANGE_REMOVE, .host_id = c->hosts[i]};
+        rc = ring_state_apply(before, &removal, c->since, schema, &next, err);
         if (rc != BASE_OK)
             break;
         ring_state_release(before);

@@ -35,7 +35,7 @@ const struct ring_owner *ring_lookup(const struct ring_owner *ring, size_t count
     return &ring[low < count ? low : 0];
 }
 
-double ring_share(const struct ring_owner *ring, size_t count, struct base_uuid host)
+double ring_get_ownership(const struct ring_owner *ring, size_t count, struct base_uuid host)
 {
     double owned = 0;
     if (count == 1) /* the distance would wrap to 0, but is the whole ring */

@@ -30,6 +30,6 @@ bool ring_check(const struct ring_owner *ring, size_t count);
  * 0. `count` must be positive. */
 const struct ring_owner *ring_lookup(const struct ring_owner *ring, size_t count, int64_t token);
 /* Returns the fraction of the ring that the host owns, from 0 to 1. */
-double ring_share(const struct ring_owner *ring, size_t count, struct base_uuid host);
+double ring_get_ownership(const struct ring_owner *ring, size_t count, struct base_uuid host);
 
 #endif

@@ -24,14 +24,14 @@ static inline bool ringi_time_valid(int64_t s) /* seconds since 1970 */
     return s >= 0 && s < (int64_t)1 << 40;
 }
 /* Validates one member in isolation. Returns a message for the user, or NULL if it is valid. */
-const char *ringi_member_fault(const struct ring_member *member);
+const char *ringi_validate_member(const struct ring_member *member);
 
 /* Deep-copies a member into `arena`. Returns NOMEM on failure. */
 BASE_MUST int ringi_member_copy(struct base_arena *arena, const struct ring_member *from,
                                 struct ring_member *out);
 /* Builds state->ring from the members' tokens. Sets *distinct to false if a token occurs twice.
  * Returns NOMEM on failure. */
-BASE_MUST int ringi_ring_make(struct ring_state *state, bool *distinct);
+BASE_MUST int ringi_build_ring(struct ring_state *state, bool *distinct);
 /* Decodes 16 bytes. Returns false if the input is truncated. */
 BASE_MUST bool ringi_get_uuid(struct base_reader *in, struct base_uuid *id);
 /* Decodes a count, which may be 0, and that many tokens, without validating their values. Returns
@@ -46,42 +46,42 @@ BASE_MUST int ringi_put_tokens(struct base_buf *out, const int64_t *tokens, size
 
 /* Returns true if `hosts` is non-empty and strictly ascending, contains neither a zero id nor the
  * change's own host, and `since` is not in the initial group. */
-bool ringi_lost_valid(const struct ring_change *change);
+bool ringi_is_recovery_valid(const struct ring_change *change);
 /* Encode and decode `since` and `hosts`. Decoding returns CORRUPT or NOMEM on failure. */
-BASE_MUST int ringi_put_lost(const struct ring_change *change, struct base_buf *out);
-BASE_MUST int ringi_get_lost(struct base_reader *in, struct base_arena *arena,
-                             struct ring_change *change);
+BASE_MUST int ringi_put_recovery(const struct ring_change *change, struct base_buf *out);
+BASE_MUST int ringi_get_recovery(struct base_reader *in, struct base_arena *arena,
+                                 struct ring_change *change);
 /* Returns NOTFOUND if the change names a host that is not a member, or INVALID if its group is not
  * newer than the current one. */
-BASE_MUST int ringi_may_recover(const struct ring_state *state, const struct ring_change *change,
-                                struct base_err *err);
+BASE_MUST int ringi_check_recovery(const struct ring_state *state, const struct ring_change *change,
+                                   struct base_err *err);
 /* Sets *out to a new snapshot at epoch `since` without the lost members. The change must have
- * passed ringi_may_recover(). */
-BASE_MUST int ringi_recover(const struct ring_state *state, const struct ring_change *change,
-                            const struct base_schema *schema, struct ring_state **out,
-                            struct base_err *err);
+ * passed ringi_check_recovery(). */
+BASE_MUST int ringi_apply_recovery(const struct ring_state *state, const struct ring_change *change,
+                                   const struct base_schema *schema, struct ring_state **out,
+                                   struct base_err *err);
 
 /* Pending ranges (moves.c). */
 
 /* Returns a message for the user that explains why the member cannot be excluded from repair, or
  * NULL if it can. */
-const char *ringi_exclusion_blocker(const struct ring_state *state, uint16_t member);
-struct ringi_step { /* the transition from one snapshot to the next */
+const char *ringi_find_exclusion_blocker(const struct ring_state *state, uint16_t member);
+struct ringi_transition { /* the transition from one snapshot to the next */
     const struct ring_state *before;
     struct ring_state *next;          /* its epoch, members and ring are already set */
     const uint16_t *map;              /* the index in `next` of each member of `before` */
     const struct ring_change *change; /* NULL for a schema change */
     const struct base_schema *schema_before, *schema_after;
-    bool places_change; /* placements may change even where the replication does not */
+    bool may_change_placement; /* placements may change even where the replication does not */
 };
 /* Computes the pending ranges of step->next, and its `fence`: the last epoch at which a read set or
  * write set changed. Returns NOMEM on failure. */
-BASE_MUST int ringi_moves_make(struct ringi_step *step);
+BASE_MUST int ringi_compute_moves(struct ringi_transition *step);
 
 /* Returns true for the kinds of change that exclude a member from repair. */
 static inline bool ringi_is_exclusion(unsigned kind)
 {
-    return kind == RING_CHANGE_LEAVE_OUT || kind == RING_CHANGE_REBUILD;
+    return kind == RING_CHANGE_EXCLUDE || kind == RING_CHANGE_REBUILD;
 }
 
 #endif

@@ -23,7 +23,7 @@
 enum {
     VERSION = 5, /* the newest encoding; each older one is named after the feature that it lacks */
     VERSION_WITHOUT_HISTORY = 4,
-    VERSION_WITHOUT_VERSIONS = 3,
+    VERSION_WITHOUT_MEMBER_VERSION = 3,
     VERSION_WITHOUT_REPAIRS = 2,
     VERSION_WITHOUT_MOVES = 1,
     FLAG_VOTER = 1, /* the member is a Paxos acceptor of the metadata log */
@@ -92,7 +92,7 @@ int ring_member_find_address(const struct ring_state *state, struct base_slice a
     return leaving;
 }
 
-int ring_member_named(const struct ring_state *state, const char *name)
+int ring_member_find_by_name(const struct ring_state *state, const char *name)
 {
     struct base_uuid id;
     size_t len = strlen(name);
@@ -110,15 +110,15 @@ int ring_member_named(const struct ring_state *state, const char *name)
 static const char unknown_suffix[] = ".invalid:7000";
 enum { UUID_TEXT_LEN = 36 };
 
-struct base_slice ring_address_unknown(struct base_uuid host_id,
-                                       char text[RING_ADDRESS_LEN_MAX + 1])
+struct base_slice ring_address_make_placeholder(struct base_uuid host_id,
+                                                char text[RING_ADDRESS_LEN_MAX + 1])
 {
     base_uuid_print(host_id, text);
     memcpy(text + UUID_TEXT_LEN, unknown_suffix, sizeof unknown_suffix);
     return base_slice_str(text);
 }
 
-bool ring_address_is_unknown(struct base_slice address)
+bool ring_address_is_placeholder(struct base_slice address)
 {
     return address.len == UUID_TEXT_LEN + strlen(unknown_suffix) &&
            memcmp(address.data + UUID_TEXT_LEN, unknown_suffix, strlen(unknown_suffix)) == 0;
@@ -156,7 +156,7 @@ size_t ring_voter_count(const struct ring_state *state)
     return count;
 }
 
-unsigned ring_version(const struct ring_state *state)
+unsigned ring_cluster_version(const struct ring_state *state)
 {
     unsigned least = state->member_count ? UINT8_MAX : 0;
     for (size_t i = 0; i < state->member_count; i++)
@@ -231,7 +231,7 @@ bool ringi_tokens_valid(const int64_t *tokens, size_t count)
     return true;
 }
 
-const char *ringi_member_fault(const struct ring_member *m)
+const char *ringi_validate_member(const struct ring_member *m)
 {
     if (ringi_uuid_is_zero(m->host_id))
         return "host id is zero";
@@ -265,11 +265,11 @@ static int compare_slices(const void *a, const void *b)
 
 /* Checks the invariants that span members. Sets *fault to an error message, or to NULL if they
  * hold. Returns NOMEM on failure. */
-static int members_fault(const struct ring_state *state, const char **fault)
+static int validate_membership(const struct ring_state *state, const char **problem)
 {
     size_t count = state->member_count, staying = 0, normal = 0, voters = ring_voter_count(state);
     struct base_slice *addresses = malloc((count + 1) * sizeof *addresses);
-    *fault = NULL;
+    *problem = NULL;
     if (!addresses)
         return BASE_E_NOMEM;
     for (size_t i = 0; i < count; i++) {
@@ -278,22 +278,22 @@ static int members_fault(const struct ring_state *state, const char **fault)
             addresses[staying++] = m->address;
         normal += m->state == RING_MEMBER_NORMAL;
         if (i && memcmp(m[-1].host_id.b, m->host_id.b, sizeof m->host_id.b) >= 0)
-            *fault = "members are not sorted by host id";
+            *problem = "members are not sorted by host id";
     }
     qsort(addresses, staying, sizeof *addresses, compare_slices);
     for (size_t i = 1; i < staying; i++)
         if (base_slice_equal(addresses[i - 1], addresses[i]))
-            *fault = "two members have the same address";
+            *problem = "two members have the same address";
     free(addresses);
     if (count && (normal == 0 || voters == 0))
-        *fault = "the cluster has no voters";
+        *problem = "the cluster has no voters";
     else if (voters > RING_VOTERS_MAX)
-        *fault = "the cluster has too many voters";
+        *problem = "the cluster has too many voters";
     else if (count && (ringi_uuid_is_zero(state->cluster_id) ||
                        !ringi_cluster_name_valid(state->cluster_name)))
-        *fault = "the cluster has no id or no name";
+        *problem = "the cluster has no id or no name";
     else if (!count && (!ringi_uuid_is_zero(state->cluster_id) || state->cluster_name.len))
-        *fault = "the cluster has an id or name but no members";
+        *problem = "the cluster has an id or name but no members";
     return BASE_OK;
 }
 
@@ -313,32 +313,32 @@ int ringi_member_copy(struct base_arena *arena, const struct ring_member *from,
     return BASE_OK;
 }
 
-struct owned {
+struct token_owner {
     int64_t token;
     uint16_t member;
 };
 
-static int compare_owned(const void *a, const void *b)
+static int compare_tokens(const void *a, const void *b)
 {
-    const struct owned *x = a, *y = b;
+    const struct token_owner *x = a, *y = b;
     return (x->token > y->token) - (x->token < y->token);
 }
 
-int ringi_ring_make(struct ring_state *state, bool *distinct)
+int ringi_build_ring(struct ring_state *state, bool *distinct)
 {
     size_t count = 0, at = 0;
     for (size_t i = 0; i < state->member_count; i++)
         count += state->members[i].token_count;
-    struct owned *all = malloc((count + 1) * sizeof *all);
+    struct token_owner *all = malloc((count + 1) * sizeof *all);
     struct ring_owner *ring = base_arena_alloc(&state->arena, (count + 1) * sizeof *ring);
     uint16_t *members = base_arena_alloc(&state->arena, (count + 1) * sizeof *members);
     int rc = all && ring && members ? BASE_OK : BASE_E_NOMEM;
     *distinct = true;
     for (size_t i = 0; rc == BASE_OK && i < state->member_count; i++)
         for (size_t k = 0; k < state->members[i].token_count; k++)
-            all[at++] = (struct owned){state->members[i].tokens[k], (uint16_t)i};
+            all[at++] = (struct token_owner){state->members[i].tokens[k], (uint16_t)i};
     if (rc == BASE_OK)
-        qsort(all, count, sizeof *all, compare_owned);
+        qsort(all, count, sizeof *all, compare_tokens);
     for (size_t i = 0; rc == BASE_OK && i < count; i++) {
         *distinct &= i == 0 || all[i].token != all[i - 1].token;
         ring[i] = (struct ring_owner){all[i].token, state->members[all[i].member].host_id};
@@ -426,7 +426,7 @@ static int put_set(struct base_buf *out, const struct ring_set *set)
     return rc;
 }
 
-static int put_moves(struct base_buf *out, const struct ring_moves *moves)
+static int put_move_group(struct base_buf *out, const struct ring_moves *moves)
 {
     int rc = base_buf_put_varint(out, moves->keyspace_count);
     for (size_t i = 0; i < moves->keyspace_count && rc == BASE_OK; i++)
@@ -474,7 +474,7 @@ int ring_state_encode(const struct ring_state *state, struct base_buf *out)
     if (rc == BASE_OK)
         rc = base_buf_put_varint(out, state->moves_count);
     for (size_t i = 0; i < state->moves_count && rc == BASE_OK; i++)
-        rc = put_moves(out, &state->moves[i]);
+        rc = put_move_group(out, &state->moves[i]);
     if (rc == BASE_OK && state->history_is_shared)
         rc = put_history(out, state);
     if (rc != BASE_OK)
@@ -502,7 +502,8 @@ static int get_member(struct base_reader *in, uint8_t version, struct base_arena
         rc = BASE_E_CORRUPT;
     out->repaired_s = (int64_t)repaired;
     out->version = 1;
-    if (rc == BASE_OK && version > VERSION_WITHOUT_VERSIONS && !base_get_u8(in, &out->version))
+    if (rc == BASE_OK && version > VERSION_WITHOUT_MEMBER_VERSION &&
+        !base_get_u8(in, &out->version))
         rc = BASE_E_CORRUPT;
     if (rc == BASE_OK)
         rc = base_arena_copy(arena, address, &out->address);
@@ -530,11 +531,12 @@ static int get_members(struct base_reader *in, uint8_t version, struct ring_stat
         return base_err_no_memory(err, "ring");
     for (size_t i = 0; i < count; i++) {
         int rc = get_member(in, version, &state->arena, &members[i]);
-        const char *fault = rc == BASE_OK ? ringi_member_fault(&members[i]) : "malformed record";
+        const char *problem =
+            rc == BASE_OK ? ringi_validate_member(&members[i]) : "malformed record";
         if (rc == BASE_E_NOMEM)
             return base_err_set(err, rc, "ring: out of memory");
-        if (fault)
-            return base_err_set(err, BASE_E_CORRUPT, "ring: member %zu: %s", i, fault);
+        if (problem)
+            return base_err_set(err, BASE_E_CORRUPT, "ring: member %zu: %s", i, problem);
     }
     state->members = members;
     state->member_count = (size_t)count;
@@ -576,7 +578,7 @@ static int get_move(struct base_reader *in, struct ring_state *state, struct rin
 }
 
 /* Decodes one group of moves: the pending ranges that a set of keyspaces share. */
-static int get_moves(struct base_reader *in, struct ring_state *state, struct ring_moves *out)
+static int get_move_group(struct base_reader *in, struct ring_state *state, struct ring_moves *out)
 {
     enum { MOVE_SIZE_MIN = 2 * 8 + 4 };
     uint64_t names, count;
@@ -620,7 +622,7 @@ static bool moves_valid(const struct ring_state *state)
             return false;
         for (size_t i = 0; i < group->keyspace_count; i++)
             if (group->keyspaces[i].len == 0 ||
-                ring_moves_of(state, group->keyspaces[i]) != group ||
+                ring_find_keyspace_moves(state, group->keyspaces[i]) != group ||
                 (i && base_slice_compare(group->keyspaces[i - 1], group->keyspaces[i]) >= 0))
                 return false;
         for (size_t i = 0; i < group->count; i++) {
@@ -652,12 +654,12 @@ static int get_all_moves(struct base_reader *in, struct ring_state *state, struc
         rc = moves ? BASE_OK : BASE_E_NOMEM;
         state->moves = moves;
         for (; rc == BASE_OK && state->moves_count < count; state->moves_count++)
-            rc = get_moves(in, state, &moves[state->moves_count]);
+            rc = get_move_group(in, state, &moves[state->moves_count]);
     }
     if (rc == BASE_OK && (!moves_valid(state) || state->fence > state->epoch))
         rc = BASE_E_CORRUPT;
     return rc == BASE_OK ? rc
-                         : base_err_set(err, rc, "ring: pending ranges: %s", base_err_words(rc));
+                         : base_err_set(err, rc, "ring: pending ranges: %s", base_err_describe(rc));
 }
 
 /* Decodes the hashes of the last metadata log entries. */
@@ -684,7 +686,7 @@ int ring_state_decode(struct base_slice bytes, struct ring_state **out, struct b
     struct base_reader in = base_reader(bytes);
     struct base_slice name;
     uint8_t version;
-    const char *fault = NULL;
+    const char *problem = NULL;
     bool distinct;
     *out = NULL;
     struct ring_state *state = ring_state_new();
@@ -711,19 +713,19 @@ int ring_state_decode(struct base_slice bytes, struct ring_state **out, struct b
         goto out;
     rc = name.len ? base_arena_copy(&state->arena, name, &state->cluster_name) : BASE_OK;
     if (rc == BASE_OK)
-        rc = members_fault(state, &fault);
+        rc = validate_membership(state, &problem);
     if (rc == BASE_OK)
-        rc = ringi_ring_make(state, &distinct);
+        rc = ringi_build_ring(state, &distinct);
     if (rc != BASE_OK) {
         base_err_set(err, rc, "ring: out of memory");
         goto out;
     }
-    fault = fault                   ? fault
-            : !distinct             ? "two members have the same token"
-            : base_reader_left(&in) ? "unexpected trailing data"
-                                    : NULL;
-    if (fault)
-        rc = base_err_set(err, BASE_E_CORRUPT, "ring: %s", fault);
+    problem = problem                 ? problem
+              : !distinct             ? "two members have the same token"
+              : base_reader_left(&in) ? "unexpected trailing data"
+                                      : NULL;
+    if (problem)
+        rc = base_err_set(err, BASE_E_CORRUPT, "ring: %s", problem);
 out:
     if (rc == BASE_OK)
         *out = state;
@@ -761,11 +763,11 @@ static bool ring_matches_members(const struct ring_state *state)
 
 bool ring_state_check(const struct ring_state *state)
 {
-    const char *fault;
+    const char *problem;
     for (size_t i = 0; i < state->member_count; i++)
-        if (ringi_member_fault(&state->members[i]))
+        if (ringi_validate_member(&state->members[i]))
             return false;
     return __atomic_load_n(&state->refs, __ATOMIC_RELAXED) > 0 &&
-           members_fault(state, &fault) == BASE_OK && !fault && moves_valid(state) &&
+           validate_membership(state, &problem) == BASE_OK && !problem && moves_valid(state) &&
            state->fence <= state->epoch && ring_matches_members(state);
 }

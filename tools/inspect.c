@@ -42,12 +42,12 @@ int toolsi_inspect_report_if_corrupt(struct toolsi_inspect *in, int rc, const ch
 /* File type detection. */
 
 /* The bytes and the size by which a file's kind is recognized. */
-struct start {
+struct file_sample {
     struct base_slice head, tail; /* the first 64 and the last 8 bytes */
     uint64_t size;
 };
 
-static bool is_blank(const struct start *s)
+static bool is_blank(const struct file_sample *s)
 {
     for (size_t i = 0; i < s->head.len; i++)
         if (s->head.data[i])
@@ -55,45 +55,45 @@ static bool is_blank(const struct start *s)
     return true;
 }
 
-static enum lsm_file_kind by_head(const struct start *s)
+static enum lsm_file_kind get_kind_from_head(const struct file_sample *s)
 {
     return lsm_file_kind(base_slice(s->head.data, s->head.len < 8 ? s->head.len : 8),
                          (struct base_slice){0});
 }
 
-static bool is_segment(const struct start *s)
+static bool is_commitlog_segment(const struct file_sample *s)
 {
-    return by_head(s) == LSM_FILE_SEGMENT;
+    return get_kind_from_head(s) == LSM_FILE_SEGMENT;
 }
 
-static bool is_manifest(const struct start *s)
+static bool is_manifest(const struct file_sample *s)
 {
-    return by_head(s) == LSM_FILE_MANIFEST;
+    return get_kind_from_head(s) == LSM_FILE_MANIFEST;
 }
 
-static bool is_sstable(const struct start *s)
+static bool is_sstable(const struct file_sample *s)
 {
     return lsm_file_kind((struct base_slice){0}, s->tail) == LSM_FILE_SSTABLE;
 }
 
-static bool is_catalog(const struct start *s)
+static bool is_catalog(const struct file_sample *s)
 {
     return cat_file_is_data(s->head);
 }
 
 /* Recognizes LMDB's lock file, which holds its reader table, by its magic number. */
-static bool is_reader_table(const struct start *s)
+static bool is_lmdb_lock_file(const struct file_sample *s)
 {
     return s->head.len >= 4 && base_get_le32(s->head.data) == 0xbeefc0de;
 }
 
-static bool is_current(const struct start *s)
+static bool is_current_manifest_file(const struct file_sample *s)
 {
     return s->head.len >= 9 && memcmp(s->head.data, "MANIFEST-", 9) == 0;
 }
 
 /* Returns true if the head, ignoring a final newline, is not empty and has only `characters`. */
-static bool consists_of(const struct start *s, const char *characters)
+static bool consists_of(const struct file_sample *s, const char *characters)
 {
     size_t len =
         s->head.len && s->head.data[s->head.len - 1] == '\n' ? s->head.len - 1 : s->head.len;
@@ -103,20 +103,20 @@ static bool consists_of(const struct start *s, const char *characters)
     return len > 0;
 }
 
-static bool is_lock(const struct start *s)
+static bool is_owner_lock_file(const struct file_sample *s)
 {
     /* process id, kernel id and a counter */
     return s->size < 96 && consists_of(s, "0123456789abcdef-\n");
 }
 
-static bool is_token(const struct start *s)
+static bool is_auth_token_file(const struct file_sample *s)
 {
     return (s->size == 43 || s->size == 44) && /* 32 bytes as base64url */
            consists_of(s, "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789-_");
 }
 
 /* store/PROGRESS ends with the checksum of its 32 bytes (docs/formats/data_directory.md). */
-static bool is_progress(const struct start *s)
+static bool is_progress_file(const struct file_sample *s)
 {
     return s->size == 40 && s->head.len == 40 &&
            base_get_le64(s->head.data + 32) == base_checksum(s->head.data, 32);
@@ -124,12 +124,12 @@ static bool is_progress(const struct start *s)
 
 /* Recognizes the file that holds the timestamp limit. Its checksum depends on the boot that wrote
  * it, so only the size identifies it. */
-static bool is_timestamp_limit(const struct start *s)
+static bool is_timestamp_limit(const struct file_sample *s)
 {
     return s->size == 16;
 }
 
-static bool is_text(const struct start *s)
+static bool is_text(const struct file_sample *s)
 {
     for (size_t i = 0; i < s->head.len; i++)
         if (s->head.data[i] < 0x20 && !strchr("\n\r\t", s->head.data[i]))
@@ -178,20 +178,20 @@ static int print_unknown(struct toolsi_inspect *in)
 /* The known kinds of file. To support another, add an entry and its two functions. */
 static const struct kind {
     const char *name;
-    bool (*is)(const struct start *start); /* NULL matches any file */
+    bool (*matches)(const struct file_sample *file_sample); /* NULL matches any file */
     int (*print)(struct toolsi_inspect *in);
 } kinds[] = {
     {"blank", is_blank, print_nothing}, /* preallocated or empty */
-    {"commitlog", is_segment, toolsi_inspect_records},
+    {"commitlog", is_commitlog_segment, toolsi_inspect_records},
     {"manifest", is_manifest, toolsi_inspect_records},
     {"sstable", is_sstable, toolsi_inspect_sstable},
     {"catalog", is_catalog, toolsi_inspect_catalog},
-    {"catalog_readers", is_reader_table, print_nothing},
-    {"current_manifest", is_current, print_lines},
-    {"owner", is_lock, print_lines},
-    {"token", is_token, print_nothing}, /* the secret is never printed */
+    {"catalog_readers", is_lmdb_lock_file, print_nothing},
+    {"current_manifest", is_current_manifest_file, print_lines},
+    {"owner", is_owner_lock_file, print_lines},
+    {"token", is_auth_token_file, print_nothing}, /* the secret is never printed */
     {"options", is_text, print_lines},
-    {"progress", is_progress, print_nothing},
+    {"progress", is_progress_file, print_nothing},
     {"timestamp_limit", is_timestamp_limit, print_nothing},
     {"unknown", NULL, print_unknown},
 };
@@ -199,23 +199,24 @@ static const struct kind {
 static int find_kind(struct toolsi_inspect *in, const struct kind **out, uint64_t *size)
 {
     uint8_t head[64], tail[8];
-    struct start start = {0};
+    struct file_sample file_sample = {0};
     struct base_file *file;
     size_t head_len = 0, tail_len = 0;
     int rc = base_fs_open(node_posix_fs(), in->path, BASE_OPEN_READ, &file, in->err);
     if (rc == BASE_OK)
-        rc = base_file_size(file, &start.size, in->err);
+        rc = base_file_size(file, &file_sample.size, in->err);
     if (rc == BASE_OK)
         rc = base_file_read(file, 0, head, sizeof head, &head_len, in->err);
-    if (rc == BASE_OK && start.size >= sizeof tail)
-        rc = base_file_read(file, start.size - sizeof tail, tail, sizeof tail, &tail_len, in->err);
+    if (rc == BASE_OK && file_sample.size >= sizeof tail)
+        rc = base_file_read(file, file_sample.size - sizeof tail, tail, sizeof tail, &tail_len,
+                            in->err);
     base_file_close(file);
-    start.head = base_slice(head, head_len);
-    start.tail = base_slice(tail, tail_len);
+    file_sample.head = base_slice(head, head_len);
+    file_sample.tail = base_slice(tail, tail_len);
     *out = kinds;
-    while ((*out)->is && !(*out)->is(&start))
+    while ((*out)->matches && !(*out)->matches(&file_sample))
         ++*out;
-    *size = start.size;
+    *size = file_sample.size;
     return rc;
 }
 
@@ -245,7 +246,7 @@ static int add_name(void *ctx, const char *name)
     return base_buf_put(ctx, name, strlen(name) + 1);
 }
 
-static int by_name(const void *a, const void *b)
+static int compare_names(const void *a, const void *b)
 {
     return strcmp(*(const char *const *)a, *(const char *const *)b);
 }
@@ -266,17 +267,18 @@ static int inspect_directory(struct toolsi_inspect *in, const char *path, int de
     for (size_t i = 0; i < count && sorted; i++, at += strlen((char *)names.data + at) + 1)
         sorted[i] = (const char *)names.data + at;
     if (sorted)
-        qsort(sorted, count, sizeof *sorted, by_name);
+        qsort(sorted, count, sizeof *sorted, compare_names);
     for (size_t i = 0; i < count && rc == BASE_OK; i++) {
-        char inner[NODEI_PATH_LEN_MAX];
-        if (snprintf(inner, sizeof inner, "%s/%s", path, sorted[i]) >= (int)sizeof inner)
+        char child_path[NODEI_PATH_LEN_MAX];
+        if (snprintf(child_path, sizeof child_path, "%s/%s", path, sorted[i]) >=
+            (int)sizeof child_path)
             rc = base_err_set(in->err, BASE_E_LIMIT, "%s: the path is too long", path);
-        else if (toolsi_is_socket(inner))
+        else if (toolsi_is_socket(child_path))
             continue; /* the owner's socket for other processes has no contents */
-        else if (!toolsi_is_directory(inner))
-            rc = inspect_file(in, inner, false);
+        else if (!toolsi_is_directory(child_path))
+            rc = inspect_file(in, child_path, false);
         else if (depth > 0)
-            rc = inspect_directory(in, inner, depth - 1);
+            rc = inspect_directory(in, child_path, depth - 1);
         if (rc == BASE_E_NOTFOUND) /* a running node has removed it since the listing */
             rc = BASE_OK;
     }
@@ -293,9 +295,9 @@ int tools_inspect(const char *argument, bool json, int (*print)(void *ctx, struc
     int rc = toolsi_resolve_argument(argument, path, err);
     if (rc != BASE_OK)
         return rc;
-    struct base_schema *schema = toolsi_schema_near(path);
-    struct base_err own = {0};
-    struct toolsi_inspect in = {.err = err ? err : &own};
+    struct base_schema *schema = toolsi_load_enclosing_schema(path);
+    struct base_err local_err = {0};
+    struct toolsi_inspect in = {.err = err ? err : &local_err};
     toolsi_rows_init(&in.rows, schema, &printer, json);
     rc =
         toolsi_is_directory(path) ? inspect_directory(&in, path, 3) : inspect_file(&in, path, true);

@@ -15,7 +15,7 @@ struct catalog_file {
     struct cat_catalog *catalog; /* the same file, for values that the catalog module decodes */
 };
 
-static int print_head(void *ctx, const struct cat_file_head *head)
+static int print_file_header(void *ctx, const struct cat_file_meta *head)
 {
     struct catalog_file *c = ctx;
     struct toolsi_line *line = &c->in->rows.line;
@@ -67,7 +67,7 @@ static int print_cql(struct toolsi_inspect *in, int rc, struct base_buf *cql)
 {
     if (rc != BASE_OK)
         return base_err_set(in->err, rc, "cannot format a definition as CQL: %s",
-                            base_err_words(rc));
+                            base_err_describe(rc));
     toolsi_line_begin(&in->rows.line, "schema");
     put_cql(&in->rows.line, cql);
     base_buf_reset(cql);
@@ -157,7 +157,7 @@ static int put_topology(struct toolsi_inspect *in, struct base_arena *arena,
         [RING_CHANGE_REPLACE] = "replace",   [RING_CHANGE_READY] = "has_rows",
         [RING_CHANGE_FINALIZED] = "settled", [RING_CHANGE_REMOVE] = "remove",
         [RING_CHANGE_REPAIRED] = "repaired", [RING_CHANGE_VOTER] = "votes",
-        [RING_CHANGE_RECOVER] = "recover",   [RING_CHANGE_LEAVE_OUT] = "left_out",
+        [RING_CHANGE_RECOVER] = "recover",   [RING_CHANGE_EXCLUDE] = "left_out",
         [RING_CHANGE_REBUILD] = "rebuild",
     };
     struct toolsi_line *line = &in->rows.line;
@@ -216,7 +216,7 @@ static int put_change(struct toolsi_inspect *in, struct base_arena *arena,
     if (rc == BASE_OK)
         put_cql(line, &cql);
     base_buf_fini(&cql);
-    return rc == BASE_OK ? rc : base_err_set(in->err, rc, "%s", base_err_words(rc));
+    return rc == BASE_OK ? rc : base_err_set(in->err, rc, "%s", base_err_describe(rc));
 }
 
 static int print_log_entry(struct toolsi_inspect *in, uint64_t epoch, struct base_slice value)
@@ -244,7 +244,7 @@ static bool begins_with(struct base_slice key, const char *prefix)
 
 /* Prints a value that has no decoder here: as an integer if it has 4 or 8 bytes, otherwise as
  * hex. */
-static int print_other(struct toolsi_inspect *in, struct base_slice key, struct base_slice value)
+static int print_raw_pair(struct toolsi_inspect *in, struct base_slice key, struct base_slice value)
 {
     struct toolsi_line *line = &in->rows.line;
     toolsi_line_begin(line, begins_with(key, "local/") ? "local" : "entry");
@@ -284,12 +284,12 @@ static int print_pair(void *ctx, struct base_slice key, struct base_slice value)
             base_schema_release(schema);
         }
     } else {
-        rc = print_other(in, key, value);
+        rc = print_raw_pair(in, key, value);
     }
     return toolsi_inspect_report_if_corrupt(in, rc, where);
 }
 
-static int report_fault(void *ctx, const struct base_err *fault)
+static int report_corruption(void *ctx, const struct base_err *fault)
 {
     struct catalog_file *c = ctx;
     return toolsi_inspect_report_corruption(c->in, NULL, base_err_text(fault));
@@ -298,7 +298,7 @@ static int report_fault(void *ctx, const struct base_err *fault)
 int toolsi_inspect_catalog(struct toolsi_inspect *in)
 {
     struct catalog_file c = {.in = in};
-    const struct cat_file_visitor visitor = {print_head, print_pair, report_fault, &c};
+    const struct cat_file_visitor visitor = {print_file_header, print_pair, report_corruption, &c};
     int rc = cat_open_file(node_posix_fs(), in->path, &c.catalog, in->err);
     if (rc == BASE_OK)
         rc = cat_file_visit(node_posix_fs(), in->path, (struct base_slice){0}, &visitor, in->err);

@@ -7,20 +7,20 @@
 #include "node/os/os.h"
 #include "tools/tools_private.h"
 
-struct records {
+struct records_printer {
     struct toolsi_inspect *in;
     struct lsm_records_head head;
 };
 
-static int print_head(void *ctx, const struct lsm_records_head *head)
+static int print_file_header(void *ctx, const struct lsm_records_head *head)
 {
-    struct records *r = ctx;
+    struct records_printer *r = ctx;
     struct toolsi_line *line = &r->in->rows.line;
     r->head = *head;
-    bool is_log = head->kind == LSM_FILE_SEGMENT;
-    toolsi_line_begin(line, is_log ? "commitlog" : "manifest");
+    bool is_commitlog = head->kind == LSM_FILE_SEGMENT;
+    toolsi_line_begin(line, is_commitlog ? "commitlog" : "manifest");
     toolsi_line_u64(line, "version", head->version);
-    toolsi_line_u64(line, is_log ? "segment" : "number", head->number);
+    toolsi_line_u64(line, is_commitlog ? "segment" : "number", head->number);
     toolsi_line_u64(line, "salt", head->salt);
     int rc = toolsi_line_end(line, r->in->err);
     return rc == BASE_OK && head->is_corrupt
@@ -46,13 +46,13 @@ static const char *kind_name(uint32_t kind)
 }
 
 /* Prints one line for each edit in a manifest record. */
-static int print_edit(struct records *r, struct base_slice payload)
+static int print_edit(struct records_printer *r, struct base_slice payload)
 {
     static const char *const names[] = {
         [LSM_EDIT_ADD] = "add",         [LSM_EDIT_REMOVE] = "remove",
         [LSM_EDIT_FLUSHED] = "flushed", [LSM_EDIT_DROP] = "drop",
         [LSM_EDIT_LOG_LOW] = "log_low", [LSM_EDIT_NEXT_ID] = "next_id",
-        [LSM_EDIT_LATER] = "later",     [LSM_EDIT_REPAIRED] = "repaired",
+        [LSM_EDIT_UNKNOWN] = "later",   [LSM_EDIT_REPAIRED] = "repaired",
         [LSM_EDIT_FENCE] = "fence",     [LSM_EDIT_UNFENCE] = "unfence",
         [LSM_EDIT_BOUNDS] = "bounds",
     };
@@ -87,7 +87,7 @@ static int print_edit(struct records *r, struct base_slice payload)
             toolsi_line_i64(line, "last_token", edit.last);
             break;
         case LSM_EDIT_UNFENCE:
-        case LSM_EDIT_LATER:
+        case LSM_EDIT_UNKNOWN:
         case LSM_EDIT_DROP:
             break;
         }
@@ -104,7 +104,7 @@ static int print_edit(struct records *r, struct base_slice payload)
 
 static int print_record(void *ctx, uint64_t offset, const struct lsm_record *record)
 {
-    struct records *r = ctx;
+    struct records_printer *r = ctx;
     struct toolsi_line *line = &r->in->rows.line;
     char where[40];
     snprintf(where, sizeof where, "offset %" PRIu64, offset);
@@ -121,7 +121,7 @@ static int print_record(void *ctx, uint64_t offset, const struct lsm_record *rec
         put_position(line, "group", base_get_le64(record->payload.data));
     int rc = toolsi_line_end(line, r->in->err);
     if (rc == BASE_OK && record->kind == LSM_RECORD_GROUP)
-        rc = toolsi_rows_mutations(&r->in->rows, record->payload, r->in->err);
+        rc = toolsi_rows_print_mutations(&r->in->rows, record->payload, r->in->err);
     if (rc == BASE_OK && record->kind == LSM_RECORD_EDIT)
         rc = print_edit(r, record->payload);
     return toolsi_inspect_report_if_corrupt(r->in, rc, where);
@@ -130,7 +130,7 @@ static int print_record(void *ctx, uint64_t offset, const struct lsm_record *rec
 /* Reports bytes that hold no valid record, as corruption or as unused space. */
 static int print_gap(void *ctx, uint64_t offset, uint64_t len, bool is_corrupt)
 {
-    struct records *r = ctx;
+    struct records_printer *r = ctx;
     struct toolsi_line *line = &r->in->rows.line;
     char where[40], what[64];
     snprintf(where, sizeof where, "offset %" PRIu64, offset);
@@ -145,7 +145,7 @@ static int print_gap(void *ctx, uint64_t offset, uint64_t len, bool is_corrupt)
 
 int toolsi_inspect_records(struct toolsi_inspect *in)
 {
-    struct records r = {.in = in};
-    const struct lsm_records_visitor visitor = {print_head, print_record, print_gap, &r};
+    struct records_printer r = {.in = in};
+    const struct lsm_records_visitor visitor = {print_file_header, print_record, print_gap, &r};
     return lsm_records_visit(node_posix_fs(), in->path, &visitor, in->err);
 }

@@ -10,7 +10,7 @@
 #include "node/os/os.h"
 #include "tools/tools_private.h"
 
-struct sstable {
+struct sstable_printer {
     struct toolsi_inspect *in;
     bool is_index;     /* the file is a secondary index */
     uint32_t index_id; /* an index file stores it in place of the level */
@@ -19,8 +19,8 @@ struct sstable {
 
 /* Statistics. */
 
-size_t toolsi_sstable_statistics(const struct lsm_sstable_info *info, char ids[3][37],
-                                 struct toolsi_statistic out[TOOLSI_STATISTICS_MAX])
+size_t toolsi_sstable_list_statistics(const struct lsm_sstable_info *info, char ids[3][37],
+                                      struct toolsi_statistic out[TOOLSI_STATISTICS_MAX])
 {
     base_uuid_print(info->table_id, ids[0]);
     base_uuid_print(info->host_id, ids[1]);
@@ -67,12 +67,12 @@ size_t toolsi_sstable_statistics(const struct lsm_sstable_info *info, char ids[3
 
 static int print_info(void *ctx, const struct lsm_sstable_info *info, bool is_index)
 {
-    struct sstable *s = ctx;
+    struct sstable_printer *s = ctx;
     struct toolsi_line *line = &s->in->rows.line;
     struct toolsi_statistic statistics[TOOLSI_STATISTICS_MAX];
     char ids[3][37];
-    size_t n = toolsi_sstable_statistics(info, ids, statistics);
-    toolsi_rows_table(&s->in->rows, info->table_id);
+    size_t n = toolsi_sstable_list_statistics(info, ids, statistics);
+    toolsi_rows_set_table(&s->in->rows, info->table_id);
     s->is_index = is_index;
     s->index_id = info->level;
     toolsi_line_begin(line, is_index ? "index" : "sstable");
@@ -90,7 +90,7 @@ static int print_info(void *ctx, const struct lsm_sstable_info *info, bool is_in
 
 static int print_section(void *ctx, const struct lsm_sstable_section *section)
 {
-    struct sstable *s = ctx;
+    struct sstable_printer *s = ctx;
     struct toolsi_line *line = &s->in->rows.line;
     toolsi_line_begin(line, "section");
     toolsi_line_str(line, "name", section->name);
@@ -107,7 +107,7 @@ static int print_section(void *ctx, const struct lsm_sstable_section *section)
 
 static int print_block(void *ctx, const struct lsm_sstable_block *block)
 {
-    struct sstable *s = ctx;
+    struct sstable_printer *s = ctx;
     struct toolsi_line *line = &s->in->rows.line;
     snprintf(s->where, sizeof s->where, "data block at offset %" PRIu64, block->offset);
     toolsi_line_begin(line, block->level ? "index_block" : "block");
@@ -122,9 +122,9 @@ static int print_block(void *ctx, const struct lsm_sstable_block *block)
     return toolsi_line_end(line, s->in->err);
 }
 
-static int report_fault(void *ctx, const struct base_err *fault)
+static int report_corruption(void *ctx, const struct base_err *fault)
 {
-    struct sstable *s = ctx;
+    struct sstable_printer *s = ctx;
     return toolsi_inspect_report_corruption(s->in, NULL, base_err_text(fault));
 }
 
@@ -132,7 +132,7 @@ static int report_fault(void *ctx, const struct base_err *fault)
 
 /* Returns the type of the index's terms, or NULL if it is unknown or a term holds two values (an
  * index on map entries). */
-static const struct base_type *type_of_terms(const struct sstable *s)
+static const struct base_type *get_term_type(const struct sstable_printer *s)
 {
     const struct base_table *table = s->in->rows.table;
     for (size_t i = 0; table && i < table->index_count; i++) {
@@ -158,10 +158,10 @@ static const struct base_type *type_of_terms(const struct sstable *s)
 
 /* Prints one entry of an index file. The current partition key is the indexed value (the term), and
  * `ckey` encodes the key of the row that has it. */
-static int print_index_entry(struct sstable *s, struct base_slice ckey)
+static int print_index_entry(struct sstable_printer *s, struct base_slice ckey)
 {
     struct toolsi_rows *rows = &s->in->rows;
-    const struct base_type *type = type_of_terms(s);
+    const struct base_type *type = get_term_type(s);
     struct lsm_row_key row_key;
     struct base_buf term, value;
     bool empty;
@@ -191,32 +191,32 @@ static int print_index_entry(struct sstable *s, struct base_slice ckey)
 
 static int print_partition(void *ctx, const struct base_partition *partition, bool continued)
 {
-    struct sstable *s = ctx;
+    struct sstable_printer *s = ctx;
     if (s->is_index || continued) { /* a continued partition's header is already printed */
         s->in->rows.partition = *partition;
         return BASE_OK;
     }
     return toolsi_inspect_report_if_corrupt(
-        s->in, toolsi_rows_partition(&s->in->rows, partition, s->in->err), s->where);
+        s->in, toolsi_rows_begin_partition(&s->in->rows, partition, s->in->err), s->where);
 }
 
 static int print_item(void *ctx, const struct base_item *item)
 {
-    struct sstable *s = ctx;
+    struct sstable_printer *s = ctx;
     int rc = s->is_index ? print_index_entry(s, item->ckey)
-                         : toolsi_rows_item(&s->in->rows, item, s->in->err);
+                         : toolsi_rows_print_item(&s->in->rows, item, s->in->err);
     return toolsi_inspect_report_if_corrupt(s->in, rc, s->where);
 }
 
 int toolsi_inspect_sstable(struct toolsi_inspect *in)
 {
-    struct sstable s = {.in = in};
+    struct sstable_printer s = {.in = in};
     const struct lsm_sstable_visitor visitor = {.info = print_info,
                                                 .section = print_section,
                                                 .block = print_block,
                                                 .partition = print_partition,
                                                 .item = print_item,
-                                                .fault = report_fault,
+                                                .fault = report_corruption,
                                                 .ctx = &s};
     return lsm_sstable_visit(node_posix_fs(), in->path, &visitor, in->err);
 }
@@ -231,7 +231,7 @@ struct dump {
 static int dump_info(void *ctx, const struct lsm_sstable_info *info, bool is_index)
 {
     struct dump *d = ctx;
-    toolsi_rows_table(&d->rows, info->table_id);
+    toolsi_rows_set_table(&d->rows, info->table_id);
     return is_index
                ? base_err_set(d->err, BASE_E_INVALID,
                               "an index file contains no rows; use `ringlet inspect` to view it")
@@ -242,7 +242,7 @@ static int dump_partition(void *ctx, const struct base_partition *partition, boo
 {
     struct dump *d = ctx;
     if (!continued)
-        return toolsi_rows_partition(&d->rows, partition, d->err);
+        return toolsi_rows_begin_partition(&d->rows, partition, d->err);
     d->rows.partition = *partition;
     return BASE_OK;
 }
@@ -250,7 +250,7 @@ static int dump_partition(void *ctx, const struct base_partition *partition, boo
 static int dump_item(void *ctx, const struct base_item *item)
 {
     struct dump *d = ctx;
-    return toolsi_rows_item(&d->rows, item, d->err);
+    return toolsi_rows_print_item(&d->rows, item, d->err);
 }
 
 int toolsi_sstable_dump(const char *path, const struct base_schema *schema,

@@ -25,7 +25,7 @@ void toolsi_line_fini(struct toolsi_line *line)
 
 /* Text. */
 
-static void put(struct toolsi_line *line, struct base_slice text)
+static void put_slice(struct toolsi_line *line, struct base_slice text)
 {
     if (line->json.rc == BASE_OK)
         line->json.rc = base_buf_put_slice(&line->text, text);
@@ -33,27 +33,27 @@ static void put(struct toolsi_line *line, struct base_slice text)
 
 static void put_str(struct toolsi_line *line, const char *text)
 {
-    put(line, base_slice_str(text));
+    put_slice(line, base_slice_str(text));
 }
 
-/* Writes what precedes a member's value: the separator, the name and `behind`. */
-static void put_name(struct toolsi_line *line, const char *name, const char *behind)
+/* Writes what precedes a member's value: the separator, the name and `suffix`. */
+static void put_name(struct toolsi_line *line, const char *name, const char *suffix)
 {
     uint64_t level = UINT64_C(1) << line->depth;
-    if (!line->bare) {
+    if (!line->omits_next_name) {
         if (line->has_member & level)
             put_str(line, line->is_list & level ? ", " : " ");
         if (name) {
             put_str(line, name);
-            put_str(line, behind);
+            put_str(line, suffix);
         }
     }
     line->has_member |= level;
-    line->labelled = line->bare = false;
+    line->is_after_label = line->omits_next_name = false;
 }
 
 /* Enters a nested object or list in text mode. */
-static void enter(struct toolsi_line *line, bool is_list, bool is_path)
+static void enter_level(struct toolsi_line *line, bool is_list, bool is_path)
 {
     BASE_ASSERT(line->depth < 60);
     uint64_t level = UINT64_C(1) << ++line->depth;
@@ -77,7 +77,7 @@ void toolsi_line_begin(struct toolsi_line *line, const char *type)
     base_buf_reset(&line->text);
     base_json_writer_init(&line->json, &line->text);
     line->depth = 0;
-    line->labelled = line->bare = false;
+    line->is_after_label = line->omits_next_name = false;
     line->is_list = 0;
     line->has_member = 1;
     if (line->is_json) {
@@ -98,13 +98,14 @@ int toolsi_line_end(struct toolsi_line *line, struct base_err *err)
     if (rc == BASE_OK)
         rc = base_buf_put_u8(&line->text, '\n');
     if (rc != BASE_OK)
-        return base_err_set(err, rc, "cannot format an output line: %s", base_err_words(rc));
+        return base_err_set(err, rc, "cannot format an output line: %s", base_err_describe(rc));
     rc = line->printer->print(line->printer->ctx, base_buf_view(&line->text));
-    return rc == BASE_OK ? BASE_OK
-                         : base_err_set(err, rc, "cannot write the output: %s", base_err_words(rc));
+    return rc == BASE_OK
+               ? BASE_OK
+               : base_err_set(err, rc, "cannot write the output: %s", base_err_describe(rc));
 }
 
-void toolsi_line_open(struct toolsi_line *line, const char *name)
+void toolsi_line_open_object(struct toolsi_line *line, const char *name)
 {
     if (line->is_json) {
         if (name)
@@ -113,10 +114,10 @@ void toolsi_line_open(struct toolsi_line *line, const char *name)
         return;
     }
     put_name(line, name, "(");
-    enter(line, false, false);
+    enter_level(line, false, false);
 }
 
-void toolsi_line_close(struct toolsi_line *line)
+void toolsi_line_close_object(struct toolsi_line *line)
 {
     if (line->is_json) {
         base_json_close_object(&line->json);
@@ -135,11 +136,11 @@ void toolsi_line_open_list(struct toolsi_line *line, const char *name)
         base_json_open_array(&line->json);
         return;
     }
-    bool is_path = line->labelled; /* tags['a'] */
-    line->bare = is_path;
+    bool is_path = line->is_after_label; /* tags['a'] */
+    line->omits_next_name = is_path;
     put_name(line, name, "=");
     put_str(line, "[");
-    enter(line, true, is_path);
+    enter_level(line, true, is_path);
 }
 
 void toolsi_line_close_list(struct toolsi_line *line)
@@ -149,13 +150,13 @@ void toolsi_line_close_list(struct toolsi_line *line)
         return;
     }
     put_str(line, "]");
-    line->labelled = line->is_path & UINT64_C(1) << line->depth--;
+    line->is_after_label = line->is_path & UINT64_C(1) << line->depth--;
 }
 
 /* Members. */
 
 /* Adds a scalar that is spelled the same in text and in JSON. */
-static void put_member(struct toolsi_line *line, const char *name, const char *text)
+static void put_scalar(struct toolsi_line *line, const char *name, const char *text)
 {
     if (line->is_json) {
         if (name)
@@ -171,19 +172,19 @@ void toolsi_line_u64(struct toolsi_line *line, const char *name, uint64_t value)
 {
     char text[32];
     snprintf(text, sizeof text, "%" PRIu64, value);
-    put_member(line, name, text);
+    put_scalar(line, name, text);
 }
 
 void toolsi_line_i64(struct toolsi_line *line, const char *name, int64_t value)
 {
     char text[32];
     snprintf(text, sizeof text, "%" PRId64, value);
-    put_member(line, name, text);
+    put_scalar(line, name, text);
 }
 
 void toolsi_line_flag(struct toolsi_line *line, const char *name)
 {
-    put_member(line, name, "true");
+    put_scalar(line, name, "true");
 }
 
 void toolsi_line_text(struct toolsi_line *line, const char *name, struct base_slice text)
@@ -194,7 +195,7 @@ void toolsi_line_text(struct toolsi_line *line, const char *name, struct base_sl
         base_json_string(&line->json, text);
     } else if (is_printable(text)) {
         put_name(line, name, "=");
-        put(line, text);
+        put_slice(line, text);
     } else {
         toolsi_line_hex(line, name, text);
     }
@@ -215,7 +216,7 @@ void toolsi_line_uuid(struct toolsi_line *line, const char *name, struct base_uu
 void toolsi_line_label(struct toolsi_line *line, const char *name, struct base_slice text)
 {
     toolsi_line_text(line, line->is_json ? name : NULL, text);
-    line->labelled = !line->is_json;
+    line->is_after_label = !line->is_json;
 }
 
 /* Adds a time in ISO 8601 format, without a fraction if `us` is negative. A time that is out of
@@ -286,9 +287,9 @@ void toolsi_line_value(struct toolsi_line *line, const char *name, const struct 
 {
     bool is_text = type && (type->kind == BASE_TYPE_TEXT || type->kind == BASE_TYPE_ASCII ||
                             type->kind == BASE_TYPE_BLOB);
-    if (line->labelled) {
+    if (line->is_after_label) {
         put_str(line, "=");
-        line->bare = true;
+        line->omits_next_name = true;
     }
     base_buf_reset(&line->scratch);
     if (type && value.len == 0 && !is_text) {
@@ -301,7 +302,7 @@ void toolsi_line_value(struct toolsi_line *line, const char *name, const struct 
     } else if (type && !line->is_json && put_literal(type, value, &line->scratch) == BASE_OK &&
                is_printable(base_buf_view(&line->scratch))) {
         put_name(line, name, "=");
-        put(line, base_slice(line->scratch.data + 1, line->scratch.len - 2));
+        put_slice(line, base_slice(line->scratch.data + 1, line->scratch.len - 2));
     } else {
         toolsi_line_hex(line, name, value);
     }

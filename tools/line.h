@@ -28,8 +28,8 @@ struct toolsi_line {
      * path that follows a label. */
     uint64_t has_member, is_list, is_path;
     int depth;
-    bool labelled; /* a label was just written */
-    bool bare;     /* omit the next member's name and the separator before it */
+    bool is_after_label;  /* a label was just written */
+    bool omits_next_name; /* omit the next member's name and the separator before it */
 };
 
 void toolsi_line_init(struct toolsi_line *line, const struct toolsi_printer *printer, bool is_json);
@@ -40,8 +40,9 @@ void toolsi_line_begin(struct toolsi_line *line, const char *type);
 /* Prints the line. Returns LIMIT, NOMEM or the printer's error on failure, and sets `err`. */
 BASE_MUST int toolsi_line_end(struct toolsi_line *line, struct base_err *err);
 
-void toolsi_line_open(struct toolsi_line *line, const char *name); /* opens a nested object */
-void toolsi_line_close(struct toolsi_line *line);
+void toolsi_line_open_object(struct toolsi_line *line,
+                             const char *name); /* opens a nested object */
+void toolsi_line_close_object(struct toolsi_line *line);
 void toolsi_line_open_list(struct toolsi_line *line, const char *name);
 void toolsi_line_close_list(struct toolsi_line *line);
 

@@ -23,7 +23,7 @@ void toolsi_rows_fini(struct toolsi_rows *r)
     base_buf_fini(&r->scratch);
 }
 
-void toolsi_rows_table(struct toolsi_rows *r, struct base_uuid id)
+void toolsi_rows_set_table(struct toolsi_rows *r, struct base_uuid id)
 {
     r->table_id = id;
     r->table = r->schema ? base_schema_table_by_id(r->schema, id) : NULL;
@@ -33,10 +33,10 @@ static void put_deletion(struct toolsi_rows *r, const char *name, struct base_de
 {
     if (base_deletion_is_none(deletion))
         return;
-    toolsi_line_open(&r->line, name);
+    toolsi_line_open_object(&r->line, name);
     toolsi_line_time_us(&r->line, "marked_deleted", deletion.ts);
     toolsi_line_time_s(&r->line, "local_delete_time", deletion.local_s);
-    toolsi_line_close(&r->line);
+    toolsi_line_close_object(&r->line);
 }
 
 /* Keys. */
@@ -64,12 +64,12 @@ void toolsi_rows_put_key(struct toolsi_rows *r, struct base_slice pkey)
     size_t n = r->table ? r->table->partition_key_count : 0;
     toolsi_line_open_list(&r->line, "key");
     base_buf_reset(&r->scratch);
-    bool known = n && (values = calloc(n, sizeof *values)) &&
-                 base_pkey_decode(pkey, &r->scratch, NULL) == BASE_OK &&
-                 base_pk_split(base_buf_view(&r->scratch), values, n, NULL) == BASE_OK;
-    for (size_t i = 0; known && i < n; i++)
+    bool is_decoded = n && (values = calloc(n, sizeof *values)) &&
+                      base_pkey_decode(pkey, &r->scratch, NULL) == BASE_OK &&
+                      base_pk_split(base_buf_view(&r->scratch), values, n, NULL) == BASE_OK;
+    for (size_t i = 0; is_decoded && i < n; i++)
         toolsi_line_value(&r->line, NULL, r->table->columns[i].type, values[i]);
-    if (!known)
+    if (!is_decoded)
         toolsi_line_hex(&r->line, NULL, pkey);
     free(values);
     toolsi_line_close_list(&r->line);
@@ -82,7 +82,7 @@ void toolsi_rows_put_key(struct toolsi_rows *r, struct base_slice pkey)
 void toolsi_rows_put_clustering(struct toolsi_rows *r, struct base_slice ckey,
                                 struct base_slice originals)
 {
-    struct base_reader in = base_reader(ckey), own = base_reader(originals);
+    struct base_reader in = base_reader(ckey), originals_reader = base_reader(originals);
     uint8_t position = 0;
     if (!r->table) {
         toolsi_line_hex(&r->line, "clustering", ckey);
@@ -101,7 +101,7 @@ void toolsi_rows_put_clustering(struct toolsi_rows *r, struct base_slice ckey,
         }
         if (position)
             break;
-        bool has_original = originals.len && base_get_bytes(&own, &original);
+        bool has_original = originals.len && base_get_bytes(&originals_reader, &original);
         toolsi_line_value(&r->line, NULL, column->type,
                           has_original ? original : base_buf_view(&r->scratch));
     }
@@ -124,7 +124,7 @@ static const char *position_name(struct base_slice ckey)
 
 /* Adds the column's name as the cell's label, or its id if it is unknown. Returns its type, or
  * NULL. */
-static const struct base_type *name_column(struct toolsi_rows *r, uint32_t id)
+static const struct base_type *put_column_name(struct toolsi_rows *r, uint32_t id)
 {
     const struct base_column *column = r->table ? base_table_column_by_id(r->table, id) : NULL;
     if (column) {
@@ -185,19 +185,19 @@ static void put_expiry(struct toolsi_rows *r, int32_t ttl, int64_t expires_s)
 static void put_cell(struct toolsi_rows *r, const struct base_row *row,
                      const struct base_cell *cell)
 {
-    toolsi_line_open(&r->line, NULL);
-    const struct base_type *type = name_column(r, cell->column);
+    toolsi_line_open_object(&r->line, NULL);
+    const struct base_type *type = put_column_name(r, cell->column);
     if (cell->flags & BASE_CELL_COMPLEX_DELETION) {
         put_deletion(r, "deletion_info", (struct base_deletion){cell->ts, cell->local_s});
-        toolsi_line_close(&r->line);
+        toolsi_line_close_object(&r->line);
         return;
     }
     if (cell->path.len)
         type = put_path(r, type, cell);
     if (cell->flags & BASE_CELL_DEAD) {
-        toolsi_line_open(&r->line, "deletion_info");
+        toolsi_line_open_object(&r->line, "deletion_info");
         toolsi_line_time_s(&r->line, "local_delete_time", cell->local_s);
-        toolsi_line_close(&r->line);
+        toolsi_line_close_object(&r->line);
     } else {
         toolsi_line_value(&r->line, "value", cell->flags & BASE_CELL_COUNTER ? NULL : type,
                           cell->value);
@@ -207,7 +207,7 @@ static void put_cell(struct toolsi_rows *r, const struct base_row *row,
         toolsi_line_time_us(&r->line, "tstamp", cell->ts);
     if (cell->flags & BASE_CELL_EXPIRING)
         put_expiry(r, cell->ttl, cell->local_s);
-    toolsi_line_close(&r->line);
+    toolsi_line_close_object(&r->line);
 }
 
 static int put_cells(struct toolsi_rows *r, const struct base_row *row, struct base_err *err)
@@ -228,12 +228,12 @@ static int put_cells(struct toolsi_rows *r, const struct base_row *row, struct b
 static void begin_line(struct toolsi_rows *r, const char *type)
 {
     toolsi_line_begin(&r->line, type);
-    if (r->names_table)
+    if (r->prints_table_name)
         toolsi_rows_put_table(r, r->table_id);
-    toolsi_line_open(&r->line, "partition");
+    toolsi_line_open_object(&r->line, "partition");
     toolsi_rows_put_key(r, r->partition.pkey);
     put_deletion(r, "deletion_info", r->partition.deletion);
-    toolsi_line_close(&r->line);
+    toolsi_line_close_object(&r->line);
 }
 
 /* Prints a row of the hints or batchlog table, then the mutations that its value holds
@@ -272,13 +272,13 @@ static int print_deferred_mutations(struct toolsi_rows *r, const struct base_row
     int rc = toolsi_line_end(&r->line, err);
     /* Save the table and partition. The copy shares the buffers with `r`. */
     struct toolsi_rows outer = *r;
-    r->is_kept = true;
+    r->is_in_deferred_mutation = true;
     if (rc == BASE_OK)
-        rc = toolsi_rows_mutations(r, base_slice(in.p, base_reader_left(&in)), err);
-    r->is_kept = false;
+        rc = toolsi_rows_print_mutations(r, base_slice(in.p, base_reader_left(&in)), err);
+    r->is_in_deferred_mutation = false;
     r->table = outer.table;
     r->table_id = outer.table_id;
-    r->names_table = outer.names_table;
+    r->prints_table_name = outer.prints_table_name;
     r->partition = outer.partition;
     return rc;
 }
@@ -291,25 +291,26 @@ static int print_row(struct toolsi_rows *r, struct base_slice ckey, struct base_
     if (!base_row_decode(encoded, &row))
         return base_err_set(err, BASE_E_CORRUPT, "malformed row");
     bool is_hint = base_uuid_equal(r->table_id, repl_hints_table_id);
-    if (!r->is_kept && (is_hint || base_uuid_equal(r->table_id, repl_batches_table_id)))
+    if (!r->is_in_deferred_mutation &&
+        (is_hint || base_uuid_equal(r->table_id, repl_batches_table_id)))
         return print_deferred_mutations(r, &row, is_hint, err);
     begin_line(r, ckey.len ? "row" : "static_block");
     if (ckey.len)
         toolsi_rows_put_clustering(r, ckey, row.originals);
     if (row.flags & BASE_ROW_LIVENESS) {
-        toolsi_line_open(&r->line, "liveness_info");
+        toolsi_line_open_object(&r->line, "liveness_info");
         toolsi_line_time_us(&r->line, "tstamp", row.row_ts);
         if (row.flags & BASE_ROW_LIVENESS_TTL)
             put_expiry(r, row.ttl, row.expires_s);
-        toolsi_line_close(&r->line);
+        toolsi_line_close_object(&r->line);
     }
     put_deletion(r, "deletion_info", row.deletion);
     int rc = put_cells(r, &row, err);
     return rc == BASE_OK ? toolsi_line_end(&r->line, err) : rc;
 }
 
-int toolsi_rows_partition(struct toolsi_rows *r, const struct base_partition *partition,
-                          struct base_err *err)
+int toolsi_rows_begin_partition(struct toolsi_rows *r, const struct base_partition *partition,
+                                struct base_err *err)
 {
     int rc = BASE_OK;
     r->partition = *partition;
@@ -322,7 +323,8 @@ int toolsi_rows_partition(struct toolsi_rows *r, const struct base_partition *pa
     return rc;
 }
 
-int toolsi_rows_item(struct toolsi_rows *r, const struct base_item *item, struct base_err *err)
+int toolsi_rows_print_item(struct toolsi_rows *r, const struct base_item *item,
+                           struct base_err *err)
 {
     if (item->kind == BASE_ITEM_ROW)
         return print_row(r, item->ckey, item->row, err);
@@ -337,8 +339,8 @@ int toolsi_rows_item(struct toolsi_rows *r, const struct base_item *item, struct
 /* Mutations. */
 
 /* Prints a range tombstone as its two bounds. */
-static int print_range(struct toolsi_rows *r, const struct base_range_deletion *range,
-                       struct base_err *err)
+static int print_range_tombstone(struct toolsi_rows *r, const struct base_range_deletion *range,
+                                 struct base_err *err)
 {
     struct base_item lo = {.kind = BASE_ITEM_MARKER,
                            .ckey = range->lo,
@@ -348,33 +350,34 @@ static int print_range(struct toolsi_rows *r, const struct base_range_deletion *
                            .ckey = range->hi,
                            .before = range->deletion,
                            .after = BASE_DELETION_NONE};
-    int rc = toolsi_rows_item(r, &lo, err);
-    return rc == BASE_OK ? toolsi_rows_item(r, &hi, err) : rc;
+    int rc = toolsi_rows_print_item(r, &lo, err);
+    return rc == BASE_OK ? toolsi_rows_print_item(r, &hi, err) : rc;
 }
 
 static int print_mutation(struct toolsi_rows *r, struct base_mutation *m, struct base_err *err)
 {
     struct base_partition partition = {m->pkey, m->deletion, m->static_row};
-    toolsi_rows_table(r, m->table_id);
-    r->names_table = true;
-    int rc = toolsi_rows_partition(r, &partition, err);
+    toolsi_rows_set_table(r, m->table_id);
+    r->prints_table_name = true;
+    int rc = toolsi_rows_begin_partition(r, &partition, err);
     for (uint64_t i = 0; i < m->range_count && rc == BASE_OK; i++) {
         struct base_range_deletion range;
-        rc = base_mutation_range(&m->ranges, &range)
-                 ? print_range(r, &range, err)
+        rc = base_mutation_next_range(&m->ranges, &range)
+                 ? print_range_tombstone(r, &range, err)
                  : base_err_set(err, BASE_E_CORRUPT, "malformed range tombstone in mutation");
     }
     for (uint64_t i = 0; i < m->row_count && rc == BASE_OK; i++) {
         struct base_item row = {.kind = BASE_ITEM_ROW};
-        rc = base_mutation_row(&m->rows, &row.ckey, &row.row)
-                 ? toolsi_rows_item(r, &row, err)
+        rc = base_mutation_next_row(&m->rows, &row.ckey, &row.row)
+                 ? toolsi_rows_print_item(r, &row, err)
                  : base_err_set(err, BASE_E_CORRUPT, "malformed row in mutation");
     }
-    r->names_table = false;
+    r->prints_table_name = false;
     return rc;
 }
 
-int toolsi_rows_mutations(struct toolsi_rows *r, struct base_slice mutations, struct base_err *err)
+int toolsi_rows_print_mutations(struct toolsi_rows *r, struct base_slice mutations,
+                                struct base_err *err)
 {
     struct base_reader in = base_reader(mutations);
     struct base_mutation m;

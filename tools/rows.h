@@ -19,9 +19,9 @@ struct toolsi_rows {
     struct base_buf scratch;
     struct base_uuid table_id;
     const struct base_table *table;  /* NULL if unknown */
-    bool names_table;                /* print the table name on each line */
+    bool prints_table_name;          /* print the table name on each line */
     struct base_partition partition; /* the current partition, borrowed */
-    bool is_kept;                    /* inside a hint or a batchlog entry */
+    bool is_in_deferred_mutation;    /* inside a hint or a batchlog entry */
 };
 
 void toolsi_rows_init(struct toolsi_rows *r, const struct base_schema *schema,
@@ -29,17 +29,18 @@ void toolsi_rows_init(struct toolsi_rows *r, const struct base_schema *schema,
 void toolsi_rows_fini(struct toolsi_rows *r);
 
 /* Sets the table to which the following partitions belong. */
-void toolsi_rows_table(struct toolsi_rows *r, struct base_uuid id);
+void toolsi_rows_set_table(struct toolsi_rows *r, struct base_uuid id);
 /* Starts a partition and prints its tombstone and static row, if it has them. The partition's bytes
  * are borrowed until the next partition starts. */
-BASE_MUST int toolsi_rows_partition(struct toolsi_rows *r, const struct base_partition *partition,
-                                    struct base_err *err);
+BASE_MUST int toolsi_rows_begin_partition(struct toolsi_rows *r,
+                                          const struct base_partition *partition,
+                                          struct base_err *err);
 /* Prints a row or a range tombstone bound of the current partition. */
-BASE_MUST int toolsi_rows_item(struct toolsi_rows *r, const struct base_item *item,
-                               struct base_err *err);
+BASE_MUST int toolsi_rows_print_item(struct toolsi_rows *r, const struct base_item *item,
+                                     struct base_err *err);
 /* Prints a sequence of encoded mutations (docs/formats/mutation.md), with their table names. */
-BASE_MUST int toolsi_rows_mutations(struct toolsi_rows *r, struct base_slice mutations,
-                                    struct base_err *err);
+BASE_MUST int toolsi_rows_print_mutations(struct toolsi_rows *r, struct base_slice mutations,
+                                          struct base_err *err);
 
 /* These three add members to the current line: a table's name (or its id if unknown), a partition
  * key, and clustering values. A bound may have fewer values than the table has clustering columns.

@@ -37,7 +37,7 @@ int toolsi_resolve_argument(const char *path, char out[NODEI_PATH_LEN_MAX], stru
 }
 
 /* Returns the schema in the catalog file, or NULL if it cannot be read. */
-static struct base_schema *load(const char *file)
+static struct base_schema *load_schema(const char *file)
 {
     enum { TRIES = 3 }; /* the schema may change between reading the epoch and the schema */
     struct base_schema *schema = NULL;
@@ -51,19 +51,19 @@ static struct base_schema *load(const char *file)
     return schema;
 }
 
-struct base_schema *toolsi_schema_near(const char *path)
+struct base_schema *toolsi_load_enclosing_schema(const char *path)
 {
     /* `path` may be in the data directory itself, in its store/ or catalog/, or in store/sst/. */
-    static const char *const ups[] = {"", "/..", "/../.."};
+    static const char *const parent_suffixes[] = {"", "/..", "/../.."};
     const char *slash = strrchr(path, '/');
     int len = toolsi_is_directory(path) ? (int)strlen(path) : slash ? (int)(slash - path) : 0;
-    for (size_t i = 0; i < BASE_COUNT(ups); i++) {
+    for (size_t i = 0; i < BASE_COUNT(parent_suffixes); i++) {
         char file[NODEI_PATH_LEN_MAX];
         struct stat st;
         int n = snprintf(file, sizeof file, "%.*s%s/catalog/data.mdb", len ? len : 1,
-                         len ? path : ".", ups[i]);
+                         len ? path : ".", parent_suffixes[i]);
         if (n > 0 && n < (int)sizeof file && stat(file, &st) == 0)
-            return load(file);
+            return load_schema(file);
     }
     return NULL;
 }

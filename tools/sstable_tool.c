@@ -22,7 +22,7 @@ struct tool {
     bool json;
     size_t file_count, corrupt_count;
     struct base_err *err;
-    bool indexes; /* also process index files */
+    bool includes_indexes; /* also process index files */
 };
 typedef int (*file_fn)(struct tool *tool, const char *path);
 
@@ -31,14 +31,14 @@ static int print(struct tool *tool, struct base_slice text)
     int rc = tool->printer.print(tool->printer.ctx, text);
     return rc == BASE_OK
                ? BASE_OK
-               : base_err_set(tool->err, rc, "cannot write the output: %s", base_err_words(rc));
+               : base_err_set(tool->err, rc, "cannot write the output: %s", base_err_describe(rc));
 }
 
 /* Selecting files. */
 
-/* Extracts the SSTable id from a name such as "17.sst" or, if `indexes` is set, "17.3.idx". Returns
+/* Extracts the SSTable id from a name such as "17.sst" or, if `includes_indexes` is set, "17.3.idx". Returns
  * false for any other name. */
-static bool parse_name(const char *name, bool indexes, uint64_t *id)
+static bool parse_name(const char *name, bool includes_indexes, uint64_t *id)
 {
     char *end;
     if (name[0] < '0' || name[0] > '9')
@@ -46,7 +46,8 @@ static bool parse_name(const char *name, bool indexes, uint64_t *id)
     *id = strtoull(name, &end, 10);
     if (strcmp(end, ".sst") == 0)
         return true;
-    return indexes && *end == '.' && strtoull(end + 1, &end, 10) > 0 && strcmp(end, ".idx") == 0;
+    return includes_indexes && *end == '.' && strtoull(end + 1, &end, 10) > 0 &&
+           strcmp(end, ".idx") == 0;
 }
 
 struct file_name {
@@ -56,59 +57,59 @@ struct file_name {
 
 struct file_list {
     struct base_buf names;
-    bool indexes;
+    bool includes_indexes;
 };
 
-static int gather_file(void *ctx, const char *name)
+static int collect_file_name(void *ctx, const char *name)
 {
-    struct file_list *g = ctx;
+    struct file_list *list = ctx;
     struct file_name entry = {0};
-    if (!parse_name(name, g->indexes, &entry.id) || strlen(name) >= sizeof entry.name)
+    if (!parse_name(name, list->includes_indexes, &entry.id) || strlen(name) >= sizeof entry.name)
         return BASE_OK;
     strcpy(entry.name, name);
-    return base_buf_put(&g->names, &entry, sizeof entry);
+    return base_buf_put(&list->names, &entry, sizeof entry);
 }
 
-static int by_id(const void *a, const void *b)
+static int compare_file_ids(const void *a, const void *b)
 {
     const struct file_name *x = a, *y = b;
     /* Each SSTable sorts before its index files. */
     return x->id != y->id ? (x->id > y->id) - (x->id < y->id) : strcmp(y->name, x->name);
 }
 
-static int one_file(struct tool *tool, const char *path, file_fn fn)
+static int process_file(struct tool *tool, const char *path, file_fn fn)
 {
     tool->file_count++;
     return fn(tool, path);
 }
 
-/* Calls `fn` for the SSTables in `dir` in order of id, and for their index files if `indexes` is
+/* Calls `fn` for the SSTables in `dir` in order of id, and for their index files if `includes_indexes` is
  * set. */
-static int each_file(struct tool *tool, const char *dir, file_fn fn)
+static int process_directory(struct tool *tool, const char *dir, file_fn fn)
 {
-    struct file_list g = {.indexes = tool->indexes};
+    struct file_list list = {.includes_indexes = tool->includes_indexes};
     char path[NODEI_PATH_LEN_MAX];
-    base_buf_init(&g.names, 64u << 20);
-    int rc = base_fs_list(node_posix_fs(), dir, gather_file, &g, tool->err);
-    size_t n = g.names.len / sizeof(struct file_name);
-    struct file_name *files = (struct file_name *)(void *)g.names.data;
+    base_buf_init(&list.names, 64u << 20);
+    int rc = base_fs_list(node_posix_fs(), dir, collect_file_name, &list, tool->err);
+    size_t n = list.names.len / sizeof(struct file_name);
+    struct file_name *files = (struct file_name *)(void *)list.names.data;
     if (n)
-        qsort(files, n, sizeof *files, by_id);
+        qsort(files, n, sizeof *files, compare_file_ids);
     for (size_t i = 0; i < n && rc == BASE_OK; i++) {
         int len = snprintf(path, sizeof path, "%s/%s", dir, files[i].name);
         if (len < 0 || len >= (int)sizeof path)
             rc = base_err_set(tool->err, BASE_E_LIMIT, "%s: the path is too long", dir);
         else
-            rc = one_file(tool, path, fn);
+            rc = process_file(tool, path, fn);
         if (rc == BASE_E_NOTFOUND) /* a running node has removed it by compaction */
             rc = BASE_OK;
     }
-    base_buf_fini(&g.names);
+    base_buf_fini(&list.names);
     return rc;
 }
 
 /* Concatenates `path` and `rest`. Returns false if the result is too long to name a file. */
-static bool join(char out[NODEI_PATH_LEN_MAX], const char *path, const char *rest)
+static bool join_path(char out[NODEI_PATH_LEN_MAX], const char *path, const char *rest)
 {
     int len = snprintf(out, NODEI_PATH_LEN_MAX, "%s%s", path, rest);
     return len >= 0 && len < NODEI_PATH_LEN_MAX;
@@ -116,25 +117,25 @@ static bool join(char out[NODEI_PATH_LEN_MAX], const char *path, const char *res
 
 /* Calls `fn` for each SSTable of `argument`, which is a data directory, a store, a directory of
  * SSTables or a single file. */
-static int run_on(struct tool *tool, const char *argument, file_fn fn)
+static int process_argument(struct tool *tool, const char *argument, file_fn fn)
 {
     char path[NODEI_PATH_LEN_MAX], dir[NODEI_PATH_LEN_MAX];
-    const char *const inner[] = {"/store/sst", "/sst", ""};
+    const char *const subdirectories[] = {"/store/sst", "/sst", ""};
     struct stat st;
     if (stat(argument, &st) != 0)
         return base_err_set(tool->err, BASE_E_NOTFOUND, "%s: no such file or directory", argument);
     int rc = toolsi_resolve_argument(argument, path, tool->err);
     if (rc != BASE_OK)
         return rc;
-    tool->schema = toolsi_schema_near(path);
+    tool->schema = toolsi_load_enclosing_schema(path);
     if (!S_ISDIR(st.st_mode))
-        return one_file(tool, path, fn);
-    for (size_t i = 0; i < BASE_COUNT(inner); i++) {
-        if (!join(dir, path, inner[i]) || lstat(dir, &st) != 0 || S_ISREG(st.st_mode))
+        return process_file(tool, path, fn);
+    for (size_t i = 0; i < BASE_COUNT(subdirectories); i++) {
+        if (!join_path(dir, path, subdirectories[i]) || lstat(dir, &st) != 0 || S_ISREG(st.st_mode))
             continue;
-        rc = each_file(tool, dir, fn);
+        rc = process_directory(tool, dir, fn);
         if (rc == BASE_OK && tool->file_count == 0 &&
-            inner[i][0] == 0) /* a mistyped path must not look like success */
+            subdirectories[i][0] == 0) /* a mistyped path must not look like success */
             rc = base_err_set(tool->err, BASE_E_NOTFOUND,
                               "%s contains no SSTables; specify a data directory "
                               "(DATABASE-FILE-ringlet) or an .sst file",
@@ -146,7 +147,7 @@ static int run_on(struct tool *tool, const char *argument, file_fn fn)
 
 /* Metadata. */
 
-static void member_json(struct base_json_writer *json, const struct toolsi_statistic *m)
+static void put_statistic_json(struct base_json_writer *json, const struct toolsi_statistic *m)
 {
     base_json_key(json, m->key);
     if (m->kind == TOOLSI_U64)
@@ -157,7 +158,7 @@ static void member_json(struct base_json_writer *json, const struct toolsi_stati
         base_json_str(json, m->text);
 }
 
-static int member_text(struct base_buf *out, const struct toolsi_statistic *m)
+static int put_statistic_text(struct base_buf *out, const struct toolsi_statistic *m)
 {
     if (m->kind == TOOLSI_U64)
         return base_buf_printf(out, "%s: %" PRIu64 "\n", m->label, m->u64);
@@ -166,7 +167,7 @@ static int member_text(struct base_buf *out, const struct toolsi_statistic *m)
     return base_buf_printf(out, "%s: %s\n", m->label, m->text);
 }
 
-static int metadata_file(struct tool *tool, const char *path)
+static int print_file_metadata(struct tool *tool, const char *path)
 {
     struct lsm_sstable_info info;
     struct toolsi_statistic members[TOOLSI_STATISTICS_MAX];
@@ -179,7 +180,7 @@ static int metadata_file(struct tool *tool, const char *path)
         return rc;
     lsm_sstable_get_info(sst, &info);
     lsm_sstable_close(sst);
-    size_t n = toolsi_sstable_statistics(&info, ids, members);
+    size_t n = toolsi_sstable_list_statistics(&info, ids, members);
     base_buf_init(&out, OUTPUT_SIZE_MAX);
     if (tool->json) {
         base_json_writer_init(&json, &out);
@@ -187,27 +188,28 @@ static int metadata_file(struct tool *tool, const char *path)
         base_json_key(&json, "file");
         base_json_str(&json, path);
         for (size_t i = 0; i < n; i++)
-            member_json(&json, &members[i]);
+            put_statistic_json(&json, &members[i]);
         base_json_close_object(&json);
         rc = base_json_finish(&json);
     } else {
         rc = base_buf_printf(&out, "SSTable: %s\n", path);
         for (size_t i = 0; i < n && rc == BASE_OK; i++)
-            rc = member_text(&out, &members[i]);
+            rc = put_statistic_text(&out, &members[i]);
     }
     if (rc == BASE_OK)
         rc = base_buf_put_u8(&out, '\n');
     rc = rc == BASE_OK ? print(tool, base_buf_view(&out))
-                       : base_err_set(tool->err, rc, "%s", base_err_words(rc));
+                       : base_err_set(tool->err, rc, "%s", base_err_describe(rc));
     base_buf_fini(&out);
     return rc;
 }
 
 /* Verify and dump. */
 
-/* Prints the result for one file. `fault` is NULL if the file is intact. */
+/* Prints the result for one file. `corruption` is NULL if the file is intact. */
 static int print_verify_result(struct tool *tool, const char *path,
-                               const struct lsm_sstable_info *info, const struct base_err *fault)
+                               const struct lsm_sstable_info *info,
+                               const struct base_err *corruption)
 {
     struct base_buf out;
     base_buf_init(&out, OUTPUT_SIZE_MAX);
@@ -219,24 +221,24 @@ static int print_verify_result(struct tool *tool, const char *path,
         base_json_key(&json, "file");
         base_json_str(&json, path);
         base_json_key(&json, "ok");
-        base_json_bool(&json, !fault);
-        if (fault) {
+        base_json_bool(&json, !corruption);
+        if (corruption) {
             base_json_key(&json, "error");
-            base_json_str(&json, base_err_text(fault));
+            base_json_str(&json, base_err_text(corruption));
         }
         base_json_close_object(&json);
         rc = base_json_finish(&json);
         if (rc == BASE_OK)
             rc = base_buf_put_u8(&out, '\n');
-    } else if (fault) {
-        rc = base_buf_printf(&out, "%s: DAMAGED: %s\n", path, base_err_text(fault));
+    } else if (corruption) {
+        rc = base_buf_printf(&out, "%s: DAMAGED: %s\n", path, base_err_text(corruption));
     } else {
         rc = base_buf_printf(
             &out, "%s: ok, %" PRIu64 " partitions, %" PRIu64 " rows, %" PRIu64 " bytes\n", path,
             info->partition_count, info->row_count, info->file_size);
     }
     rc = rc == BASE_OK ? print(tool, base_buf_view(&out))
-                       : base_err_set(tool->err, rc, "%s", base_err_words(rc));
+                       : base_err_set(tool->err, rc, "%s", base_err_describe(rc));
     base_buf_fini(&out);
     return rc;
 }
@@ -245,19 +247,19 @@ static int print_verify_result(struct tool *tool, const char *path,
  * files are checked before the command fails. */
 static int verify_file(struct tool *tool, const char *path)
 {
-    struct base_err fault = {0};
+    struct base_err corruption = {0};
     struct lsm_sstable_info info = {0};
     struct lsm_sstable *sst;
-    int rc = lsm_sstable_open_file(node_posix_fs(), path, &sst, &fault);
+    int rc = lsm_sstable_open_file(node_posix_fs(), path, &sst, &corruption);
     if (rc == BASE_OK) {
         lsm_sstable_get_info(sst, &info);
-        rc = lsm_sstable_verify(sst, NULL, &fault);
+        rc = lsm_sstable_verify(sst, NULL, &corruption);
         lsm_sstable_close(sst);
     }
     if (rc != BASE_OK && rc != BASE_E_CORRUPT && rc != BASE_E_VERSION)
-        return base_err_set(tool->err, rc, "%s", fault.text);
+        return base_err_set(tool->err, rc, "%s", corruption.text);
     tool->corrupt_count += rc != BASE_OK;
-    return print_verify_result(tool, path, &info, rc == BASE_OK ? NULL : &fault);
+    return print_verify_result(tool, path, &info, rc == BASE_OK ? NULL : &corruption);
 }
 
 static int dump_file(struct tool *tool, const char *path)
@@ -273,18 +275,20 @@ int tools_sstable_command(const char *command, const char *path, bool json,
     static const struct {
         const char *name;
         file_fn fn;
-    } commands[] = {{"dump", dump_file}, {"metadata", metadata_file}, {"verify", verify_file}};
+    } commands[] = {
+        {"dump", dump_file}, {"metadata", print_file_metadata}, {"verify", verify_file}};
     struct tool tool = {.printer = {print_fn, ctx}, .json = json, .err = err};
     file_fn fn = NULL;
     for (size_t i = 0; i < BASE_COUNT(commands); i++)
         if (strcmp(command, commands[i].name) == 0)
             fn = commands[i].fn;
-    tool.indexes = fn == verify_file; /* index files are verified, but not dumped or described */
+    tool.includes_indexes =
+        fn == verify_file; /* index files are verified, but not dumped or described */
     if (!fn)
         return base_err_set(err, BASE_E_NOTFOUND,
                             "unknown command \"sstable %s\"; expected dump, metadata or verify",
                             command);
-    int rc = run_on(&tool, path, fn);
+    int rc = process_argument(&tool, path, fn);
     if (tool.schema)
         base_schema_release(tool.schema);
     if (rc == BASE_OK && tool.corrupt_count)

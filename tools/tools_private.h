@@ -47,8 +47,8 @@ struct toolsi_statistic {
 enum { TOOLSI_STATISTICS_MAX = 40 };
 /* Fills `out` with the statistics in `info` and returns their number. `ids` receives the text of
  * the UUIDs, to which `out` points. */
-size_t toolsi_sstable_statistics(const struct lsm_sstable_info *info, char ids[3][37],
-                                 struct toolsi_statistic out[TOOLSI_STATISTICS_MAX]);
+size_t toolsi_sstable_list_statistics(const struct lsm_sstable_info *info, char ids[3][37],
+                                      struct toolsi_statistic out[TOOLSI_STATISTICS_MAX]);
 
 /* Resolves the symbolic links among the directories in a path from the command line, because the
  * file system port follows none. A path without any keeps its spelling. */
@@ -59,6 +59,6 @@ bool toolsi_is_directory(const char *path);
 bool toolsi_is_socket(const char *path);
 /* Loads the schema of the data directory that is or contains `path`, even while a node runs there.
  * The caller releases it. Returns NULL if no schema can be read; the tools then print raw bytes. */
-struct base_schema *toolsi_schema_near(const char *path);
+struct base_schema *toolsi_load_enclosing_schema(const char *path);
 
 #endif

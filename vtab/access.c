@@ -39,7 +39,7 @@ static const struct vtabi_link *find_grant(const struct vtabi_link *link)
  * does not qualify, because it points to some other directory. */
 static bool is_own_directory(const struct vtabi_link *link, const char *schema)
 {
-    const char *file = vtabi_host_file(link->host, schema);
+    const char *file = vtabi_host_get_database_file(link->host, schema);
     char path[VTABI_PATH_SIZE];
     struct stat st;
     return file && snprintf(path, sizeof path, "%s" VTABI_STORE_SUFFIX, file) < (int)sizeof path &&
@@ -203,7 +203,7 @@ static bool has_outdated_flags(const struct vtabi_table *table)
 {
     if (table->is_direct_only)
         return vtabi_get_access(table->link, table->schema) == VTABI_ACCESS_FULL;
-    return !table->node_dir.len && !table->innocuous_link && !table->host->default_link;
+    return !table->node_spec.len && !table->innocuous_link && !table->host->default_link;
 }
 
 void vtabi_reconnect_tables(struct vtabi_host *host)

@@ -26,7 +26,7 @@
 /* Writes one cell per element. List positions come from the node's clock, regardless of the write's
  * timestamp, so that later appends and prepends land at the right end. */
 static int put_elements(const struct vtabi_write *w, struct base_row_builder *row,
-                        struct base_explode *it, const struct base_cell *like)
+                        struct base_cell_splitter *it, const struct base_cell *prototype)
 {
     enum { TICKS_PER_US = 10 };
     bool is_list = it->type->kind == BASE_TYPE_LIST, end = false;
@@ -35,13 +35,13 @@ static int put_elements(const struct vtabi_write *w, struct base_row_builder *ro
     if (is_list)
         node_random(node, sizeof node);
     for (;; ticks++) {
-        struct base_cell cell = *like;
+        struct base_cell cell = *prototype;
         struct base_uuid position;
         if (is_list && ticks % TICKS_PER_US == 0)
             ticks = node_timestamp(w->table->link->node) * TICKS_PER_US;
         if (is_list)
             position = base_list_position(ticks, node);
-        int rc = base_explode_next(it, is_list ? &position : NULL, &cell, &end, w->err);
+        int rc = base_cell_splitter_next(it, is_list ? &position : NULL, &cell, &end, w->err);
         if (rc != BASE_OK || end)
             return rc;
         rc = base_row_put_cell(row, &cell);
@@ -51,27 +51,28 @@ static int put_elements(const struct vtabi_write *w, struct base_row_builder *ro
 }
 
 /* Replaces a collection with a serialized value by writing a tombstone and then the elements.
- * `like` supplies the column and timestamp. If it is EXPIRING it also supplies the TTL and expiry
+ * `prototype` supplies the column and timestamp. If it is EXPIRING it also supplies the TTL and expiry
  * time; otherwise its local_s is the current time. */
 static int put_collection(const struct vtabi_write *w, struct base_row_builder *row,
                           const struct base_type *type, struct base_slice value,
-                          const struct base_cell *like)
+                          const struct base_cell *prototype)
 {
-    bool expires = (like->flags & BASE_CELL_EXPIRING) != 0;
-    struct base_cell deletion = {.column = like->column,
-                                 .ts = like->ts - 1,
+    bool expires = (prototype->flags & BASE_CELL_EXPIRING) != 0;
+    struct base_cell deletion = {.column = prototype->column,
+                                 .ts = prototype->ts - 1,
                                  .flags = BASE_CELL_COMPLEX_DELETION,
-                                 .local_s = expires ? like->local_s - like->ttl : like->local_s};
-    struct base_cell cell = *like;
-    struct base_explode it = {0};
+                                 .local_s = expires ? prototype->local_s - prototype->ttl
+                                                    : prototype->local_s};
+    struct base_cell cell = *prototype;
+    struct base_cell_splitter it = {0};
     if (!expires)
         cell.local_s = 0;
     int rc = base_row_put_cell(row, &deletion);
     if (rc == BASE_OK)
-        rc = base_explode_begin(&it, type, value, w->err);
+        rc = base_cell_splitter_begin(&it, type, value, w->err);
     if (rc == BASE_OK)
         rc = put_elements(w, row, &it, &cell);
-    base_explode_fini(&it);
+    base_cell_splitter_fini(&it);
     return rc;
 }
 
@@ -104,36 +105,39 @@ static int copy_cells(struct base_row_builder *row, struct base_slice from,
 
 /* Counters. */
 
-#define TOTAL_LEN 8
+#define COUNTER_VALUE_LEN 8
 
 size_t vtabi_counters_len(const struct vtabi_binding *binding)
 {
-    return base_table_has_counters(binding->table) ? (size_t)binding->cell_count * TOTAL_LEN : 0;
+    return base_table_has_counters(binding->table) ? (size_t)binding->cell_count * COUNTER_VALUE_LEN
+                                                   : 0;
 }
 
 int vtabi_counters_put(struct vtabi_row *row, const struct vtabi_table *table, struct base_buf *out,
                        struct base_err *err)
 {
-    static const uint8_t zero[TOTAL_LEN];
+    static const uint8_t zero[COUNTER_VALUE_LEN];
     const struct vtabi_binding *binding = row->binding;
     int rc = BASE_OK;
     for (int i = 0; rc == BASE_OK && i < binding->cell_count; i++) {
         struct base_slice value;
         bool present;
-        rc = vtabi_row_value(row, binding->columns[binding->cells[i] - table->column_first], &value,
-                             &present, err);
+        rc =
+            vtabi_row_get_value(row, binding->columns[binding->cells[i] - table->first_user_column],
+                                &value, &present, err);
         if (rc == BASE_OK)
-            rc = base_buf_put(out, value.len == TOTAL_LEN ? value.data : zero, TOTAL_LEN);
+            rc = base_buf_put(out, value.len == COUNTER_VALUE_LEN ? value.data : zero,
+                              COUNTER_VALUE_LEN);
     }
     return rc;
 }
 
 /* Returns the value that the statement read from a counter: 0 for NULL, and in an INSERT. */
-static uint64_t get_old_count(const struct vtabi_write *w, int column)
+static uint64_t get_old_counter_value(const struct vtabi_write *w, int column)
 {
     for (int i = 0; i < w->binding->cell_count && w->counters.len; i++)
         if (w->binding->cells[i] == column)
-            return base_get_be64(w->counters.data + (size_t)i * TOTAL_LEN);
+            return base_get_be64(w->counters.data + (size_t)i * COUNTER_VALUE_LEN);
     return 0;
 }
 
@@ -142,7 +146,7 @@ static uint64_t get_old_count(const struct vtabi_write *w, int column)
  * NOMEM on failure. */
 static int deduct_earlier_rows(struct vtabi_write *w, int column, uint64_t *increment)
 {
-    if (w->insert || vtabi_write_column(w, column)->kind != BASE_COLUMN_STATIC)
+    if (w->insert || vtabi_write_get_column(w, column)->kind != BASE_COLUMN_STATIC)
         return BASE_OK;
     uint64_t *added = vtabi_key_set_get_value(&w->table->static_increments, w->old_pkey, column);
     if (!added)
@@ -152,8 +156,8 @@ static int deduct_earlier_rows(struct vtabi_write *w, int column, uint64_t *incr
     return BASE_OK;
 }
 
-int vtabi_counters_check(const struct vtabi_table *table, sqlite3_value **argv, int conflict,
-                         struct base_err *err)
+int vtabi_check_counter_insert(const struct vtabi_table *table, sqlite3_value **argv, int conflict,
+                               struct base_err *err)
 {
     const struct vtabi_binding *binding = table->binding;
     bool any = false;
@@ -221,12 +225,12 @@ static int put_value(struct vtabi_write *w, struct base_row_builder *row,
                      const struct base_column *c, struct base_slice value)
 {
     if (base_type_is_multicell(c->type)) {
-        struct base_cell like = {.column = c->id,
-                                 .ts = w->ts,
-                                 .ttl = w->ttl,
-                                 .local_s = w->ttl ? expires_s(w) : w->now_s,
-                                 .flags = w->ttl ? BASE_CELL_EXPIRING : 0};
-        return put_collection(w, row, c->type, value, &like);
+        struct base_cell prototype = {.column = c->id,
+                                      .ts = w->ts,
+                                      .ttl = w->ttl,
+                                      .local_s = w->ttl ? expires_s(w) : w->now_s,
+                                      .flags = w->ttl ? BASE_CELL_EXPIRING : 0};
+        return put_collection(w, row, c->type, value, &prototype);
     }
     if (w->ttl == 0)
         return base_row_put_value(row, c->id, value);
@@ -245,7 +249,7 @@ static int put_counter(struct vtabi_write *w, struct base_row_builder *row, int 
 {
     struct base_buf *value = &w->w->value;
     uint8_t host[16];
-    uint64_t increment = count - get_old_count(w, column);
+    uint64_t increment = count - get_old_counter_value(w, column);
     int rc = deduct_earlier_rows(w, column, &increment);
     /* A NULL counter counts as 0, and only a write gives it that value. */
     const bool may_create = w->insert || (count == 0 && vtabi_is_assigned(w, column));
@@ -254,7 +258,7 @@ static int put_counter(struct vtabi_write *w, struct base_row_builder *row, int 
     node_random(host, sizeof host);
     base_buf_reset(value);
     rc = base_counter_put(host, 1, (int64_t)increment, value);
-    const struct base_cell cell = {.column = vtabi_write_column(w, column)->id,
+    const struct base_cell cell = {.column = vtabi_write_get_column(w, column)->id,
                                    .ts = w->ts,
                                    .flags = BASE_CELL_COUNTER,
                                    .value = base_buf_view(value)};
@@ -265,29 +269,29 @@ static int put_counter(struct vtabi_write *w, struct base_row_builder *row, int 
 /* Writes a tombstone for a counter that the statement sets to NULL. */
 static int delete_counter(struct vtabi_write *w, struct base_row_builder *row, int column)
 {
-    uint64_t increment = 0 - get_old_count(w, column); /* a later row counts from zero */
+    uint64_t increment = 0 - get_old_counter_value(w, column); /* a later row counts from zero */
     int rc = deduct_earlier_rows(w, column, &increment);
-    return rc == BASE_OK ? put_null(w, row, vtabi_write_column(w, column)) : rc;
+    return rc == BASE_OK ? put_null(w, row, vtabi_write_get_column(w, column)) : rc;
 }
 
 /* Writes one column if the statement assigns it. INSERT skips a NULL. Sets *wrote if it
  * wrote something. */
 static int put_column(struct vtabi_write *w, struct base_row_builder *row, int column, bool *wrote)
 {
-    const struct base_column *c = vtabi_write_column(w, column);
+    const struct base_column *c = vtabi_write_get_column(w, column);
     struct base_sql_value sql;
     struct base_slice value = {0};
     const bool is_counter = c->type->kind == BASE_TYPE_COUNTER;
     /* UPDATE ... FROM may assign a static counter its old value, which overrides earlier rows. */
     if (!vtabi_is_assigned(w, column))
         return is_counter && !sqlite3_value_nochange(w->argv[column])
-                   ? put_counter(w, row, column, get_old_count(w, column), wrote)
+                   ? put_counter(w, row, column, get_old_counter_value(w, column), wrote)
                    : BASE_OK;
     base_buf_reset(&w->w->value);
     vtabi_value_get(w->argv[column], &sql);
     if (sql.kind == BASE_SQL_NULL && w->insert)
         return BASE_OK;
-    if (sql.kind != BASE_SQL_NULL && !base_value_is_sql(c->type, &sql, &value)) {
+    if (sql.kind != BASE_SQL_NULL && !base_value_borrow_from_sql(c->type, &sql, &value)) {
         int rc = base_value_from_sql(c->type, &sql, &w->w->value, w->err);
         if (rc != BASE_OK)
             return vtabi_wrap_write_error(w, column, rc);
@@ -308,7 +312,7 @@ static int put_columns(struct vtabi_write *w, struct base_row_builder *row,
 {
     int rc = BASE_OK;
     for (int i = 0; rc == BASE_OK && i < w->binding->cell_count; i++)
-        if (vtabi_write_column(w, w->binding->cells[i])->kind == kind)
+        if (vtabi_write_get_column(w, w->binding->cells[i])->kind == kind)
             rc = put_column(w, row, w->binding->cells[i], wrote);
     return rc;
 }
@@ -321,7 +325,7 @@ static int put_moved_columns(struct vtabi_write *w, struct base_row_builder *row
     int rc = BASE_OK;
     for (uint32_t id = 0; rc == BASE_OK && id < w->binding->id_count; id++) {
         const struct base_column *c = base_table_column_by_id(w->schema, id);
-        const int column = w->binding->by_id[id];
+        const int column = w->binding->declared_by_id[id];
         if (!c || c->kind != BASE_COLUMN_REGULAR)
             continue;
         rc = column >= 0 && vtabi_is_assigned(w, column)
@@ -364,10 +368,11 @@ int vtabi_check_moved_lifetime(const struct vtabi_write *w)
 
 /* Writes the row marker. That of a moved row expires when the old one would have, or never if that
  * is unknown, unless the statement assigns a TTL. */
-static int put_marker(struct vtabi_write *w, struct base_row_builder *row)
+static int put_row_marker(struct vtabi_write *w, struct base_row_builder *row)
 {
     int64_t ttl_s = w->ttl ? w->ttl : -1, writetime_us;
-    if (!w->insert && !w->has_ttl && !vtabi_row_times(w->old, w->now_s, &ttl_s, &writetime_us))
+    if (!w->insert && !w->has_ttl &&
+        !vtabi_row_get_ttl_writetime(w->old, w->now_s, &ttl_s, &writetime_us))
         return BASE_E_CORRUPT;
     if (ttl_s < 0 || (!w->insert && !w->has_ttl && has_unknown_marker(w)))
         return base_row_put_liveness(row, 0, 0);
@@ -401,7 +406,7 @@ int vtabi_build_row(struct vtabi_write *w, bool marker, bool *wrote)
     base_buf_reset(&w->w->row);
     int rc = base_row_begin(&row, &w->w->row, w->ts);
     if (rc == BASE_OK && marker && !base_table_has_counters(w->schema))
-        rc = put_marker(w, &row);
+        rc = put_row_marker(w, &row);
     if (rc == BASE_OK && marker && w->conflict == SQLITE_REPLACE)
         rc = base_row_put_deletion(&row, (struct base_deletion){w->ts - 1, w->now_s});
     if (rc == BASE_OK && w->w->originals.len)
@@ -438,7 +443,7 @@ int vtabi_build_static_deletion(struct vtabi_write *w)
     base_buf_reset(&w->w->static_row);
     int rc = base_row_begin(&row, &w->w->static_row, w->ts);
     for (int i = 0; rc == BASE_OK && i < w->binding->cell_count; i++) {
-        const struct base_column *c = vtabi_write_column(w, w->binding->cells[i]);
+        const struct base_column *c = vtabi_write_get_column(w, w->binding->cells[i]);
         if (c->kind == BASE_COLUMN_STATIC)
             rc = put_null(w, &row, c);
     }

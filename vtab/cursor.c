@@ -26,7 +26,7 @@
 #include "base/type/key.h"
 #include "vtab/prefetch.h"
 
-#define AHEAD_MAX 16
+#define OPEN_READS_MAX 16
 #define LOOKUP_TRIES_MAX 100 /* attempts of an IN on a transactional table under contention */
 
 /* The read of one part: a partition, a row or the whole table. Its memory is reused for later
@@ -41,17 +41,19 @@ struct cursor {
     sqlite3_vtab_cursor base;      /* must be first */
     struct vtabi_binding *binding; /* NULL before the first xFilter */
     struct vtabi_link *link;       /* counts this cursor in its cursor_count */
-    /* A ring buffer with `open_count` open reads, starting at `open_at`. */
-    struct part_read reads[AHEAD_MAX];
-    unsigned open_at, open_count;
+    /* A ring buffer with `open_count` open reads, starting at `first_open`. */
+    struct part_read reads[OPEN_READS_MAX];
+    unsigned first_open, open_count;
     struct base_read cmd; /* the read command that all parts share */
     uint32_t *columns;    /* storage for cmd.columns, sized for all columns of the binding */
-    uint64_t *fetched;    /* by declared column: the number of the last row it was fetched for */
+    uint64_t *
+        fetched_row_numbers; /* by declared column: the number of the last row it was fetched for */
     struct vtabi_plan plan;
     struct vtabi_request request;
     size_t next_part; /* index of the next part whose read is to be opened */
     struct vtabi_filter *filters;
-    struct base_filter *equal; /* storage for cmd.filters: equalities that an index may serve */
+    struct base_filter
+        *index_filters; /* storage for cmd.filters: equalities that an index may serve */
     struct vtabi_row row;
     int consistency;
     sqlite3_value *consistency_value; /* the level that the query specified, for xColumn */
@@ -93,8 +95,8 @@ int vtabi_cursor_open(sqlite3_vtab *vtab, sqlite3_vtab_cursor **out)
 static void close_reads(struct cursor *c)
 {
     for (; c->open_count; c->open_count--)
-        node_read_close(c->reads[(c->open_at + c->open_count - 1) % AHEAD_MAX].read);
-    c->open_at = 0;
+        node_read_close(c->reads[(c->first_open + c->open_count - 1) % OPEN_READS_MAX].read);
+    c->first_open = 0;
     c->prefetched = false;
 }
 
@@ -104,8 +106,8 @@ static void cursor_reset(struct cursor *c)
     close_reads(c);
     vtabi_filters_free(c->filters, c->plan.filter_count);
     c->filters = NULL;
-    sqlite3_free(c->equal);
-    c->equal = NULL;
+    sqlite3_free(c->index_filters);
+    c->index_filters = NULL;
     sqlite3_value_free(c->consistency_value);
     c->consistency_value = NULL;
     base_buf_reset(&c->resume_key);
@@ -120,7 +122,7 @@ static void drop_caches(struct cursor *c)
     c->ahead = NULL;
     vtabi_key_search_free(c->request.search);
     c->request.search = NULL;
-    c->request.by_number = c->request.by_text = 0;
+    c->request.looked_up_by_number = c->request.looked_up_by_text = 0;
 }
 
 /* Detaches the cursor from its link, leaving one read object there for the next cursor to reuse. */
@@ -131,7 +133,7 @@ static void cursor_detach(struct cursor *c)
     BASE_ASSERT(c->link->cursor_count > 0);
     drop_caches(c);
     c->link->cursor_count--;
-    for (unsigned i = 0; i < AHEAD_MAX; i++) {
+    for (unsigned i = 0; i < OPEN_READS_MAX; i++) {
         if (c->link->spare_read)
             node_read_free(c->reads[i].read);
         else
@@ -149,9 +151,9 @@ static void cursor_unbind(struct cursor *c)
     drop_caches(c);
     vtabi_row_fini(&c->row);
     sqlite3_free(c->columns);
-    sqlite3_free(c->fetched);
+    sqlite3_free(c->fetched_row_numbers);
     c->columns = NULL;
-    c->fetched = NULL;
+    c->fetched_row_numbers = NULL;
     vtabi_binding_release(c->binding);
     c->binding = NULL;
 }
@@ -207,14 +209,15 @@ static int cursor_bind(struct cursor *c, struct base_err *err)
         if (rc != BASE_OK)
             return base_err_set(err, rc, "out of memory");
         c->columns = sqlite3_malloc64((table->binding->id_count + 1) * sizeof *c->columns);
-        const size_t fetched_size = ((size_t)table->column_key + 1) * sizeof *c->fetched;
-        c->fetched = sqlite3_malloc64(fetched_size);
+        const size_t fetched_size =
+            ((size_t)table->row_key_column + 1) * sizeof *c->fetched_row_numbers;
+        c->fetched_row_numbers = sqlite3_malloc64(fetched_size);
         c->binding = vtabi_binding_acquire(table->binding);
-        if (!c->columns || !c->fetched) {
+        if (!c->columns || !c->fetched_row_numbers) {
             cursor_unbind(c);
             return base_err_no_memory(err, NULL);
         }
-        memset(c->fetched, 0, fetched_size);
+        memset(c->fetched_row_numbers, 0, fetched_size);
     }
     if (c->link != table->link) {
         cursor_detach(c);
@@ -231,14 +234,14 @@ static int cursor_bind(struct cursor *c, struct base_err *err)
 /* Returns the error for a query that lacks the partition key. `missing` lists the columns that the
  * planner found missing; if it is NULL, the message names the whole key.
  *
- * VTABI_PLAN_AGAIN is a special case. If a DELETE or UPDATE with LIMIT is a connection's first
+ * VTABI_PLAN_RECOMPILE is a special case. If a DELETE or UPDATE with LIMIT is a connection's first
  * statement on the table, SQLite 3.40 compiles it before it knows that the table has no rowid. */
-static int refuse(const struct cursor *c, const char *missing, struct base_err *err)
+static int fail_missing_key(const struct cursor *c, const char *missing, struct base_err *err)
 {
     const struct vtabi_table *table = table_of(c);
     const struct base_table *schema = c->binding->table;
     char names[512] = "";
-    if (missing && strcmp(missing, VTABI_PLAN_AGAIN) == 0)
+    if (missing && strcmp(missing, VTABI_PLAN_RECOMPILE) == 0)
         return base_err_set(err, BASE_E_STALE,
                             "%s: SQLite first connected to the table during this statement and "
                             "treated it as a rowid table; run the statement again",
@@ -250,7 +253,8 @@ static int refuse(const struct cursor *c, const char *missing, struct base_err *
     return base_err_set(err, BASE_E_INVALID,
                         "%s: a query requires = or IN on the whole partition key; missing: %s. To "
                         "scan the whole table instead, add: AND %.*s = 1",
-                        table->name, missing ? missing : names, BASE_SLICE_ARG(table->allow_name));
+                        table->name, missing ? missing : names,
+                        BASE_SLICE_ARG(table->allow_filtering_name));
 }
 
 /* Returns STALE for a plan that was made for another primary key or without a schema, and asks
@@ -288,26 +292,26 @@ static uint64_t read_limit(const struct vtabi_plan *plan, sqlite3_value **argv)
 
 /* Adds the equalities on indexed columns to the read command. The node evaluates them as the cursor
  * does, and omits the rows that do not match. */
-static int put_equalities(struct cursor *c, struct base_err *err)
+static int push_down_indexed_equalities(struct cursor *c, struct base_err *err)
 {
     const struct base_table *table = c->binding->table;
     size_t n = 0;
     if (table->index_count == 0 || c->plan.filter_count == 0)
         return BASE_OK;
-    c->equal = sqlite3_malloc64(c->plan.filter_count * sizeof *c->equal);
-    if (!c->equal)
+    c->index_filters = sqlite3_malloc64(c->plan.filter_count * sizeof *c->index_filters);
+    if (!c->index_filters)
         return base_err_no_memory(err, NULL);
     for (size_t i = 0; i < c->plan.filter_count; i++) {
         const struct vtabi_filter *filter = &c->filters[i];
         const struct base_column *column =
-            c->binding->columns[filter->column - table_of(c)->column_first];
+            c->binding->columns[filter->column - table_of(c)->first_user_column];
         if (column && filter->op == '=' && !filter->ignored && !filter->always && !filter->never &&
             !vtabi_is_zero(column->type, filter->operands[0]) &&
             vtabi_has_value_index(table, column))
-            c->equal[n++] = (struct base_filter){
+            c->index_filters[n++] = (struct base_filter){
                 .column = column->id, .op = BASE_FILTER_EQ, .operand = filter->operands[0]};
     }
-    c->cmd.filters = c->equal;
+    c->cmd.filters = c->index_filters;
     c->cmd.filter_count = n;
     return BASE_OK;
 }
@@ -317,12 +321,12 @@ static int read_filters(struct cursor *c, const char *idx_str, sqlite3_value **a
                         struct base_err *err)
 {
     const struct vtabi_table *table = table_of(c);
-    const uint64_t literals = first < 64 ? c->request.notes.literals >> first : 0;
+    const uint64_t literal_arguments = first < 64 ? c->request.notes.literal_arguments >> first : 0;
     int rc = vtabi_filters_parse(table, c->binding, idx_str, argv + first, c->plan.filter_count,
-                                 literals, &c->filters, err);
+                                 literal_arguments, &c->filters, err);
     for (size_t i = 0; rc == BASE_OK && i < c->plan.filter_count; i++) {
         const struct base_column *column =
-            c->binding->columns[c->filters[i].column - table->column_first];
+            c->binding->columns[c->filters[i].column - table->first_user_column];
         if (column)
             rc = vtabi_request_check_collation(&c->request, column,
                                                c->filters[i].op == '~' ? NULL : argv[first + i],
@@ -331,7 +335,7 @@ static int read_filters(struct cursor *c, const char *idx_str, sqlite3_value **a
             /* a number compared with a text column */
             rc = vtabi_request_check_row_value(&c->request, column, err);
     }
-    return rc == BASE_OK ? put_equalities(c, err) : rc;
+    return rc == BASE_OK ? push_down_indexed_equalities(c, err) : rc;
 }
 
 /* Verifies the planner's assumption that a term has the collation of another type only because it
@@ -352,8 +356,8 @@ static int check_assumed_row_value(struct cursor *c, const char *idx_str, struct
 }
 
 /* Converts xFilter's arguments to the row limit, consistency level, keys, slices and filters. */
-static int cursor_arguments(struct cursor *c, const char *idx_str, int argc, sqlite3_value **argv,
-                            struct base_err *err)
+static int parse_filter_arguments(struct cursor *c, const char *idx_str, int argc,
+                                  sqlite3_value **argv, struct base_err *err)
 {
     struct vtabi_table *table = table_of(c);
     const int limit_at = argc - c->plan.limit - c->plan.offset;
@@ -366,10 +370,10 @@ static int cursor_arguments(struct cursor *c, const char *idx_str, int argc, sql
         rc = check_assumed_row_value(c, idx_str, err);
     if (rc == BASE_OK)
         rc = vtabi_request_build(&c->request, table, c->binding, &c->plan, argv, &at, err);
-    if (rc == BASE_OK && c->plan.allow) {
+    if (rc == BASE_OK && c->plan.has_allow_filtering) {
         bool allowed = sqlite3_value_int(argv[at++]) != 0;
         if (!allowed && c->plan.kind == VTABI_PLAN_SCAN)
-            rc = refuse(c, NULL, err);
+            rc = fail_missing_key(c, NULL, err);
     }
     if (rc == BASE_OK && c->plan.filter_count)
         rc = read_filters(c, idx_str, argv, (size_t)at, err);
@@ -382,7 +386,7 @@ static int cursor_arguments(struct cursor *c, const char *idx_str, int argc, sql
 /* Reading. */
 
 /* Sets part->cmd to the read command for the next part. Returns false if there is none. */
-static bool next_command(struct cursor *c, struct part_read *part)
+static bool build_next_read_command(struct cursor *c, struct part_read *part)
 {
     const struct vtabi_request *request = &c->request;
     part->cmd = c->cmd;
@@ -390,7 +394,7 @@ static bool next_command(struct cursor *c, struct part_read *part)
         return c->next_part++ == 0;
     if (c->next_part == request->part_count)
         return false;
-    const struct vtabi_span *span = &request->parts[c->next_part++];
+    const struct vtabi_key_span *span = &request->parts[c->next_part++];
     const uint8_t *key = request->keys.data + span->at;
     part->cmd.pkey = base_slice(key, span->pkey_len);
     if (c->plan.kind == VTABI_PLAN_KEY) {
@@ -398,10 +402,10 @@ static bool next_command(struct cursor *c, struct part_read *part)
         part->row_range = (struct base_range){ckey, ckey};
         part->cmd.slices = ckey.len ? (struct base_slices){&part->row_range, 1} : base_slices_all;
     } else {
-        part->cmd.slices = request->whole
+        part->cmd.slices = request->whole_partitions
                                ? base_slices_all
                                : (struct base_slices){request->ranges, request->range_count};
-        if (!request->whole && request->range_count == 0)
+        if (!request->whole_partitions && request->range_count == 0)
             return false;
     }
     return true;
@@ -409,7 +413,7 @@ static bool next_command(struct cursor *c, struct part_read *part)
 
 /* Sets the row limit of the read command. With filters there is none, because they may reject
  * rows. */
-static void limit_rows(struct cursor *c)
+static void set_row_limit(struct cursor *c)
 {
     c->cmd.row_limit = c->plan.filter_count ? UINT64_MAX : c->expected_rows;
     if (c->plan.kind == VTABI_PLAN_KEY)
@@ -419,10 +423,10 @@ static void limit_rows(struct cursor *c)
 /* Opens the reads of the next parts until `ahead` of them are open. */
 static int open_parts(struct cursor *c, unsigned ahead, struct base_err *err)
 {
-    limit_rows(c);
-    while (c->open_count < ahead && c->open_count < AHEAD_MAX) {
-        struct part_read *part = &c->reads[(c->open_at + c->open_count) % AHEAD_MAX];
-        if (!next_command(c, part))
+    set_row_limit(c);
+    while (c->open_count < ahead && c->open_count < OPEN_READS_MAX) {
+        struct part_read *part = &c->reads[(c->first_open + c->open_count) % OPEN_READS_MAX];
+        if (!build_next_read_command(c, part))
             break;
         int rc = node_read_open(c->link->session, c->binding->table, &part->cmd, c->consistency,
                                 &part->read, err);
@@ -439,36 +443,36 @@ static int open_parts(struct cursor *c, unsigned ahead, struct base_err *err)
 static int open_transactional_lookups(struct cursor *c, struct base_err *err)
 {
     struct vtabi_link *link = c->link;
-    const bool is_first = link->recorded != NODE_READS_STATEMENT && c->next_part == 0;
+    const bool is_first = link->recorded_scope != NODE_READS_STATEMENT && c->next_part == 0;
     link->is_looking_up_rows = true;
-    int rc = open_parts(c, AHEAD_MAX, err);
+    int rc = open_parts(c, OPEN_READS_MAX, err);
     for (int tries = 1; rc == BASE_E_CONFLICT && is_first &&
-                        link->recorded == NODE_READS_STATEMENT && tries < LOOKUP_TRIES_MAX;
+                        link->recorded_scope == NODE_READS_STATEMENT && tries < LOOKUP_TRIES_MAX;
          tries++) {
         close_reads(c);
         c->next_part = 0;
         base_err_clear(err);
-        rc = open_parts(c, AHEAD_MAX, err);
+        rc = open_parts(c, OPEN_READS_MAX, err);
     }
     link->is_looking_up_rows = false;
     return rc;
 }
 
 /* Opens as many reads as are worth having in flight. */
-static int read_open(struct cursor *c, struct base_err *err)
+static int open_next_reads(struct cursor *c, struct base_err *err)
 {
     const struct base_table *table = c->binding->table;
     if (BASE_UNLIKELY(table->options.transactional) && c->plan.kind == VTABI_PLAN_PARTITION &&
         c->plan.prefix_count == table->clustering_count)
         return open_transactional_lookups(c, err);
-    return open_parts(c, c->expected_rows == UINT64_MAX ? node_reads_ahead(c->link->session) : 1,
-                      err);
+    return open_parts(
+        c, c->expected_rows == UINT64_MAX ? node_max_concurrent_reads(c->link->session) : 1, err);
 }
 
 /* Returns false for a row that a KEY plan must skip. A ringlet_key without a clustering key selects
  * only the row of a partition that has nothing but static values. */
-static bool is_wanted(const struct cursor *c, const struct part_read *part,
-                      const struct base_live_row *live)
+static bool is_requested_row(const struct cursor *c, const struct part_read *part,
+                             const struct base_live_row *live)
 {
     return c->plan.kind != VTABI_PLAN_KEY || part->cmd.slices.ranges == &part->row_range ||
            live->ckey.len == 0;
@@ -478,26 +482,26 @@ static bool is_wanted(const struct cursor *c, const struct part_read *part,
 static int next_row(struct cursor *c, struct base_live_row *live, struct base_err *err)
 {
     for (;;) {
-        vtabi_row_next(&c->row);
+        vtabi_row_invalidate(&c->row);
         if (c->prefetched) {
             vtabi_prefetch_next(c->ahead, live);
             return BASE_OK;
         }
-        int rc = c->open_count ? BASE_OK : read_open(c, err);
+        int rc = c->open_count ? BASE_OK : open_next_reads(c, err);
         if (rc != BASE_OK || c->open_count == 0) {
             *live = (struct base_live_row){0};
             return rc;
         }
-        struct part_read *part = &c->reads[c->open_at];
+        struct part_read *part = &c->reads[c->first_open];
         rc = node_read_next(part->read, live, err);
-        if (rc != BASE_OK || (live->pkey.len && is_wanted(c, part, live)))
+        if (rc != BASE_OK || (live->pkey.len && is_requested_row(c, part, live)))
             return rc;
         if (live->pkey.len)
             continue;
         node_read_close(part->read);
-        c->open_at = (c->open_at + 1) % AHEAD_MAX;
+        c->first_open = (c->first_open + 1) % OPEN_READS_MAX;
         c->open_count--;
-        rc = read_open(c, err);
+        rc = open_next_reads(c, err);
         if (rc != BASE_OK)
             return rc;
     }
@@ -510,21 +514,21 @@ static int remove_limit(struct cursor *c, struct base_err *err)
     c->expected_rows = UINT64_MAX;
     if (c->cmd.row_limit == UINT64_MAX || c->plan.kind == VTABI_PLAN_KEY)
         return BASE_OK;
-    int rc = vtabi_row_key(&c->row, &c->resume_key, err);
+    int rc = vtabi_row_put_key(&c->row, &c->resume_key, err);
     c->next_part -= c->open_count;
     close_reads(c);
     return rc;
 }
 
 /* Sets *is_new if the current row comes after resume_key in the direction of the read. */
-static int check_resumed(struct cursor *c, bool *is_new, struct base_err *err)
+static int check_past_resume_key(struct cursor *c, bool *is_new, struct base_err *err)
 {
     const struct base_slice last = base_buf_view(&c->resume_key), pkey = c->row.live.pkey;
     int order = base_slice_compare(pkey, base_slice(last.data, base_pkey_len(last)));
     int rc = BASE_OK;
     if (order == 0) {
         base_buf_reset(&c->row.scratch);
-        rc = vtabi_row_key(&c->row, &c->row.scratch, err);
+        rc = vtabi_row_put_key(&c->row, &c->row.scratch, err);
         order = base_slice_compare(base_buf_view(&c->row.scratch), last);
         order = c->plan.reversed ? -order : order;
     }
@@ -549,7 +553,7 @@ static int advance(struct cursor *c, struct base_err *err)
             rc = vtabi_filters_match(table_of(c), c->filters, c->plan.filter_count, &c->row, &match,
                                      err);
         else if (BASE_UNLIKELY(c->resume_key.len))
-            rc = check_resumed(c, &match, err);
+            rc = check_past_resume_key(c, &match, err);
     }
     c->expected_rows -= c->expected_rows != UINT64_MAX;
     return rc;
@@ -561,11 +565,11 @@ static void choose_columns(struct cursor *c)
 {
     uint64_t used = c->request.notes.columns_used;
     if (c->plan.times || used == UINT64_MAX || vtabi_counters_len(c->binding) ||
-        node_reads_ahead(c->link->session) == 1)
+        node_max_concurrent_reads(c->link->session) == 1)
         return; /* the ringlet_key of a counter table needs every counter */
     c->cmd.columns = c->columns;
     for (uint32_t id = 0; id < c->binding->id_count; id++) {
-        int column = c->binding->by_id[id];
+        int column = c->binding->declared_by_id[id];
         if (column >= 0 && used >> (column < 63 ? column : 63) & 1)
             c->columns[c->cmd.column_count++] = id;
     }
@@ -577,9 +581,9 @@ static int try_prefetch(struct cursor *c, int idx_num, const char *idx_str, stru
     const struct vtabi_table *table = table_of(c);
     if (!table->host->prefetches_joins || c->filter_calls < VTABI_PREFETCH_FIRST_CALL ||
         c->plan.kind != VTABI_PLAN_PARTITION || c->binding->table->options.transactional ||
-        c->cmd.filter_count || !node_keys_ahead(c->link->session, c->binding->table))
+        c->cmd.filter_count || !node_max_keys_per_read(c->link->session, c->binding->table))
         return BASE_OK;
-    limit_rows(c);
+    set_row_limit(c);
     const struct vtabi_filter_call filter_call = {
         .table = table,
         .session = c->link->session,
@@ -614,7 +618,8 @@ int vtabi_cursor_filter(sqlite3_vtab_cursor *cursor, int idx_num, const char *id
         (c->request.notes.key_layout || !c->request.notes.is_unconstrained))
         rc = fail_stale_plan(c, &err);
     if (rc == BASE_OK && c->plan.kind == VTABI_PLAN_REFUSED)
-        rc = refuse(c, idx_str && strchr(idx_str, ':') ? strchr(idx_str, ':') + 2 : NULL, &err);
+        rc = fail_missing_key(c, idx_str && strchr(idx_str, ':') ? strchr(idx_str, ':') + 2 : NULL,
+                              &err);
     c->consistency = table->host->consistency;
     c->next_part = 0;
     c->cmd = BASE_READ_INIT;
@@ -626,21 +631,21 @@ int vtabi_cursor_filter(sqlite3_vtab_cursor *cursor, int idx_num, const char *id
         c->cmd.values = c->plan.kind == VTABI_PLAN_PARTITION;
         choose_columns(c);
         c->cmd.slices = base_slices_all;
-        rc = cursor_arguments(c, idx_str, argc, argv, &err);
+        rc = parse_filter_arguments(c, idx_str, argc, argv, &err);
     }
     if (rc == BASE_OK && runahead) {
         bool is_target = vtabi_runahead_is_target(runahead, table, idx_num, idx_str,
                                                   c->filter_calls == 1, &c->ordinal);
-        int sqlite = is_target ? vtabi_runahead_record(runahead, &c->request)
-                               : vtabi_runahead_count_other(runahead);
-        if (is_target || sqlite != SQLITE_OK)
-            return sqlite;
+        int sqlite_rc = is_target ? vtabi_runahead_record(runahead, &c->request)
+                                  : vtabi_runahead_count_other(runahead);
+        if (is_target || sqlite_rc != SQLITE_OK)
+            return sqlite_rc;
     }
     if (rc == BASE_OK)
         rc = try_prefetch(c, idx_num, idx_str, &err);
     if (rc == BASE_OK) {
         table->scan_consistency = c->consistency;
-        table->updates_from = false;
+        table->in_update_from = false;
         if (table->replaced_keys.count)
             vtabi_key_set_clear(&table->replaced_keys);
         if (table->static_increments.count)
@@ -651,7 +656,7 @@ int vtabi_cursor_filter(sqlite3_vtab_cursor *cursor, int idx_num, const char *id
     if (rc != BASE_OK)
         c->eof = true;
     BASE_ASSERT(filter_count == c->plan.filter_count);
-    return rc == BASE_OK ? SQLITE_OK : vtabi_fail(&table->base, rc, &err);
+    return rc == BASE_OK ? SQLITE_OK : vtabi_report_status(&table->base, rc, &err);
 }
 
 int vtabi_cursor_next(sqlite3_vtab_cursor *cursor)
@@ -663,7 +668,7 @@ int vtabi_cursor_next(sqlite3_vtab_cursor *cursor)
     if (BASE_LIKELY(rc == BASE_OK))
         return SQLITE_OK;
     c->eof = true;
-    return vtabi_fail(cursor->pVtab, rc, &err);
+    return vtabi_report_status(cursor->pVtab, rc, &err);
 }
 
 int vtabi_cursor_eof(sqlite3_vtab_cursor *cursor)
@@ -681,13 +686,13 @@ int vtabi_cursor_rowid(sqlite3_vtab_cursor *cursor, sqlite3_int64 *rowid)
 /* Columns. */
 
 /* Returns the value of the hidden column ttl or writetime. */
-static int get_time(struct cursor *c, bool want_ttl, struct base_sql_value *out,
-                    struct base_err *err)
+static int get_ttl_or_writetime(struct cursor *c, bool want_ttl, struct base_sql_value *out,
+                                struct base_err *err)
 {
     int64_t ttl_s, writetime_us;
     if (c->now_s == 0)
         c->now_s = node_now_s(c->link->node);
-    if (!vtabi_row_times(&c->row, c->now_s, &ttl_s, &writetime_us))
+    if (!vtabi_row_get_ttl_writetime(&c->row, c->now_s, &ttl_s, &writetime_us))
         return base_err_set(err, BASE_E_CORRUPT, "%s: corrupt row", table_of(c)->name);
     const bool is_known = want_ttl ? ttl_s >= 0 : writetime_us > BASE_TS_UNKNOWN;
     *out = (struct base_sql_value){.kind = is_known ? BASE_SQL_INTEGER : BASE_SQL_NULL,
@@ -697,11 +702,11 @@ static int get_time(struct cursor *c, bool want_ttl, struct base_sql_value *out,
 
 /* Sets SQLite's result to the row's ringlet_key. In a counter table, the counters' values follow
  * the key. */
-static int key_column(struct cursor *c, sqlite3_context *context, struct base_err *err)
+static int result_row_key(struct cursor *c, sqlite3_context *context, struct base_err *err)
 {
     struct base_live_row *live = &c->row.live;
-    const bool counts = vtabi_counters_len(c->binding) != 0;
-    if (!counts && !live->values &&
+    const bool has_counters = vtabi_counters_len(c->binding) != 0;
+    if (!has_counters && !live->values &&
         /* the two keys are already contiguous */
         live->pkey.data + live->pkey.len == live->ckey.data) {
         sqlite3_result_blob64(context, live->pkey.data, live->pkey.len + live->ckey.len,
@@ -710,27 +715,27 @@ static int key_column(struct cursor *c, sqlite3_context *context, struct base_er
     }
     struct base_buf *scratch = &c->row.scratch;
     base_buf_reset(scratch);
-    int rc = vtabi_row_key(&c->row, scratch, err);
-    if (rc == BASE_OK && counts)
+    int rc = vtabi_row_put_key(&c->row, scratch, err);
+    if (rc == BASE_OK && has_counters)
         rc = vtabi_counters_put(&c->row, table_of(c), scratch, err);
     if (rc == BASE_OK)
         sqlite3_result_blob64(context, scratch->data, scratch->len, SQLITE_TRANSIENT);
     return rc;
 }
 
-/* Returns the value of a user's column, or of one of the kinds in enum vtabi_hidden. */
+/* Returns the value of a user's column, or of one of the kinds in enum vtabi_hidden_column. */
 static int get_value(struct cursor *c, int column, struct base_sql_value *out, struct base_err *err)
 {
     const struct vtabi_table *table = table_of(c);
-    const int index = column - table->column_first;
+    const int index = column - table->first_user_column;
     if (index >= 0 && index < table->column_count)
-        return vtabi_row_sql(&c->row, c->binding->columns[index], out, err);
+        return vtabi_row_get_sql_value(&c->row, c->binding->columns[index], out, err);
     int kind = 0;
     while (kind < VTABI_HIDDEN_KINDS && table->hidden[kind][0] != column &&
            table->hidden[kind][1] != column)
         kind++;
     BASE_ASSERT(kind < VTABI_HIDDEN_KINDS);
-    switch ((enum vtabi_hidden)kind) {
+    switch ((enum vtabi_hidden_column)kind) {
     case VTABI_ALLOW_FILTERING:
         *out = (struct base_sql_value){.kind = BASE_SQL_INTEGER, .integer = 1};
         return BASE_OK;
@@ -740,16 +745,16 @@ static int get_value(struct cursor *c, int column, struct base_sql_value *out, s
             vtabi_value_get(c->consistency_value, out);
         return BASE_OK;
     default:
-        return get_time(c, kind == VTABI_TTL, out, err);
+        return get_ttl_or_writetime(c, kind == VTABI_TTL, out, err);
     }
 }
 
 /* Sets SQLite's result to the row image: a digest of each value that SQLite has fetched from this
  * row, by which UPDATE ... FROM recognizes unchanged columns (vtab/sqlite/update_from.h). SQLite
  * fetches this column after all the columns that it describes. */
-static int image_column(struct cursor *c, sqlite3_context *context, struct base_err *err)
+static int result_row_image(struct cursor *c, sqlite3_context *context, struct base_err *err)
 {
-    const int count = table_of(c)->column_image;
+    const int count = table_of(c)->row_image_column;
     const size_t size = (size_t)count * VTABI_IMAGE_ENTRY_LEN;
     uint8_t *image = sqlite3_malloc64(size);
     int rc = BASE_OK;
@@ -758,16 +763,16 @@ static int image_column(struct cursor *c, sqlite3_context *context, struct base_
     memset(image, 0, size);
     for (int column = 0; rc == BASE_OK && column < count; column++) {
         struct base_sql_value value;
-        if (c->fetched[column] == c->row.number &&
+        if (c->fetched_row_numbers[column] == c->row.number &&
             (rc = get_value(c, column, &value, err)) == BASE_OK)
-            vtabi_image_put(&value, image + (size_t)column * VTABI_IMAGE_ENTRY_LEN);
+            vtabi_image_put_entry(&value, image + (size_t)column * VTABI_IMAGE_ENTRY_LEN);
     }
     sqlite3_result_blob64(context, image, size, sqlite3_free);
     return rc;
 }
 
-/* Implements xColumn for the columns that vtabi_row_quick() does not handle. */
-static int column_slow(struct cursor *c, sqlite3_context *context, int column)
+/* Implements xColumn for the columns that vtabi_row_try_fast_result() does not handle. */
+static int result_column_slow(struct cursor *c, sqlite3_context *context, int column)
 {
     const struct vtabi_table *table = table_of(c);
     struct base_sql_value value;
@@ -775,27 +780,27 @@ static int column_slow(struct cursor *c, sqlite3_context *context, int column)
     base_err_clear(&err);
     int rc;
     err.text[0] = 0;
-    if (column == table->column_key)
-        rc = key_column(c, context, &err);
-    else if (column == table->column_image)
-        rc = image_column(c, context, &err);
+    if (column == table->row_key_column)
+        rc = result_row_key(c, context, &err);
+    else if (column == table->row_image_column)
+        rc = result_row_image(c, context, &err);
     else if ((rc = get_value(c, column, &value, &err)) == BASE_OK)
-        vtabi_value_result(context, &value);
-    return rc == BASE_OK ? SQLITE_OK : vtabi_fail(c->base.pVtab, rc, &err);
+        vtabi_set_result(context, &value);
+    return rc == BASE_OK ? SQLITE_OK : vtabi_report_status(c->base.pVtab, rc, &err);
 }
 
 int vtabi_cursor_column(sqlite3_vtab_cursor *cursor, sqlite3_context *context, int column)
 {
     struct cursor *c = (struct cursor *)cursor;
     const struct vtabi_table *table = table_of(c);
-    int index = column - table->column_first;
+    int index = column - table->first_user_column;
     if (table->joined) {
         if (sqlite3_vtab_nochange(context))
             return SQLITE_OK; /* UPDATE will not write it */
-        c->fetched[column] = c->row.number;
+        c->fetched_row_numbers[column] = c->row.number;
     }
     if (BASE_LIKELY(index >= 0 && index < table->column_count &&
-                    vtabi_row_quick(&c->row, c->binding->columns[index], context)))
+                    vtabi_row_try_fast_result(&c->row, c->binding->columns[index], context)))
         return SQLITE_OK;
-    return column_slow(c, context, column);
+    return result_column_slow(c, context, column);
 }

@@ -77,8 +77,8 @@ static int set_option(struct base_arena *arena, struct base_slice name, struct b
         return base_err_set(err, BASE_E_INVALID, "option %.*s requires a quoted value",
                             BASE_SLICE_ARG(name));
     if (vtabi_token_is(name, "short_names")) {
-        out->long_names = vtabi_token_is(value, "'no'");
-        if (out->long_names || vtabi_token_is(value, "'yes'"))
+        out->long_names_only = vtabi_token_is(value, "'no'");
+        if (out->long_names_only || vtabi_token_is(value, "'yes'"))
             return BASE_OK;
         return base_err_set(err, BASE_E_INVALID, "short_names: 'yes' or 'no'");
     }
@@ -95,8 +95,8 @@ static int set_option(struct base_arena *arena, struct base_slice name, struct b
             err, BASE_E_INVALID,
             "unknown option %.*s; valid options: keyspace, table, with, node and short_names",
             BASE_SLICE_ARG(name));
-    int rc = unquote(arena, value, false, &out->node_dir, err);
-    if (rc == BASE_OK && out->node_dir.len == 0)
+    int rc = unquote(arena, value, false, &out->node_spec, err);
+    if (rc == BASE_OK && out->node_spec.len == 0)
         rc = base_err_set(err, BASE_E_INVALID,
                           "option node is empty; specify a directory or a cluster URL, "
                           "http://HOST:PORT[,HOST:PORT…]");
@@ -142,13 +142,13 @@ static int join_arguments(struct base_arena *arena, int argc, const char *const 
     if (rc == BASE_OK)
         rc = base_arena_copy(arena, base_buf_view(&joined), out);
     base_buf_fini(&joined);
-    return rc == BASE_OK ? rc : base_err_set(err, rc, "arguments: %s", base_err_words(rc));
+    return rc == BASE_OK ? rc : base_err_set(err, rc, "arguments: %s", base_err_describe(rc));
 }
 
 /* Fills in the names that the definition omits from SQLite's table and database names. They are
  * converted to lower case, as CQL does for unquoted names. */
-static int default_names(struct base_arena *arena, const char *const *argv,
-                         struct vtabi_definition *out, struct base_err *err)
+static int apply_default_names(struct base_arena *arena, const char *const *argv,
+                               struct vtabi_definition *out, struct base_err *err)
 {
     int rc = BASE_OK;
     if (out->table.len == 0)
@@ -162,8 +162,8 @@ static int default_names(struct base_arena *arena, const char *const *argv,
         "no keyspace specified; use ringlet(keyspace='…', …) or ringlet(keyspace.%s)", argv[2]);
 }
 
-int vtabi_define_parse(struct base_arena *arena, int argc, const char *const *argv,
-                       struct vtabi_definition *out, struct base_err *err)
+int vtabi_definition_parse(struct base_arena *arena, int argc, const char *const *argv,
+                           struct vtabi_definition *out, struct base_err *err)
 {
     struct base_slice text, item;
     struct base_buf columns;
@@ -188,7 +188,7 @@ int vtabi_define_parse(struct base_arena *arena, int argc, const char *const *ar
     if (rc == BASE_OK)
         rc = base_arena_copy(arena, base_buf_view(&columns), &out->columns);
     if (rc == BASE_OK)
-        rc = default_names(arena, argv, out, err);
+        rc = apply_default_names(arena, argv, out, err);
     if (rc == BASE_OK && out->columns.len == 0)
         out->attach = true;
     if (rc == BASE_OK && out->attach && out->columns.len)
@@ -212,7 +212,7 @@ const char *vtabi_sql_type(const struct base_type *type)
 }
 
 /* Returns the type of a column definition, without a trailing STATIC or PRIMARY KEY. */
-static struct base_slice type_text(struct base_slice rest)
+static struct base_slice extract_type_text(struct base_slice rest)
 {
     struct base_slice scan = rest, token;
     while ((token = vtabi_next_token(&scan)).len)
@@ -221,8 +221,9 @@ static struct base_slice type_text(struct base_slice rest)
     return rest;
 }
 
-int vtabi_define_columns(struct base_arena *arena, struct base_slice definitions,
-                         struct vtabi_declared **out, int *count, struct base_err *err)
+int vtabi_definition_parse_columns(struct base_arena *arena, struct base_slice definitions,
+                                   struct vtabi_declared_column **out, int *count,
+                                   struct base_err *err)
 {
     struct base_slice text = definitions, item;
     size_t n = 0;
@@ -239,15 +240,15 @@ int vtabi_define_columns(struct base_arena *arena, struct base_slice definitions
         if (!is_identifier(name) ||
             (vtabi_token_is(name, "primary") && vtabi_token_is(vtabi_next_token(&peek), "key")))
             continue;
-        struct vtabi_declared *column = &(*out)[(*count)++];
+        struct vtabi_declared_column *column = &(*out)[(*count)++];
         int rc = unquote(arena, name, true, &column->name, err);
         if (rc != BASE_OK)
             return rc;
         /* A type that does not parse without the schema is user-defined, and is declared as
          * TEXT. */
-        rc = base_type_parse(arena, type_text(rest), NULL, &type, NULL);
+        rc = base_type_parse(arena, extract_type_text(rest), NULL, &type, NULL);
         column->sql_type = rc == BASE_OK ? vtabi_sql_type(type) : "TEXT";
-        column->collation = rc == BASE_OK ? vtabi_collation(type) : "BINARY";
+        column->collation = rc == BASE_OK ? vtabi_collation_name(type) : "BINARY";
     }
     return BASE_OK;
 }
@@ -255,7 +256,7 @@ int vtabi_define_columns(struct base_arena *arena, struct base_slice definitions
 /* The declaration. */
 
 /* Appends `name`, prefixed with "ringlet_" as often as needed to differ from every user column. */
-static int put_unique_name(const struct vtabi_declared *columns, int count, const char *name,
+static int put_unique_name(const struct vtabi_declared_column *columns, int count, const char *name,
                            struct base_buf *out)
 {
     size_t start = out->len, name_len = strlen(name);
@@ -283,7 +284,8 @@ const char *const vtabi_hidden_names[VTABI_HIDDEN_KINDS][VTABI_HIDDEN_NAMES] = {
 };
 
 /* Returns true if a user column has this name, ignoring case. */
-static bool is_taken(const struct vtabi_declared *columns, int count, const char *name)
+static bool has_column_named(const struct vtabi_declared_column *columns, int count,
+                             const char *name)
 {
     int i = 0;
     while (i < count && !base_slice_equal_nocase(columns[i].name, base_slice_str(name)))
@@ -292,8 +294,9 @@ static bool is_taken(const struct vtabi_declared *columns, int count, const char
 }
 
 /* Appends the hidden columns to the declaration, numbering them from *next and advancing it. */
-static int put_hidden(struct vtabi_table *table, const struct vtabi_declared *columns, int count,
-                      int *next, struct base_buf *sql)
+static int declare_hidden_columns(struct vtabi_table *table,
+                                  const struct vtabi_declared_column *columns, int count, int *next,
+                                  struct base_buf *sql)
 {
     int rc = BASE_OK;
     for (int i = 0; rc == BASE_OK && i < VTABI_HIDDEN_KINDS; i++) {
@@ -303,7 +306,7 @@ static int put_hidden(struct vtabi_table *table, const struct vtabi_declared *co
             rc = base_buf_printf(sql, " HIDDEN, ");
         table->hidden[i][0] = (*next)++;
         table->hidden[i][1] = -1;
-        if (table->long_names || is_taken(columns, count, short_name) || rc != BASE_OK)
+        if (table->long_names_only || has_column_named(columns, count, short_name) || rc != BASE_OK)
             continue;
         rc = base_buf_printf(sql, "%s HIDDEN, ", short_name);
         table->hidden[i][1] = (*next)++;
@@ -311,9 +314,10 @@ static int put_hidden(struct vtabi_table *table, const struct vtabi_declared *co
     return rc;
 }
 
-/* Sets table->allow_name, the name of the allow_filtering column that error messages use. */
-static int name_allow_filtering(struct vtabi_table *table, const struct vtabi_declared *columns,
-                                int count, struct base_err *err)
+/* Sets table->allow_filtering_name, the name of the allow_filtering column that error messages use. */
+static int set_allow_filtering_name(struct vtabi_table *table,
+                                    const struct vtabi_declared_column *columns, int count,
+                                    struct base_err *err)
 {
     struct base_buf name;
     base_buf_init(&name, VTABI_BUF_MAX);
@@ -323,7 +327,7 @@ static int name_allow_filtering(struct vtabi_table *table, const struct vtabi_de
     uint8_t *copy = rc == BASE_OK ? base_arena_alloc(&table->arena, name.len) : NULL;
     if (copy) {
         memcpy(copy, name.data, name.len);
-        table->allow_name = base_slice(copy, name.len);
+        table->allow_filtering_name = base_slice(copy, name.len);
     }
     base_buf_fini(&name);
     return copy ? BASE_OK : base_err_no_memory(err, NULL);
@@ -333,8 +337,8 @@ static int name_allow_filtering(struct vtabi_table *table, const struct vtabi_de
  * not otherwise distinguish allow_filtering. */
 #define WIDE_COLUMNS (61 - VTABI_HIDDEN_KINDS * VTABI_HIDDEN_NAMES)
 
-int vtabi_declare(struct vtabi_table *table, const struct vtabi_declared *columns, int count,
-                  struct base_err *err)
+int vtabi_declare_table(struct vtabi_table *table, const struct vtabi_declared_column *columns,
+                        int count, struct base_err *err)
 {
     struct base_buf sql;
     bool wide = count > WIDE_COLUMNS;
@@ -342,9 +346,9 @@ int vtabi_declare(struct vtabi_table *table, const struct vtabi_declared *column
     base_buf_init(&sql, VTABI_BUF_MAX);
     int rc = base_buf_printf(&sql, "CREATE TABLE x(");
     if (rc == BASE_OK && wide)
-        rc = put_hidden(table, columns, count, &next, &sql);
+        rc = declare_hidden_columns(table, columns, count, &next, &sql);
     table->column_count = count;
-    table->column_first = next;
+    table->first_user_column = next;
     next += count;
     for (int i = 0; rc == BASE_OK && i < count; i++) {
         rc = base_put_quoted(&sql, columns[i].name);
@@ -353,13 +357,13 @@ int vtabi_declare(struct vtabi_table *table, const struct vtabi_declared *column
                                  columns[i].collation);
     }
     if (rc == BASE_OK && !wide)
-        rc = put_hidden(table, columns, count, &next, &sql);
-    table->column_image = next++;
+        rc = declare_hidden_columns(table, columns, count, &next, &sql);
+    table->row_image_column = next++;
     if (rc == BASE_OK)
         rc = put_unique_name(columns, count, "ringlet_row_image", &sql);
     if (rc == BASE_OK)
         rc = base_buf_printf(&sql, " BLOB HIDDEN, ");
-    table->column_key = next;
+    table->row_key_column = next;
     if (rc == BASE_OK)
         rc = put_unique_name(columns, count, "ringlet_key", &sql);
     if (rc == BASE_OK)
@@ -367,9 +371,9 @@ int vtabi_declare(struct vtabi_table *table, const struct vtabi_declared *column
     if (rc == BASE_OK && sqlite3_declare_vtab(table->host->db, (const char *)sql.data) != SQLITE_OK)
         rc = base_err_set(err, BASE_E_INVALID, "%s", sqlite3_errmsg(table->host->db));
     else if (rc != BASE_OK)
-        rc = base_err_set(err, rc, "cannot build the table declaration: %s", base_err_words(rc));
+        rc = base_err_set(err, rc, "cannot build the table declaration: %s", base_err_describe(rc));
     base_buf_fini(&sql);
-    return rc == BASE_OK ? name_allow_filtering(table, columns, count, err) : rc;
+    return rc == BASE_OK ? set_allow_filtering_name(table, columns, count, err) : rc;
 }
 
 /* The shadow table NAME_columns, which records the declared columns of a table that was created in
@@ -387,7 +391,7 @@ int vtabi_declare(struct vtabi_table *table, const struct vtabi_declared *column
  *  3. The `type` of a TEXT column includes its collation ("TEXT COLLATE ringlet_decimal"). Release
  *     0.2.0 wrote a bare "TEXT", and reads every type that it does not know as TEXT. */
 
-#define DEFINITION "(position INTEGER PRIMARY KEY, name TEXT NOT NULL, type TEXT NOT NULL)"
+#define SHADOW_DEFINITION "(position INTEGER PRIMARY KEY, name TEXT NOT NULL, type TEXT NOT NULL)"
 #define TEXT_COLLATE "TEXT COLLATE "
 #define COLUMNS_MAX 32767 /* the hard limit of SQLite */
 
@@ -395,7 +399,7 @@ int vtabi_declare(struct vtabi_table *table, const struct vtabi_declared *column
 enum occupant { OCCUPANT_NONE, OCCUPANT_SHADOW, OCCUPANT_USER };
 
 /* Returns true if the table should have a shadow table. */
-static bool has_shadow(const struct vtabi_table *table)
+static bool needs_shadow_table(const struct vtabi_table *table)
 {
     const char *file = sqlite3_db_filename(table->host->db, table->schema);
     return table->attached && file && file[0];
@@ -411,7 +415,7 @@ static int find_occupant(const struct vtabi_table *table, const char *name, enum
     *out = OCCUPANT_NONE;
     int rc = vtabi_prepare(db, &statement, err,
                            "SELECT type = 'table' AND sql = 'CREATE TABLE \"' || replace(name, "
-                           "'\"', '\"\"') || '\"" DEFINITION
+                           "'\"', '\"\"') || '\"" SHADOW_DEFINITION
                            "' FROM \"%w\".sqlite_schema WHERE type <> 'trigger' AND name = "
                            "'%q_columns' COLLATE NOCASE",
                            table->schema, name);
@@ -431,19 +435,20 @@ static int fail_collision(const char *operation, const struct vtabi_table *table
                         operation, table->name, name, table->schema);
 }
 
-int vtabi_shadow_create(const struct vtabi_table *table, const struct vtabi_declared *columns,
-                        int count, struct base_err *err)
+int vtabi_shadow_create(const struct vtabi_table *table,
+                        const struct vtabi_declared_column *columns, int count,
+                        struct base_err *err)
 {
     sqlite3 *db = table->host->db;
     enum occupant occupant;
-    if (!has_shadow(table))
+    if (!needs_shadow_table(table))
         return BASE_OK;
     int rc = find_occupant(table, table->name, &occupant, err);
     if (rc == BASE_OK && occupant != OCCUPANT_NONE)
         rc = fail_collision("create", table, table->name, err);
     if (rc == BASE_OK)
-        rc = vtabi_exec(db, err, "CREATE TABLE \"%w\".\"%w_columns\"" DEFINITION, table->schema,
-                        table->name);
+        rc = vtabi_exec(db, err, "CREATE TABLE \"%w\".\"%w_columns\"" SHADOW_DEFINITION,
+                        table->schema, table->name);
     const sqlite3_int64 last_rowid = sqlite3_last_insert_rowid(db);
     for (int i = 0; rc == BASE_OK && i < count; i++) {
         const bool is_text = strcmp(columns[i].sql_type, "TEXT") == 0;
@@ -458,7 +463,7 @@ int vtabi_shadow_create(const struct vtabi_table *table, const struct vtabi_decl
 
 /* Sets the type and the collation of a column to our own static strings, whatever `text` holds.
  * Returns false if the text does not determine the collation. */
-static bool parse_type(const char *text, struct vtabi_declared *column)
+static bool parse_type(const char *text, struct vtabi_declared_column *column)
 {
     static const char *const types[] = {"INTEGER", "REAL", "BLOB"};
     column->collation = "BINARY";
@@ -472,8 +477,8 @@ static bool parse_type(const char *text, struct vtabi_declared *column)
         return false;
     for (enum base_type_kind kind = 0; kind < BASE_TYPE_LIST; kind++) {
         const struct base_type *type = base_type_scalar(kind);
-        if (type && strcmp(text + strlen(TEXT_COLLATE), vtabi_collation(type)) == 0) {
-            column->collation = vtabi_collation(type);
+        if (type && strcmp(text + strlen(TEXT_COLLATE), vtabi_collation_name(type)) == 0) {
+            column->collation = vtabi_collation_name(type);
             return true;
         }
     }
@@ -481,7 +486,8 @@ static bool parse_type(const char *text, struct vtabi_declared *column)
 }
 
 /* Reads and validates the rows of the shadow table. */
-static int read_columns(struct vtabi_table *table, struct vtabi_shadow *out, struct base_err *err)
+static int read_shadow_columns(struct vtabi_table *table, struct vtabi_shadow *out,
+                               struct base_err *err)
 {
     sqlite3 *db = table->host->db;
     sqlite3_stmt *statement;
@@ -521,9 +527,10 @@ int vtabi_shadow_read(struct vtabi_table *table, struct vtabi_shadow *out, struc
 {
     enum occupant occupant = OCCUPANT_NONE;
     *out = (struct vtabi_shadow){0};
-    int rc = has_shadow(table) ? find_occupant(table, table->name, &occupant, err) : BASE_OK;
+    int rc =
+        needs_shadow_table(table) ? find_occupant(table, table->name, &occupant, err) : BASE_OK;
     if (rc == BASE_OK && occupant == OCCUPANT_SHADOW)
-        rc = read_columns(table, out, err);
+        rc = read_shadow_columns(table, out, err);
     if (rc != BASE_OK)
         *out = (struct vtabi_shadow){0};
     return rc;
@@ -532,7 +539,7 @@ int vtabi_shadow_read(struct vtabi_table *table, struct vtabi_shadow *out, struc
 int vtabi_shadow_rename(const struct vtabi_table *table, const char *name, struct base_err *err)
 {
     enum occupant before, after;
-    if (!has_shadow(table))
+    if (!needs_shadow_table(table))
         return BASE_OK;
     int rc = find_occupant(table, table->name, &before, err);
     if (rc == BASE_OK)
@@ -551,7 +558,8 @@ int vtabi_shadow_rename(const struct vtabi_table *table, const char *name, struc
 int vtabi_shadow_drop(const struct vtabi_table *table, struct base_err *err)
 {
     enum occupant occupant = OCCUPANT_NONE;
-    int rc = has_shadow(table) ? find_occupant(table, table->name, &occupant, err) : BASE_OK;
+    int rc =
+        needs_shadow_table(table) ? find_occupant(table, table->name, &occupant, err) : BASE_OK;
     if (rc != BASE_OK || occupant == OCCUPANT_NONE)
         return rc;
     if (occupant == OCCUPANT_USER)
@@ -564,8 +572,9 @@ int vtabi_shadow_drop(const struct vtabi_table *table, struct base_err *err)
 
 /* Offers the names of all columns, keyspaces, types and table options, and of the tables in the
  * definition's keyspace, as corrections for the misspelled word in `n`. */
-static void offer_all(struct base_nearest *n, const struct vtabi_definition *definition,
-                      const struct base_schema *schema)
+static void offer_spelling_candidates(struct base_nearest *n,
+                                      const struct vtabi_definition *definition,
+                                      const struct base_schema *schema)
 {
     struct base_slice text = definition->columns, item;
     while (next_item(&text, &item))
@@ -584,8 +593,8 @@ static void offer_all(struct base_nearest *n, const struct vtabi_definition *def
         base_nearest_offer(n, base_slice_str(base_table_option_list[i].name));
 }
 
-void vtabi_define_suggest(const struct vtabi_definition *definition,
-                          const struct base_schema *schema, struct base_err *err)
+void vtabi_definition_suggest_spelling(const struct vtabi_definition *definition,
+                                       const struct base_schema *schema, struct base_err *err)
 {
     const char *text = base_err_text(err);
     const uint8_t *p = (const uint8_t *)text, *end = p + strlen(text);
@@ -593,9 +602,9 @@ void vtabi_define_suggest(const struct vtabi_definition *definition,
         const uint8_t *word = p;
         while (p < end && vtabi_is_word_byte(*p))
             p++;
-        struct base_nearest n = base_nearest_to(base_slice(word, (size_t)(p - word)));
+        struct base_nearest n = base_nearest_begin(base_slice(word, (size_t)(p - word)));
         if ((before == '\'' || before == '.') && n.word.len > 1)
-            offer_all(&n, definition, schema);
+            offer_spelling_candidates(&n, definition, schema);
         if (n.found.len && n.distance > 0) {
             base_err_set(err, base_err_code(err), "%s: did you mean %.*s?", text,
                          BASE_SLICE_ARG(n.found));

@@ -67,7 +67,7 @@ static bool get_cell(struct base_reader *reader, struct base_sql_value *out)
 /* ringlet_tables. */
 
 /* Appends one cell with the columns' names, separated by commas. */
-static int put_names(struct base_buf *rows, const struct base_column *columns, size_t n)
+static int put_column_names(struct base_buf *rows, const struct base_column *columns, size_t n)
 {
     struct base_buf names;
     int rc = BASE_OK;
@@ -100,7 +100,7 @@ static int put_integer(struct base_buf *rows, int64_t integer)
 
 /* Returns the sum of all numeric members named `a` or `b`, at any depth of the document. `b` may be
  * NULL. */
-static int64_t sum_members(struct base_slice json, const char *a, const char *b)
+static int64_t sum_json_members(struct base_slice json, const char *a, const char *b)
 {
     struct base_json_reader reader;
     struct base_json_token token;
@@ -135,9 +135,10 @@ static int put_sizes(struct base_buf *rows, struct vtabi_link *link, const struc
     rc = name ? node_admin(link->node, "tablestats", &arg, 1, &json, NULL) : BASE_E_NOMEM;
     struct base_slice stats = base_buf_view(&json);
     if (rc == BASE_OK) {
-        rc = put_integer(rows, sum_members(stats, "number_of_rows_estimate", "memtable_row_count"));
+        rc = put_integer(rows,
+                         sum_json_members(stats, "number_of_rows_estimate", "memtable_row_count"));
         if (rc == BASE_OK)
-            rc = put_integer(rows, sum_members(stats, "space_used_live", NULL));
+            rc = put_integer(rows, sum_json_members(stats, "space_used_live", NULL));
     } else if (rc != BASE_E_NOMEM) { /* coordinator-only node, or table just dropped */
         rc = base_buf_put_u8(rows, BASE_SQL_NULL);
         if (rc == BASE_OK)
@@ -149,7 +150,8 @@ static int put_sizes(struct base_buf *rows, struct vtabi_link *link, const struc
 }
 
 /* Appends the row of ringlet_tables that describes `table`. */
-static int put_table(struct base_buf *rows, struct vtabi_link *link, const struct base_table *table)
+static int put_table_row(struct base_buf *rows, struct vtabi_link *link,
+                         const struct base_table *table)
 {
     char id[37];
     size_t keys = table->partition_key_count;
@@ -158,12 +160,12 @@ static int put_table(struct base_buf *rows, struct vtabi_link *link, const struc
     if (rc == BASE_OK)
         rc = put_text(rows, table->name);
     if (rc == BASE_OK)
-        rc = put_names(rows, table->columns, keys);
+        rc = put_column_names(rows, table->columns, keys);
     if (rc == BASE_OK)
-        rc = put_names(rows, table->columns + keys, table->clustering_count);
+        rc = put_column_names(rows, table->columns + keys, table->clustering_count);
     if (rc == BASE_OK)
-        rc = put_names(rows, table->columns + keys + table->clustering_count,
-                       table->column_count - keys - table->clustering_count);
+        rc = put_column_names(rows, table->columns + keys + table->clustering_count,
+                              table->column_count - keys - table->clustering_count);
     if (rc == BASE_OK)
         rc = put_text(rows, base_slice_str(id));
     if (rc == BASE_OK)
@@ -181,12 +183,12 @@ static int fill_tables(struct vtabi_link *link, struct base_buf *rows, size_t *c
         if (name.len > 7 && memcmp(name.data, "system_", 7) == 0)
             continue; /* Internal tables are hidden, like sqlite_schema. tablestats reports them. */
         for (size_t t = 0; rc == BASE_OK && t < schema->keyspaces[k].table_count; t++) {
-            rc = put_table(rows, link, schema->keyspaces[k].tables[t]);
+            rc = put_table_row(rows, link, schema->keyspaces[k].tables[t]);
             (*count)++;
         }
     }
     base_schema_release(schema);
-    return rc == BASE_OK ? rc : base_err_set(err, rc, "ringlet_tables: %s", base_err_words(rc));
+    return rc == BASE_OK ? rc : base_err_set(err, rc, "ringlet_tables: %s", base_err_describe(rc));
 }
 
 /* ringlet_metrics. */
@@ -196,7 +198,7 @@ struct metrics {
     size_t *count;
 };
 
-static int each_metric(void *ctx, const char *name, const char *labels, double value)
+static int put_metric_row(void *ctx, const char *name, const char *labels, double value)
 {
     struct metrics *m = ctx;
     int rc = put_text(m->rows, base_slice_str(name));
@@ -212,8 +214,8 @@ static int fill_metrics(struct vtabi_link *link, struct base_buf *rows, size_t *
                         struct base_err *err)
 {
     struct metrics m = {rows, count};
-    int rc = node_metrics(link->node, each_metric, &m);
-    return rc == BASE_OK ? rc : base_err_set(err, rc, "ringlet_metrics: %s", base_err_words(rc));
+    int rc = node_metrics(link->node, put_metric_row, &m);
+    return rc == BASE_OK ? rc : base_err_set(err, rc, "ringlet_metrics: %s", base_err_describe(rc));
 }
 
 /* ringlet_status, ringlet_ring, ringlet_peers. */
@@ -285,7 +287,7 @@ static int fill_from_command(struct vtabi_link *link, const char *command, const
     base_buf_fini(&json);
     return rc == BASE_OK || base_err_code(err)
                ? rc
-               : base_err_set(err, rc, "%s: %s", command, base_err_words(rc));
+               : base_err_set(err, rc, "%s: %s", command, base_err_describe(rc));
 }
 
 static int fill_status(struct vtabi_link *link, struct base_buf *rows, size_t *count,
@@ -412,10 +414,10 @@ static int listing_filter(sqlite3_vtab_cursor *cursor, int idx_num, const char *
     (void)argv;
     base_buf_reset(&c->rows);
     c->count = c->row = c->at = 0;
-    int rc = vtabi_host_default(table->host, false, &link, &err);
+    int rc = vtabi_host_open_default_link(table->host, false, &link, &err);
     if (rc == BASE_OK)
         rc = table->listing->fill(link, &c->rows, &c->count, &err);
-    return vtabi_fail(&table->base, rc, &err);
+    return vtabi_report_status(&table->base, rc, &err);
 }
 
 static int listing_next(sqlite3_vtab_cursor *cursor)
@@ -446,7 +448,7 @@ static int listing_column(sqlite3_vtab_cursor *cursor, sqlite3_context *context,
     for (int i = 0; i <= column; i++)
         if (!get_cell(&reader, &value))
             return SQLITE_OK;
-    vtabi_value_result(context, &value);
+    vtabi_set_result(context, &value);
     return SQLITE_OK;
 }
 
@@ -469,7 +471,7 @@ static const sqlite3_module listing_module = {
     .xRowid = listing_rowid,
 };
 
-int vtabi_tables_register(struct vtabi_host *host)
+int vtabi_eponymous_register(struct vtabi_host *host)
 {
     for (size_t i = 0; i < BASE_COUNT(listings); i++) {
         struct listing_aux *aux = sqlite3_malloc64(sizeof *aux);

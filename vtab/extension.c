@@ -66,13 +66,13 @@ int vtab_load(sqlite3 *db, char **message, const sqlite3_api_routines *api, stru
     if (rc == SQLITE_OK)
         rc = vtabi_functions_register(host);
     if (rc == SQLITE_OK)
-        rc = vtabi_tables_register(host);
+        rc = vtabi_eponymous_register(host);
     if (rc == SQLITE_OK)
         rc = vtabi_query_register(host);
     if (rc == SQLITE_OK)
         rc = vtabi_scan_register(host);
     if (rc == SQLITE_OK)
-        rc = vtabi_txn_register(host);
+        rc = vtabi_txn_register_enlist_table(host);
     if (rc == SQLITE_OK)
         *out = host; /* the modules and functions hold references */
     vtabi_host_release(host);

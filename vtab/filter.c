@@ -8,8 +8,8 @@
 
 #include <float.h>
 
-int vtabi_wrap_column(const struct vtabi_table *table, const struct base_column *column, int rc,
-                      struct base_err *err)
+int vtabi_wrap_column_error(const struct vtabi_table *table, const struct base_column *column,
+                            int rc, struct base_err *err)
 {
     return base_err_wrap(err, rc, "%s.%.*s", table->name, BASE_SLICE_ARG(column->name));
 }
@@ -22,7 +22,7 @@ bool vtabi_is_zero(const struct base_type *type, struct base_slice value)
             (uint32_t)(base_get_be32(value.data) << 1) == 0);
 }
 
-void vtabi_set_zero(struct base_buf *buf, size_t at, bool negative)
+void vtabi_set_zero_sign(struct base_buf *buf, size_t at, bool negative)
 {
     BASE_ASSERT(at < buf->len);
     buf->data[at] = negative ? 0x80 : 0;
@@ -60,7 +60,7 @@ bool vtabi_may_compare_as_number(const struct vtabi_table *table, const struct b
             vtabi_is_join_column(table->host->db, column->name));
 }
 
-int vtabi_alternative_class(const struct base_type *type)
+int vtabi_alternative_storage_class(const struct base_type *type)
 {
     if (type->kind == BASE_TYPE_UUID || type->kind == BASE_TYPE_TIMEUUID)
         return SQLITE_BLOB;
@@ -82,10 +82,10 @@ static void apply_affinity(const struct base_type *type, sqlite3_value *in,
 /* Converts a text operand that is not a number for comparison with a float or double column. SQLite
  * sorts such a text after every number, and compares it as text with 'Infinity' and 'NaN'. Unless
  * it sorts after both, this appends the greatest value below it to `out` and sets *operand to
- * BASE_OPERAND_BELOW. */
-static int place_text_among_floats(const struct base_type *type, struct base_slice text,
-                                   enum base_operand *operand, struct base_buf *out,
-                                   struct base_err *err)
+ * BASE_OPERAND_ROUNDED_DOWN. */
+static int convert_text_for_float_column(const struct base_type *type, struct base_slice text,
+                                         enum base_operand *operand, struct base_buf *out,
+                                         struct base_err *err)
 {
     if (base_slice_compare(text, base_slice_str("NaN")) > 0)
         return BASE_OK;
@@ -94,33 +94,35 @@ static int place_text_among_floats(const struct base_type *type, struct base_sli
         below = (struct base_sql_value){.kind = BASE_SQL_REAL,
                                         .real = type->kind == BASE_TYPE_FLOAT ? (double)FLT_MAX
                                                                               : DBL_MAX};
-    *operand = BASE_OPERAND_BELOW;
+    *operand = BASE_OPERAND_ROUNDED_DOWN;
     return base_value_from_sql(type, &below, out, err);
 }
 
-int vtabi_operand(const struct vtabi_table *table, const struct base_column *column,
-                  sqlite3_value *in, enum base_operand *operand, struct base_buf *out,
-                  struct base_err *err)
+int vtabi_convert_operand(const struct vtabi_table *table, const struct base_column *column,
+                          sqlite3_value *in, enum base_operand *operand, struct base_buf *out,
+                          struct base_err *err)
 {
     struct base_sql_value sql;
     apply_affinity(column->type, in, &sql);
     int rc = base_operand_from_sql(column->type, &sql, operand, out, err);
-    if (rc == BASE_OK && *operand == BASE_OPERAND_HIGH && sqlite3_value_type(in) == SQLITE_TEXT &&
+    if (rc == BASE_OK && *operand == BASE_OPERAND_ABOVE_ALL &&
+        sqlite3_value_type(in) == SQLITE_TEXT &&
         base_type_traits[column->type->kind]->sql == BASE_SQL_REAL)
-        rc = place_text_among_floats(column->type, sql.bytes, operand, out, err);
+        rc = convert_text_for_float_column(column->type, sql.bytes, operand, out, err);
     if (rc != BASE_OK)
-        return vtabi_wrap_column(table, column, rc, err);
-    if (*operand == BASE_OPERAND_HIGH && column->type->kind == BASE_TYPE_BLOB)
-        *operand = BASE_OPERAND_LOW; /* numbers and text sort before every blob */
+        return vtabi_wrap_column_error(table, column, rc, err);
+    if (*operand == BASE_OPERAND_ABOVE_ALL && column->type->kind == BASE_TYPE_BLOB)
+        *operand = BASE_OPERAND_BELOW_ALL; /* numbers and text sort before every blob */
     return BASE_OK;
 }
 
-int vtabi_operand_equal(const struct vtabi_table *table, const struct base_column *column,
-                        sqlite3_value *in, struct base_buf *out, bool *none, struct base_err *err)
+int vtabi_convert_equality_operand(const struct vtabi_table *table,
+                                   const struct base_column *column, sqlite3_value *in,
+                                   struct base_buf *out, bool *none, struct base_err *err)
 {
     enum base_operand operand;
     size_t from = out->len;
-    int rc = vtabi_operand(table, column, in, &operand, out, err);
+    int rc = vtabi_convert_operand(table, column, in, &operand, out, err);
     *none = operand != BASE_OPERAND_EXACT;
     if (*none)
         out->len = from;
@@ -129,7 +131,7 @@ int vtabi_operand_equal(const struct vtabi_table *table, const struct base_colum
 
 /* Parses the next "op[column]" in idxStr into a one-character operator and a declared index.
  * Returns false if there is none. */
-static bool next_filter(const char **p, char *op, int *column)
+static bool parse_next_filter(const char **p, char *op, int *column)
 {
     const char *bracket = strchr(*p, '[');
     char *end;
@@ -145,18 +147,19 @@ static bool next_filter(const char **p, char *op, int *column)
 
 /* Sets the filter's operands from an IN list, skipping those that equal no value of the column's
  * type. */
-static int set_list(const struct vtabi_table *table, struct vtabi_filter *filter,
-                    const struct base_column *column, sqlite3_value *list, struct base_err *err)
+static int set_in_operands(const struct vtabi_table *table, struct vtabi_filter *filter,
+                           const struct base_column *column, sqlite3_value *list,
+                           struct base_err *err)
 {
     sqlite3_value *value;
     size_t cap = 0, count = 0;
     size_t *ends = NULL;
-    int sqlite, rc = BASE_OK;
-    for (sqlite = sqlite3_vtab_in_first(list, &value);
-         rc == BASE_OK && sqlite == SQLITE_OK && value;
-         sqlite = sqlite3_vtab_in_next(list, &value)) {
+    int sqlite_rc, rc = BASE_OK;
+    for (sqlite_rc = sqlite3_vtab_in_first(list, &value);
+         rc == BASE_OK && sqlite_rc == SQLITE_OK && value;
+         sqlite_rc = sqlite3_vtab_in_next(list, &value)) {
         bool none;
-        rc = vtabi_operand_equal(table, column, value, &filter->values, &none, err);
+        rc = vtabi_convert_equality_operand(table, column, value, &filter->values, &none, err);
         if (rc != BASE_OK || none)
             continue;
         if (base_array_reserve((void **)&ends, &cap, count + 1, sizeof *ends) != BASE_OK) {
@@ -187,16 +190,16 @@ static void adjust_filter(struct vtabi_filter *filter, enum base_operand operand
     switch (operand) {
     case BASE_OPERAND_EXACT:
         return;
-    case BASE_OPERAND_BELOW:
+    case BASE_OPERAND_ROUNDED_DOWN:
         if (less || greater)
             filter->op = less ? 'l' : '>';
         else
             filter->never = true;
         return;
-    case BASE_OPERAND_LOW:
+    case BASE_OPERAND_BELOW_ALL:
         filter->always = greater;
         break;
-    case BASE_OPERAND_HIGH:
+    case BASE_OPERAND_ABOVE_ALL:
         filter->always = less;
         break;
     case BASE_OPERAND_NONE:
@@ -207,16 +210,17 @@ static void adjust_filter(struct vtabi_filter *filter, enum base_operand operand
 
 /* Sets the filter's only operand. A <> filter is left to SQLite unless the operand is an
  * alternative spelling of a value, such as 'true' for a boolean. */
-static int set_single(const struct vtabi_table *table, struct vtabi_filter *filter,
-                      const struct base_column *column, sqlite3_value *in, struct base_err *err)
+static int set_single_operand(const struct vtabi_table *table, struct vtabi_filter *filter,
+                              const struct base_column *column, sqlite3_value *in,
+                              struct base_err *err)
 {
     enum base_operand operand;
-    int rc = vtabi_operand(table, column, in, &operand, &filter->values, err);
+    int rc = vtabi_convert_operand(table, column, in, &operand, &filter->values, err);
     if (rc != BASE_OK)
         return rc;
     if (filter->op == '!')
         filter->ignored = operand != BASE_OPERAND_EXACT ||
-                          sqlite3_value_type(in) != vtabi_alternative_class(column->type);
+                          sqlite3_value_type(in) != vtabi_alternative_storage_class(column->type);
     else
         adjust_filter(filter, operand);
     filter->operands = sqlite3_malloc64(sizeof filter->operands[0]);
@@ -228,8 +232,9 @@ static int set_single(const struct vtabi_table *table, struct vtabi_filter *filt
 }
 
 int vtabi_filters_parse(const struct vtabi_table *table, const struct vtabi_binding *binding,
-                        const char *idx_str, sqlite3_value **argv, size_t count, uint64_t literals,
-                        struct vtabi_filter **filters, struct base_err *err)
+                        const char *idx_str, sqlite3_value **argv, size_t count,
+                        uint64_t literal_arguments, struct vtabi_filter **filters,
+                        struct base_err *err)
 {
     const char *p = idx_str ? strstr(idx_str, " filter ") : NULL;
     int rc = BASE_OK;
@@ -241,18 +246,19 @@ int vtabi_filters_parse(const struct vtabi_table *table, const struct vtabi_bind
         base_buf_init(&(*filters)[i].values, VTABI_BUF_MAX);
     for (size_t i = 0; rc == BASE_OK && i < count; i++) {
         struct vtabi_filter *filter = &(*filters)[i];
-        bool found = p && next_filter(&p, &filter->op, &filter->column);
+        bool found = p && parse_next_filter(&p, &filter->op, &filter->column);
         BASE_ASSERT(found); /* the planner wrote idxStr */
-        const struct base_column *column = binding->columns[filter->column - table->column_first];
+        const struct base_column *column =
+            binding->columns[filter->column - table->first_user_column];
         if (!column)
             filter->never = true; /* the column was dropped after planning, so it is NULL */
-        else if (vtabi_may_compare_as_number(table, column, argv[i], literals >> i & 1,
+        else if (vtabi_may_compare_as_number(table, column, argv[i], literal_arguments >> i & 1,
                                              filter->op == '='))
             filter->ignored = true;
         else if (filter->op == '~')
-            rc = set_list(table, filter, column, argv[i], err);
+            rc = set_in_operands(table, filter, column, argv[i], err);
         else
-            rc = set_single(table, filter, column, argv[i], err);
+            rc = set_single_operand(table, filter, column, argv[i], err);
     }
     if (rc != BASE_OK) {
         vtabi_filters_free(*filters, count);
@@ -273,7 +279,7 @@ void vtabi_filters_free(struct vtabi_filter *filters, size_t count)
 /* Compares as the type does, except that -0.0 equals 0.0 as in SQL. */
 static int compare_values(const struct base_type *type, struct base_slice a, struct base_slice b)
 {
-    if (vtabi_has_zeros(type) && vtabi_is_zero(type, a) && vtabi_is_zero(type, b))
+    if (vtabi_has_signed_zeros(type) && vtabi_is_zero(type, a) && vtabi_is_zero(type, b))
         return 0;
     return base_value_compare(type, a, b);
 }
@@ -312,12 +318,12 @@ int vtabi_filters_match(const struct vtabi_table *table, const struct vtabi_filt
     *match = true;
     for (size_t i = 0; i < count && *match; i++) {
         const struct base_column *column =
-            row->binding->columns[filters[i].column - table->column_first];
+            row->binding->columns[filters[i].column - table->first_user_column];
         struct base_slice value;
         bool present;
         if (filters[i].ignored)
             continue;
-        int rc = vtabi_row_value(row, column, &value, &present, err);
+        int rc = vtabi_row_get_value(row, column, &value, &present, err);
         if (rc != BASE_OK)
             return rc;
         *match = present && passes(&filters[i], column->type, value);

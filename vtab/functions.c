@@ -63,7 +63,7 @@ static int read_file(const char *path, struct base_buf *out, struct base_err *er
     if (rc == BASE_OK && ferror(file))
         rc = base_err_set(err, BASE_E_IO, "%s: %s", path, strerror(errno));
     else if (rc != BASE_OK)
-        rc = base_err_set(err, rc, "%s: %s", path, base_err_words(rc));
+        rc = base_err_set(err, rc, "%s: %s", path, base_err_describe(rc));
     fclose(file);
     return rc;
 }
@@ -117,7 +117,7 @@ static void source_function(sqlite3_context *context, int argc, sqlite3_value **
     int rc = path ? read_file(path, &script, &err)
                   : base_err_set(&err, BASE_E_INVALID, "ringlet_source(file)");
     if (rc == BASE_OK)
-        rc = vtabi_host_default(vtabi_function_host(context), true, &link, &err);
+        rc = vtabi_host_open_default_link(vtabi_function_host(context), true, &link, &err);
     if (rc == BASE_OK)
         rc = run_script(link, path, base_buf_view(&script), &count, &err);
     if (rc == BASE_OK)
@@ -187,8 +187,8 @@ static void open_function(sqlite3_context *context, int argc, sqlite3_value **ar
 
 /* Parses the arguments of ringlet_connect that follow the address, such as 'secret_file=PATH' and
  * 'cacert=PATH'. */
-static int connect_options(int argc, sqlite3_value **argv,
-                           const char *options[VTABI_CONNECT_OPTIONS], struct base_err *err)
+static int parse_connect_options(int argc, sqlite3_value **argv,
+                                 const char *options[VTABI_CONNECT_OPTIONS], struct base_err *err)
 {
     static const char *const names[VTABI_CONNECT_OPTIONS] = {
         "secret_file=", "cacert=", "cert=", "key="};
@@ -234,7 +234,7 @@ static void connect_function(sqlite3_context *context, int argc, sqlite3_value *
     struct base_err err = {0};
     struct node_location location;
     int rc = argc >= 1 && location_argument(argv[0])
-                 ? connect_options(argc, argv, options, &err)
+                 ? parse_connect_options(argc, argv, options, &err)
                  : base_err_set(&err, BASE_E_INVALID,
                                 "ringlet_connect('http://HOST:PORT[,HOST:PORT…]', or "
                                 "'cassandra://[USER@]HOST[:PORT],…' [, 'secret_file=PATH', "
@@ -302,7 +302,7 @@ static void serial_consistency_function(sqlite3_context *context, int argc, sqli
 }
 
 /* Selects logged or unlogged batches for all current and future sessions of the connection. */
-static int set_batch(struct vtabi_host *host, struct base_slice mode, struct base_err *err)
+static int set_batch_mode(struct vtabi_host *host, struct base_slice mode, struct base_err *err)
 {
     bool unlogged = base_slice_equal_nocase(mode, BASE_SLICE_LIT("unlogged"));
     if (!unlogged && !base_slice_equal_nocase(mode, BASE_SLICE_LIT("logged")))
@@ -321,7 +321,7 @@ static void batch_function(sqlite3_context *context, int argc, sqlite3_value **a
     struct base_err err = {0};
     struct vtabi_host *host = vtabi_function_host(context);
     int rc = argc == 0   ? BASE_OK
-             : argc == 1 ? set_batch(host, text_argument(argv[0]), &err)
+             : argc == 1 ? set_batch_mode(host, text_argument(argv[0]), &err)
                          : base_err_set(&err, BASE_E_INVALID, "ringlet_batch([mode])");
     if (rc != BASE_OK)
         vtabi_fail_function(context, rc, &err);
@@ -412,12 +412,12 @@ static void token_function(sqlite3_context *context, int argc, sqlite3_value **a
     int64_t token = 0;
     struct base_slice name = argc ? text_argument(argv[0]) : (struct base_slice){0};
     int rc = argc >= 2
-                 ? vtabi_host_default(vtabi_function_host(context), true, &link, &err)
+                 ? vtabi_host_open_default_link(vtabi_function_host(context), true, &link, &err)
                  : base_err_set(&err, BASE_E_INVALID, "ringlet_token('keyspace.table', key, …)");
     if (rc == BASE_OK) {
         struct base_schema *schema = node_schema(link->node);
         const struct base_table *table = find_table(schema, name);
-        rc = table ? vtabi_token(table, argc - 1, argv + 1, &token, &err)
+        rc = table ? vtabi_compute_partition_token(table, argc - 1, argv + 1, &token, &err)
                    : base_err_set(&err, BASE_E_NOTFOUND, "ringlet_token: table %.*s does not exist",
                                   BASE_SLICE_ARG(name));
         base_schema_release(schema);
@@ -435,7 +435,7 @@ static void json_result(sqlite3_context *context, int rc, struct base_buf *json,
 {
     struct base_sql_value value = {.kind = BASE_SQL_JSON, .bytes = base_buf_view(json)};
     if (rc == BASE_OK)
-        vtabi_value_result(context, &value);
+        vtabi_set_result(context, &value);
     else
         vtabi_fail_function(context, rc, err);
     base_buf_fini(json);
@@ -450,14 +450,15 @@ static void endpoints_function(sqlite3_context *context, int argc, sqlite3_value
     struct vtabi_link *link;
     int64_t token = 0;
     struct base_slice name = argc ? text_argument(argv[0]) : (struct base_slice){0};
-    int rc = argc >= 2 ? vtabi_host_default(vtabi_function_host(context), true, &link, &err)
-                       : base_err_set(&err, BASE_E_INVALID,
-                                      "ringlet_endpoints('keyspace.table', key, …)");
+    int rc =
+        argc >= 2
+            ? vtabi_host_open_default_link(vtabi_function_host(context), true, &link, &err)
+            : base_err_set(&err, BASE_E_INVALID, "ringlet_endpoints('keyspace.table', key, …)");
     base_buf_init(&json, VTABI_BUF_MAX);
     if (rc == BASE_OK) {
         struct base_schema *schema = node_schema(link->node);
         const struct base_table *table = find_table(schema, name);
-        rc = table ? vtabi_token(table, argc - 1, argv + 1, &token, &err)
+        rc = table ? vtabi_compute_partition_token(table, argc - 1, argv + 1, &token, &err)
                    : base_err_set(&err, BASE_E_NOTFOUND,
                                   "ringlet_endpoints: table %.*s does not exist",
                                   BASE_SLICE_ARG(name));
@@ -488,7 +489,7 @@ static void nodetool_function(sqlite3_context *context, int argc, sqlite3_value 
         args[i - 1] = text ? text : "";
     }
     if (rc == BASE_OK)
-        rc = vtabi_host_default(vtabi_function_host(context), true, &link, &err);
+        rc = vtabi_host_open_default_link(vtabi_function_host(context), true, &link, &err);
     if (rc == BASE_OK && node_admin_changes_state(command))
         rc = node_prepare_write(link->session, &err);
     if (rc == BASE_OK)
@@ -503,7 +504,7 @@ static void nodetool_function(sqlite3_context *context, int argc, sqlite3_value 
 
 /* Which SQL may call a function. A connection that vtab_confine() has restricted to one directory
  * or cluster has only the functions marked ANY_SQL. */
-enum audience {
+enum trust_level {
     TRUSTED_SQL, /* the default: it may take a path or an address, or administer the node */
     ANY_SQL,     /* it reaches only the default link's tables and the connection's settings */
 };
@@ -513,14 +514,14 @@ enum audience {
  *  - INNOCUOUS: it does none of that, so a DEFAULT, a view or a trigger may call it even when
  *    PRAGMA trusted_schema is off.
  *  - SUBTYPE: it converts an argument with vtabi_value_get, which distinguishes JSON from text.
- *  - RESULT_SUBTYPE: it may return JSON through vtabi_value_result.
+ *  - RESULT_SUBTYPE: it may return JSON through vtabi_set_result.
  * None is DETERMINISTIC. Even ringlet_version changes with an upgrade, which would corrupt an index
  * on it. */
 static const struct function {
     const char *name;
     int argc, flags;
     void (*function)(sqlite3_context *, int, sqlite3_value **);
-    enum audience audience;
+    enum trust_level trust_level;
 } functions[] = {
     {"ringlet_version", 0, SQLITE_INNOCUOUS, version_function, ANY_SQL},
     {"ringlet_cql", -1, SQLITE_DIRECTONLY | SQLITE_SUBTYPE | SQLITE_RESULT_SUBTYPE,
@@ -540,7 +541,7 @@ static const struct function {
      endpoints_function, ANY_SQL},
     {"ringlet_nodetool", -1, SQLITE_DIRECTONLY | SQLITE_RESULT_SUBTYPE, nodetool_function,
      TRUSTED_SQL},
-    {"ringlet_import", 1, SQLITE_DIRECTONLY, vtabi_import, ANY_SQL},
+    {"ringlet_import", 1, SQLITE_DIRECTONLY, vtabi_import_function, ANY_SQL},
 };
 
 /* Checks the caller once for each run of a statement. SQLite keeps auxiliary data with a negative
@@ -603,7 +604,7 @@ int vtabi_functions_confine(struct vtabi_host *host)
 {
     int rc = SQLITE_OK;
     for (size_t i = 0; i < BASE_COUNT(functions) && rc == SQLITE_OK; i++)
-        if (functions[i].audience != ANY_SQL)
+        if (functions[i].trust_level != ANY_SQL)
             rc = sqlite3_create_function(host->db, functions[i].name, functions[i].argc,
                                          SQLITE_UTF8, NULL, NULL, NULL, NULL);
     return rc;

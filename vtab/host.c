@@ -21,7 +21,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#define INTERRUPT_PROBE_US 20000
+#define INTERRUPT_CHECK_US 20000
 
 struct vtabi_host *vtabi_host_new(sqlite3 *db)
 {
@@ -115,7 +115,7 @@ void vtabi_host_expire_plans(struct vtabi_host *host)
 
 /* Finding links. */
 
-const char *vtabi_host_file(const struct vtabi_host *host, const char *schema)
+const char *vtabi_host_get_database_file(const struct vtabi_host *host, const char *schema)
 {
     const char *file = sqlite3_db_filename(host->db, schema);
     if (!file || !file[0])
@@ -196,39 +196,40 @@ static int find_temporary_link(struct vtabi_host *host, struct vtabi_link **out,
     return rc;
 }
 
-/* Returns the path that `node_dir` names relative to the database file, or the path of the file's
+/* Returns the path that `node_spec` names relative to the database file, or the path of the file's
  * own directory if it is empty. The caller frees it with sqlite3_free. */
-static char *build_path(const char *file, struct base_slice node_dir)
+static char *build_path(const char *file, struct base_slice node_spec)
 {
     const char *slash = file ? strrchr(file, '/') : NULL;
-    if (node_dir.len == 0)
+    if (node_spec.len == 0)
         return sqlite3_mprintf("%s" VTABI_STORE_SUFFIX, file);
-    if (!slash || node_dir.data[0] == '/')
-        return vtabi_strdup(node_dir);
-    return sqlite3_mprintf("%.*s/%.*s", (int)(slash - file), file, BASE_SLICE_ARG(node_dir));
+    if (!slash || node_spec.data[0] == '/')
+        return vtabi_strdup(node_spec);
+    return sqlite3_mprintf("%.*s/%.*s", (int)(slash - file), file, BASE_SLICE_ARG(node_spec));
 }
 
-int vtabi_host_link(struct vtabi_host *host, const char *schema, struct base_slice node_dir,
-                    struct vtabi_link **out, struct base_err *err)
+int vtabi_host_resolve_link(struct vtabi_host *host, const char *schema,
+                            struct base_slice node_spec, struct vtabi_link **out,
+                            struct base_err *err)
 {
-    const char *file = vtabi_host_file(host, schema);
+    const char *file = vtabi_host_get_database_file(host, schema);
     *out = NULL;
-    if (host->confined && node_dir.len)
+    if (host->confined && node_spec.len)
         return base_err_set(err, BASE_E_INVALID,
                             "cannot use node=: this connection is confined to one data directory "
                             "or cluster; remove the option");
-    if (node_is_url(node_dir)) {
+    if (node_is_url(node_spec)) {
         struct node_location location;
-        const int rc = node_location_parse(node_dir, &location, err);
+        const int rc = node_location_parse(node_spec, &location, err);
         return rc == BASE_OK ? find_cluster_link(host, &location, out, err) : rc;
     }
-    if (node_dir.len == 0 && host->default_link) {
+    if (node_spec.len == 0 && host->default_link) {
         *out = host->default_link;
         return BASE_OK;
     }
-    if (node_dir.len == 0 && !file)
+    if (node_spec.len == 0 && !file)
         return find_temporary_link(host, out, err);
-    char *path = build_path(file, node_dir);
+    char *path = build_path(file, node_spec);
     const int rc = path ? find_directory_link(host, path, out, err) : base_err_no_memory(err, NULL);
     sqlite3_free(path);
     return rc;
@@ -237,7 +238,7 @@ int vtabi_host_link(struct vtabi_host *host, const char *schema, struct base_sli
 /* Returns true if the connection was interrupted. SQLite checks that between rows, so a scan that
  * filters out every row must check it too. Before 3.41 there is no API for this, but a statement
  * that starts inside another fails at once after an interrupt. That probe costs microseconds, so it
- * runs at most once every INTERRUPT_PROBE_US. */
+ * runs at most once every INTERRUPT_CHECK_US. */
 static bool is_interrupted(void *arg)
 {
     struct vtabi_host *host = arg;
@@ -247,9 +248,10 @@ static bool is_interrupted(void *arg)
 #endif
     sqlite3_stmt *probe = NULL;
     int64_t now_us = node_wall_us();
-    if (now_us >= host->probed_us && now_us - host->probed_us < INTERRUPT_PROBE_US)
+    if (now_us >= host->interrupt_checked_us &&
+        now_us - host->interrupt_checked_us < INTERRUPT_CHECK_US)
         return false;
-    host->probed_us = now_us;
+    host->interrupt_checked_us = now_us;
     int rc = sqlite3_prepare_v2(host->db, "SELECT 1", -1, &probe, NULL);
     if (rc == SQLITE_OK)
         rc = sqlite3_step(probe);
@@ -449,13 +451,13 @@ static int check_default_idle(const struct vtabi_host *host, struct base_err *er
     int rc = BASE_OK;
     for (const struct vtabi_table *table = host->tables; table && rc == BASE_OK;
          table = table->next)
-        if (table->link && !table->node_dir.len)
+        if (table->link && !table->node_spec.len)
             rc = check_idle(table->link, err);
     return rc;
 }
 
 /* Changes the default link, which may be NULL. Tables find their link again at their next use. */
-static void set_default(struct vtabi_host *host, struct vtabi_link *link)
+static void set_default_link(struct vtabi_host *host, struct vtabi_link *link)
 {
     host->default_link = link;
     for (struct vtabi_table *table = host->tables; table; table = table->next)
@@ -475,7 +477,7 @@ int vtabi_host_close(struct vtabi_host *host, struct base_err *err)
     for (struct vtabi_link *link = host->links; link; link = link->next)
         if (!link->temporary) /* Closing would delete the rows of the in-memory databases. */
             link_close(link);
-    set_default(host, NULL);
+    set_default_link(host, NULL);
     return BASE_OK;
 }
 
@@ -502,7 +504,7 @@ static int open_as_default(struct vtabi_link *link, const struct node_option *op
     link->origin = VTABI_ORIGIN_FUNCTION;
     rc = vtabi_link_open(link, options, option_count, true, err);
     if (rc == BASE_OK)
-        set_default(link->host, link);
+        set_default_link(link->host, link);
     return rc;
 }
 
@@ -528,9 +530,9 @@ int vtabi_host_connect(struct vtabi_host *host, const struct node_location *loca
     if (rc != BASE_OK)
         return rc;
     const bool was_granted = link->origin == VTABI_ORIGIN_FUNCTION;
-    char *earlier[VTABI_CONNECT_OPTIONS];
+    char *previous_options[VTABI_CONNECT_OPTIONS];
     for (int i = 0; i < VTABI_CONNECT_OPTIONS; i++) {
-        earlier[i] = link->options[i];
+        previous_options[i] = link->options[i];
         link->options[i] = options[i] ? sqlite3_mprintf("%s", options[i]) : NULL;
         if (options[i] && !link->options[i])
             rc = base_err_no_memory(err, NULL);
@@ -541,18 +543,18 @@ int vtabi_host_connect(struct vtabi_host *host, const struct node_location *loca
     for (int i = 0; i < VTABI_CONNECT_OPTIONS; i++) {
         if (rc != BASE_OK && was_granted) {
             sqlite3_free(link->options[i]);
-            link->options[i] = earlier[i];
+            link->options[i] = previous_options[i];
         } else {
-            sqlite3_free(earlier[i]);
+            sqlite3_free(previous_options[i]);
         }
     }
     return rc;
 }
 
-int vtabi_host_default(struct vtabi_host *host, bool create, struct vtabi_link **out,
-                       struct base_err *err)
+int vtabi_host_open_default_link(struct vtabi_host *host, bool create, struct vtabi_link **out,
+                                 struct base_err *err)
 {
-    const int rc = vtabi_host_link(host, "main", (struct base_slice){0}, out, err);
+    const int rc = vtabi_host_resolve_link(host, "main", (struct base_slice){0}, out, err);
     if (rc != BASE_OK)
         return rc;
     if (vtabi_get_access(*out, "main") != VTABI_ACCESS_FULL)

@@ -9,7 +9,7 @@
 
 /* Attaches an in-memory database as `name`, unless one is attached already. Returns EXISTS if the
  * name is main, temp or that of a database file. */
-static int attach(sqlite3 *db, const char *name, struct base_err *err)
+static int attach_memory_database(sqlite3 *db, const char *name, struct base_err *err)
 {
     const char *file = sqlite3_db_filename(db, name);
     if (!file && sqlite3_stricmp(name, "temp") != 0)
@@ -24,7 +24,7 @@ static int attach(sqlite3 *db, const char *name, struct base_err *err)
 }
 
 /* Tests whether an imported table declares exactly the columns of `table`, in the order of ids. */
-static bool is_current(const struct vtabi_table *imported, const struct base_table *table)
+static bool has_same_columns(const struct vtabi_table *imported, const struct base_table *table)
 {
     int count = 0;
     for (uint32_t id = 0; id < table->next_column_id; id++) {
@@ -33,10 +33,10 @@ static bool is_current(const struct vtabi_table *imported, const struct base_tab
             continue;
         if (count == imported->column_count)
             return false;
-        const struct vtabi_declared *declared = &imported->declared[count++];
+        const struct vtabi_declared_column *declared = &imported->declared[count++];
         if (!base_slice_equal(declared->name, column->name) ||
             strcmp(declared->sql_type, vtabi_sql_type(column->type)) != 0 ||
-            strcmp(declared->collation, vtabi_collation(column->type)) != 0)
+            strcmp(declared->collation, vtabi_collation_name(column->type)) != 0)
             return false;
     }
     return count == imported->column_count;
@@ -62,7 +62,7 @@ static int import_table(struct vtabi_host *host, const char *schema, const struc
     if (!name)
         return base_err_no_memory(err, NULL);
     const struct vtabi_table *imported = find_imported(host, schema, name);
-    const bool keep = imported && is_current(imported, table);
+    const bool keep = imported && has_same_columns(imported, table);
     int rc = BASE_OK;
     if (imported && !keep)
         rc = vtabi_exec(host->db, err, "DROP TABLE \"%w\".\"%w\"", schema, name);
@@ -108,7 +108,7 @@ static int drop_obsolete_tables(sqlite3 *db, const char *schema,
 }
 
 /* Appends the qualified names of the keyspace's tables, as in "lab.readings, lab.stations". */
-static int put_names(const struct base_keyspace *keyspace, struct base_buf *out)
+static int put_table_names(const struct base_keyspace *keyspace, struct base_buf *out)
 {
     int rc = BASE_OK;
     for (size_t i = 0; rc == BASE_OK && i < keyspace->table_count; i++)
@@ -118,17 +118,17 @@ static int put_names(const struct base_keyspace *keyspace, struct base_buf *out)
 }
 
 /* Imports all tables of the keyspace `name` and appends their qualified names to `names`. */
-static int import(struct vtabi_host *host, const char *name, struct base_buf *names,
-                  struct base_err *err)
+static int import_keyspace(struct vtabi_host *host, const char *name, struct base_buf *names,
+                           struct base_err *err)
 {
     struct vtabi_link *link;
-    int rc = vtabi_host_default(host, true, &link, err);
+    int rc = vtabi_host_open_default_link(host, true, &link, err);
     if (rc != BASE_OK)
         return rc;
     struct base_schema *schema = node_schema(link->node);
     const struct base_keyspace *keyspace = base_schema_keyspace(schema, base_slice_str(name));
     rc = keyspace
-             ? attach(host->db, name, err)
+             ? attach_memory_database(host->db, name, err)
              : base_err_set(err, BASE_E_NOTFOUND,
                             "ringlet_import: keyspace %s does not exist in %s", name, link->dir);
     for (size_t i = 0; rc == BASE_OK && i < keyspace->table_count; i++)
@@ -141,19 +141,19 @@ static int import(struct vtabi_host *host, const char *name, struct base_buf *na
                       "query_only off for the call, or create virtual tables in temp)",
                       name);
     if (rc == BASE_OK)
-        rc = put_names(keyspace, names);
+        rc = put_table_names(keyspace, names);
     base_schema_release(schema);
     return rc;
 }
 
-void vtabi_import(sqlite3_context *context, int argc, sqlite3_value **argv)
+void vtabi_import_function(sqlite3_context *context, int argc, sqlite3_value **argv)
 {
     struct base_err err = {0};
     struct base_buf names;
     (void)argc;
     char *name = sqlite3_mprintf("%s", sqlite3_value_text(argv[0]));
     base_buf_init(&names, VTABI_BUF_MAX);
-    int rc = name ? import(vtabi_function_host(context), name, &names, &err)
+    int rc = name ? import_keyspace(vtabi_function_host(context), name, &names, &err)
                   : base_err_no_memory(&err, NULL);
     if (rc == BASE_OK)
         sqlite3_result_text64(context, names.len ? (const char *)names.data : "", names.len,

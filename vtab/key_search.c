@@ -78,7 +78,7 @@ static int add_candidate(struct vtabi_key_search *search, struct vtabi_row *row,
     struct candidate c = {.at = search->values.len};
     struct base_slice value;
     bool present;
-    int rc = vtabi_row_value(row, search->column, &value, &present, err);
+    int rc = vtabi_row_get_value(row, search->column, &value, &present, err);
     if (rc != BASE_OK || !present ||
         (search->count &&
          base_slice_equal(value, value_of(search, &search->candidates[search->count - 1]))) ||
@@ -92,12 +92,13 @@ static int add_candidate(struct vtabi_key_search *search, struct vtabi_row *row,
                  ? BASE_E_LIMIT
                  : base_buf_put_slice(&search->values, value);
     if (rc != BASE_OK)
-        return base_err_set(err, rc, "search the stored keys: %s", base_err_words(rc));
+        return base_err_set(err, rc, "search the stored keys: %s", base_err_describe(rc));
     search->candidates[search->count++] = c;
     return BASE_OK;
 }
 
-static int refuse_scan(const struct vtabi_request *request, bool numbers_only, struct base_err *err)
+static int fail_too_many_partitions(const struct vtabi_request *request, bool numbers_only,
+                                    struct base_err *err)
 {
     return base_err_set(
         err, BASE_E_INVALID,
@@ -105,7 +106,7 @@ static int refuse_scan(const struct vtabi_request *request, bool numbers_only, s
         "partitions to search: %s, or add AND %.*s = 1",
         numbers_only ? "a number equals many texts (5 = '05')" : "the IN has a COLLATE clause",
         PARTITIONS_MAX, numbers_only ? "compare with CAST(... AS TEXT)" : "remove the clause",
-        BASE_SLICE_ARG(request->table->allow_name));
+        BASE_SLICE_ARG(request->table->allow_filtering_name));
 }
 
 /* Collects the column's values in one partition, or in the whole table if `pkey` is empty. */
@@ -131,12 +132,12 @@ static int read_candidates(const struct vtabi_request *request, struct base_slic
                             "a number equals many texts (5 = '05'), so the keys must be scanned "
                             "unless you compare with CAST(... AS TEXT)");
     for (uint64_t count = 0; rc == BASE_OK; count++) {
-        vtabi_row_next(&row);
+        vtabi_row_invalidate(&row);
         rc = node_read_next(read, &row.live, err);
         if (rc != BASE_OK || row.live.pkey.len == 0)
             break;
         rc = count == PARTITIONS_MAX && !pkey.len && !request->notes.allows_filtering
-                 ? refuse_scan(request, search->numbers_only, err)
+                 ? fail_too_many_partitions(request, search->numbers_only, err)
                  : add_candidate(search, &row, err);
     }
     node_read_free(read);
@@ -216,7 +217,7 @@ int vtabi_key_search(struct vtabi_request *request, const struct base_column *co
 {
     int rc = load_candidates(request, column, number != NULL, err);
     if (rc != BASE_OK)
-        return vtabi_wrap_column(request->table, column, rc, err);
+        return vtabi_wrap_column_error(request->table, column, rc, err);
     const struct vtabi_key_search *search = request->search;
     const bool is_integer = number && sqlite3_value_type(number) == SQLITE_INTEGER;
     /* in a search for all values, every candidate's number is 0 */

@@ -31,11 +31,12 @@ int vtabi_plan_encode(const struct vtabi_plan *plan)
 {
     BASE_ASSERT(plan->prefix_count <= VTABI_PLAN_PREFIX_MAX);
     BASE_ASSERT(plan->filter_count <= VTABI_PLAN_FILTERS_MAX);
-    unsigned bits =
-        (unsigned)plan->kind | (unsigned)plan->reversed << 2 | (unsigned)plan->in << 3 |
-        (unsigned)plan->allow << 4 | (unsigned)plan->consistency << 5 | (unsigned)plan->limit << 6 |
-        (unsigned)plan->offset << 7 | (unsigned)plan->lower << 9 | (unsigned)plan->upper << 11 |
-        plan->prefix_count << 13 | plan->filter_count << 24 | (unsigned)plan->times << 30;
+    unsigned bits = (unsigned)plan->kind | (unsigned)plan->reversed << 2 | (unsigned)plan->in << 3 |
+                    (unsigned)plan->has_allow_filtering << 4 | (unsigned)plan->consistency << 5 |
+                    (unsigned)plan->limit << 6 | (unsigned)plan->offset << 7 |
+                    (unsigned)plan->lower << 9 | (unsigned)plan->upper << 11 |
+                    plan->prefix_count << 13 | plan->filter_count << 24 |
+                    (unsigned)plan->times << 30;
     return (int)bits;
 }
 
@@ -46,7 +47,7 @@ void vtabi_plan_decode(int idx_num, struct vtabi_plan *plan)
         .kind = (enum vtabi_plan_kind)(bits & 3),
         .reversed = bits >> 2 & 1,
         .in = bits >> 3 & 1,
-        .allow = bits >> 4 & 1,
+        .has_allow_filtering = bits >> 4 & 1,
         .consistency = bits >> 5 & 1,
         .limit = bits >> 6 & 1,
         .offset = bits >> 7 & 1,
@@ -81,7 +82,7 @@ struct planner {
     int argc; /* number of xFilter arguments assigned so far */
     struct vtabi_plan_notes notes;
     /* the plan may read several partitions, because of an IN or of signed zeros */
-    bool in_partition;
+    bool reads_many_partitions;
     double row_count;     /* estimated */
     struct base_buf text; /* the plan's description, which becomes idxStr */
     int rc;               /* the first error from building `text` */
@@ -116,7 +117,7 @@ static bool is_equality(unsigned char op)
 /* Returns the column that constraint i restricts, or NULL if it is hidden or was dropped. */
 static const struct base_column *constrained_column(const struct planner *p, int i)
 {
-    const int index = p->info->aConstraint[i].iColumn - p->table->column_first;
+    const int index = p->info->aConstraint[i].iColumn - p->table->first_user_column;
     return index >= 0 && index < p->table->column_count ? p->binding->columns[index] : NULL;
 }
 
@@ -147,7 +148,7 @@ static bool has_collation_of_row_value(const struct planner *p, int i, const cha
     for (int k = 0; k < i; k++) {
         const struct base_column *first = constrained_column(p, k);
         if (first && p->info->aConstraint[k].op == SQLITE_INDEX_CONSTRAINT_EQ &&
-            sqlite3_stricmp(vtabi_collation(first->type), collation) == 0)
+            sqlite3_stricmp(vtabi_collation_name(first->type), collation) == 0)
             return true;
     }
     return false;
@@ -162,10 +163,10 @@ static bool compares_by_type(const struct planner *p, int i)
     if (!is_equality(p->info->aConstraint[i].op) && !sorts_as_stored(p, column->type))
         return false;
     const char *collation = sqlite3_vtab_collation(p->info, i);
-    if (vtabi_has_zeros(column->type) && !is_equality(p->info->aConstraint[i].op))
+    if (vtabi_has_signed_zeros(column->type) && !is_equality(p->info->aConstraint[i].op))
         return sqlite3_stricmp(collation, "BINARY") == 0; /* 'NaN' and 'Infinity' are text */
     if (strcmp(vtabi_sql_type(column->type), "TEXT") != 0 ||
-        sqlite3_stricmp(collation, vtabi_collation(column->type)) == 0)
+        sqlite3_stricmp(collation, vtabi_collation_name(column->type)) == 0)
         return true;
     /* BINARY usually comes from another table's column on the left of a join condition. An equality
      * is then still compared by type (docs/sql.md), so that the join can look the key up. xFilter
@@ -177,7 +178,7 @@ static bool compares_by_type(const struct planner *p, int i)
 
 /* Returns true if the cursor evaluates constraint i exactly, whatever its operand turns out to
  * be. */
-static bool is_exact(const struct planner *p, int i)
+static bool is_evaluated_exactly(const struct planner *p, int i)
 {
     const struct base_column *column = constrained_column(p, i);
     if (p->info->aConstraint[i].op == SQLITE_INDEX_CONSTRAINT_NE)
@@ -190,7 +191,7 @@ static bool is_exact(const struct planner *p, int i)
 
 /* Returns true if constraint i is usable, has not been used yet, and compares as the column's type
  * does. */
-static bool may_use(const struct planner *p, int i)
+static bool can_use_constraint(const struct planner *p, int i)
 {
     return p->info->aConstraint[i].usable && p->info->aConstraintUsage[i].argvIndex == 0 &&
            compares_by_type(p, i);
@@ -205,7 +206,7 @@ static int find_equality(const struct planner *p, int column)
     int found = -1;
     for (int i = 0; i < p->info->nConstraint; i++) {
         const struct sqlite3_index_constraint *c = &p->info->aConstraint[i];
-        if (c->iColumn != column || !is_equality(c->op) || !may_use(p, i))
+        if (c->iColumn != column || !is_equality(c->op) || !can_use_constraint(p, i))
             continue;
         if (c->op == SQLITE_INDEX_CONSTRAINT_IS && p->binding->has_static)
             continue;
@@ -221,7 +222,8 @@ static int find_bound(const struct planner *p, int column, int op_strict, int op
 {
     for (int i = 0; i < p->info->nConstraint; i++) {
         const struct sqlite3_index_constraint *c = &p->info->aConstraint[i];
-        if (c->iColumn == column && (c->op == op_strict || c->op == op_inclusive) && may_use(p, i))
+        if (c->iColumn == column && (c->op == op_strict || c->op == op_inclusive) &&
+            can_use_constraint(p, i))
             return i;
     }
     return -1;
@@ -231,7 +233,7 @@ static int find_bound(const struct planner *p, int column, int op_strict, int op
 static void pass_operand(struct planner *p, int i)
 {
     if (p->argc < 64 && literal_operand(p, i))
-        p->notes.literals |= (uint64_t)1 << p->argc;
+        p->notes.literal_arguments |= (uint64_t)1 << p->argc;
     p->info->aConstraintUsage[i].argvIndex = ++p->argc;
 }
 
@@ -243,15 +245,15 @@ static bool use_constraint(struct planner *p, int i)
     if (p->argc < 64 && column && vtabi_has_collation(column->type) &&
         is_equality(p->info->aConstraint[i].op) &&
         sqlite3_stricmp(sqlite3_vtab_collation(p->info, i), "BINARY") == 0)
-        p->notes.binary |= (uint64_t)1 << p->argc;
+        p->notes.binary_arguments |= (uint64_t)1 << p->argc;
     if (column && strcmp(vtabi_sql_type(column->type), "TEXT") == 0) {
         const char *collation = sqlite3_vtab_collation(p->info, i);
         p->notes.assumes_row_value |=
             sqlite3_stricmp(collation, "BINARY") != 0 &&
-            sqlite3_stricmp(collation, vtabi_collation(column->type)) != 0;
+            sqlite3_stricmp(collation, vtabi_collation_name(column->type)) != 0;
     }
     pass_operand(p, i);
-    p->info->aConstraintUsage[i].omit = is_exact(p, i);
+    p->info->aConstraintUsage[i].omit = is_evaluated_exactly(p, i);
     p->plan.in |= in;
     return in;
 }
@@ -259,9 +261,9 @@ static bool use_constraint(struct planner *p, int i)
 /* Key lookups. */
 
 /* Chooses a KEY plan if there is = or IN on ringlet_key. Returns false otherwise. */
-static bool plan_key(struct planner *p)
+static bool try_row_key_plan(struct planner *p)
 {
-    int i = find_equality(p, p->table->column_key);
+    int i = find_equality(p, p->table->row_key_column);
     if (i < 0)
         return false;
     p->plan.kind = VTABI_PLAN_KEY;
@@ -274,7 +276,7 @@ static bool plan_key(struct planner *p)
 }
 
 /* Adds the lower and upper bounds on a clustering column to the plan, if the query has any. */
-static void take_bounds(struct planner *p, int column)
+static void use_range_bounds(struct planner *p, int column)
 {
     int lower = find_bound(p, column, SQLITE_INDEX_CONSTRAINT_GT, SQLITE_INDEX_CONSTRAINT_GE);
     int upper = find_bound(p, column, SQLITE_INDEX_CONSTRAINT_LT, SQLITE_INDEX_CONSTRAINT_LE);
@@ -305,7 +307,7 @@ static void take_bounds(struct planner *p, int column)
 static bool may_promise_one_row(const struct planner *p)
 {
     for (int i = 0; i < p->info->nConstraint; i++)
-        if (p->info->aConstraintUsage[i].argvIndex && !is_exact(p, i))
+        if (p->info->aConstraintUsage[i].argvIndex && !is_evaluated_exactly(p, i))
             return p->info->colUsed == ~(sqlite3_uint64)0;
     return true;
 }
@@ -313,43 +315,43 @@ static bool may_promise_one_row(const struct planner *p)
 /* Chooses a PARTITION plan if every partition key column has = or IN, and returns false otherwise.
  * The plan also uses the equalities on a prefix of the clustering columns, and the bounds on the
  * next one. */
-static bool plan_partition(struct planner *p)
+static bool try_partition_plan(struct planner *p)
 {
     const struct base_table *schema = p->binding->table;
     for (size_t i = 0; i < schema->partition_key_count; i++)
         if (find_equality(p, p->binding->partition[i]) < 0)
             return false;
-    bool single = true;
+    bool is_single_row = true;
     p->plan.kind = VTABI_PLAN_PARTITION;
     p->row_count = 1000;
     append_text(p, "partition ");
     for (size_t i = 0; i < schema->partition_key_count; i++) {
         int column = p->binding->partition[i];
         bool in = use_constraint(p, find_equality(p, column));
-        p->in_partition |= in || vtabi_has_zeros(schema->columns[i].type);
+        p->reads_many_partitions |= in || vtabi_has_signed_zeros(schema->columns[i].type);
         p->row_count *= in ? 4 : 1;
         append_text(p, i ? "," : "");
         append_column(p, column, in ? "=in" : "=");
     }
-    single = !p->in_partition;
+    is_single_row = !p->reads_many_partitions;
     while (p->plan.prefix_count < schema->clustering_count &&
            p->plan.prefix_count < VTABI_PLAN_PREFIX_MAX) {
         int column = p->binding->clustering[p->plan.prefix_count];
         int i = find_equality(p, column);
         if (i < 0) {
-            take_bounds(p, column);
+            use_range_bounds(p, column);
             break;
         }
         bool in = use_constraint(p, i);
         const struct base_type *type =
             schema->columns[schema->partition_key_count + p->plan.prefix_count].type;
-        single &= !in && !vtabi_has_zeros(type);
+        is_single_row &= !in && !vtabi_has_signed_zeros(type);
         append_text(p, p->plan.prefix_count ? "," : " rows ");
         append_column(p, column, in ? "=in" : "=");
         p->row_count /= in ? 3 : 12;
         p->plan.prefix_count++;
     }
-    if (single && p->plan.prefix_count == schema->clustering_count) {
+    if (is_single_row && p->plan.prefix_count == schema->clustering_count) {
         p->notes.unique = may_promise_one_row(p);
         p->info->idxFlags |= p->notes.unique ? SQLITE_INDEX_SCAN_UNIQUE : 0;
         p->row_count = 1;
@@ -371,10 +373,10 @@ static bool column_allows_filtering(struct planner *p, int column)
         const struct sqlite3_index_constraint *c = &p->info->aConstraint[i];
         if (c->iColumn != column || !c->usable)
             continue;
-        if (is_equality(c->op) && !p->plan.allow) {
+        if (is_equality(c->op) && !p->plan.has_allow_filtering) {
             pass_operand(p, i);
             p->info->aConstraintUsage[i].omit = 1;
-            p->plan.allow = true;
+            p->plan.has_allow_filtering = true;
         }
         allowed |= is_equality(c->op) || c->op == SQLITE_INDEX_CONSTRAINT_NE ||
                    c->op == SQLITE_INDEX_CONSTRAINT_GT || c->op == SQLITE_INDEX_CONSTRAINT_GE;
@@ -435,7 +437,7 @@ static bool may_repeat_rows(const struct planner *p, int i)
 
 /* Returns the operator with which the cursor can evaluate constraint i as a filter, or NULL if the
  * term is left to SQLite. */
-static const char *may_filter(const struct planner *p, int i)
+static const char *choose_filter_op(const struct planner *p, int i)
 {
     const unsigned char op = p->info->aConstraint[i].op;
     const struct base_column *column = filter_op(op, false) ? constrained_column(p, i) : NULL;
@@ -443,19 +445,19 @@ static const char *may_filter(const struct planner *p, int i)
         column->type->kind == BASE_TYPE_DURATION || !p->info->aConstraint[i].usable)
         return NULL;
     if (op == SQLITE_INDEX_CONSTRAINT_NE) {
-        const int other = vtabi_alternative_class(column->type);
+        const int other = vtabi_alternative_storage_class(column->type);
         sqlite3_value *literal = literal_operand(p, i);
         return other && (!literal || sqlite3_value_type(literal) == other) ? "!" : NULL;
     }
-    if (!may_use(p, i) || may_repeat_rows(p, i))
+    if (!can_use_constraint(p, i) || may_repeat_rows(p, i))
         return NULL;
     const bool in = sqlite3_vtab_in(p->info, i, -1);
     /* SQLite looks a value up in an IN list, whereas we would convert the list in each xFilter. */
     if (in && p->plan.kind != VTABI_PLAN_SCAN && !vtabi_has_collation(column->type))
         return NULL;
     /* A filter that SQLite has to repeat is worthwhile only if an index serves it. */
-    if (!is_exact(p, i) && (in || op != SQLITE_INDEX_CONSTRAINT_EQ ||
-                            !vtabi_has_value_index(p->binding->table, column)))
+    if (!is_evaluated_exactly(p, i) && (in || op != SQLITE_INDEX_CONSTRAINT_EQ ||
+                                        !vtabi_has_value_index(p->binding->table, column)))
         return NULL;
     return filter_op(op, in);
 }
@@ -466,7 +468,7 @@ static bool has_indexed_equality(const struct planner *p)
 {
     const struct base_table *table = p->binding->table;
     for (int i = 0; i < p->info->nConstraint && table->index_count; i++) {
-        const char *op = may_filter(p, i);
+        const char *op = choose_filter_op(p, i);
         if (op && op[0] == '=' && vtabi_has_value_index(table, constrained_column(p, i)))
             return true;
     }
@@ -475,11 +477,11 @@ static bool has_indexed_equality(const struct planner *p)
 
 /* Turns every constraint that the cursor can evaluate into a filter. idxStr records the operator
  * and the column, as in " filter celsius>[3]". */
-static void take_filters(struct planner *p)
+static void use_filters(struct planner *p)
 {
     for (int i = 0; i < p->info->nConstraint && p->plan.filter_count < VTABI_PLAN_FILTERS_MAX;
          i++) {
-        const char *op = may_filter(p, i);
+        const char *op = choose_filter_op(p, i);
         if (!op)
             continue;
         int column = p->info->aConstraint[i].iColumn;
@@ -497,7 +499,7 @@ static void take_filters(struct planner *p)
 
 /* Returns true if the key column has the same value in all rows of this plan. For a text column
  * xFilter verifies this (request.c). */
-static bool is_fixed(const struct planner *p, int column)
+static bool is_constant_column(const struct planner *p, int column)
 {
     for (int i = 0; i < p->info->nConstraint; i++) {
         const struct sqlite3_index_constraint *c = &p->info->aConstraint[i];
@@ -505,7 +507,7 @@ static bool is_fixed(const struct planner *p, int column)
         const bool is_key =
             (size_t)argument <= p->binding->table->partition_key_count + p->plan.prefix_count;
         if (c->iColumn == column && is_equality(c->op) && argument > 0 &&
-            !sqlite3_vtab_in(p->info, i, -1) && (is_key || is_exact(p, i)))
+            !sqlite3_vtab_in(p->info, i, -1) && (is_key || is_evaluated_exactly(p, i)))
             return true;
     }
     return false;
@@ -513,31 +515,32 @@ static bool is_fixed(const struct planner *p, int column)
 
 /* Consumes an ORDER BY that matches the clustering order or its exact reverse, if the plan reads a
  * single partition. */
-static void plan_order(struct planner *p)
+static void consume_order_by(struct planner *p)
 {
     const struct vtabi_binding *binding = p->binding;
-    bool decided = false, reversed = false;
+    bool has_direction = false, reversed = false;
     size_t next = 0; /* clustering columns consumed */
-    if (p->info->nOrderBy == 0 || p->plan.kind != VTABI_PLAN_PARTITION || p->in_partition)
+    if (p->info->nOrderBy == 0 || p->plan.kind != VTABI_PLAN_PARTITION || p->reads_many_partitions)
         return;
     for (int i = 0; i < p->info->nOrderBy; i++) {
         const struct sqlite3_index_orderby *by = &p->info->aOrderBy[i];
-        if (is_fixed(p, by->iColumn))
+        if (is_constant_column(p, by->iColumn))
             continue;
         while (next < binding->table->clustering_count &&
-               binding->clustering[next] != by->iColumn && is_fixed(p, binding->clustering[next]))
+               binding->clustering[next] != by->iColumn &&
+               is_constant_column(p, binding->clustering[next]))
             next++;
         if (next == binding->table->clustering_count)
             break; /* the preceding terms make rows unique, so the rest have no effect */
         int column = binding->clustering[next];
-        const struct base_column *stored = binding->columns[column - p->table->column_first];
+        const struct base_column *stored = binding->columns[column - p->table->first_user_column];
         if (column != by->iColumn || !sorts_as_stored(p, stored->type))
             return;
-        bool against = stored->descending != (by->desc != 0);
-        if (decided && against != reversed)
+        bool opposes_stored_order = stored->descending != (by->desc != 0);
+        if (has_direction && opposes_stored_order != reversed)
             return;
-        decided = true;
-        reversed = against;
+        has_direction = true;
+        reversed = opposes_stored_order;
         next++;
     }
     p->info->orderByConsumed = 1;
@@ -547,7 +550,7 @@ static void plan_order(struct planner *p)
 }
 
 /* Returns true if the statement reads the hidden column under either of its names. */
-static bool is_used(const struct planner *p, enum vtabi_hidden kind)
+static bool is_hidden_column_used(const struct planner *p, enum vtabi_hidden_column kind)
 {
     bool used = false;
     for (int i = 0; i < VTABI_HIDDEN_NAMES; i++) {
@@ -559,9 +562,10 @@ static bool is_used(const struct planner *p, enum vtabi_hidden kind)
 
 /* Adds what any plan may have: the use of TTL or write time, the consistency level, LIMIT and
  * OFFSET. */
-static void plan_common(struct planner *p)
+static void plan_query_options(struct planner *p)
 {
-    p->plan.times = is_used(p, VTABI_TTL) || is_used(p, VTABI_WRITETIME);
+    p->plan.times =
+        is_hidden_column_used(p, VTABI_TTL) || is_hidden_column_used(p, VTABI_WRITETIME);
     int limit = -1, offset = -1;
     const int *columns = p->table->hidden[VTABI_CONSISTENCY];
     int i = find_equality(p, columns[0]);
@@ -598,8 +602,8 @@ static void append_missing_columns(struct planner *p)
     const char *separator = "refused: ";
     for (int i = 0; i < p->info->nConstraint; i++) {
         const struct sqlite3_index_constraint *c = &p->info->aConstraint[i];
-        if (c->iColumn < 0 && is_equality(c->op)) { /* see VTABI_PLAN_AGAIN in cursor.c */
-            append_text(p, "refused: " VTABI_PLAN_AGAIN);
+        if (c->iColumn < 0 && is_equality(c->op)) { /* see VTABI_PLAN_RECOMPILE in cursor.c */
+            append_text(p, "refused: " VTABI_PLAN_RECOMPILE);
             return;
         }
     }
@@ -618,7 +622,7 @@ static void append_missing_columns(struct planner *p)
 
 /* Computes the partition's token. Returns false unless the statement gives the whole partition key
  * as literals. */
-static bool find_token(const struct planner *p, int64_t *token)
+static bool compute_literal_token(const struct planner *p, int64_t *token)
 {
     const struct base_table *schema = p->binding->table;
     sqlite3_value *values[TOKEN_COLUMNS_MAX];
@@ -626,13 +630,14 @@ static bool find_token(const struct planner *p, int64_t *token)
     if (p->plan.kind != VTABI_PLAN_PARTITION || count > TOKEN_COLUMNS_MAX)
         return false;
     for (int i = 0; i < p->info->nConstraint; i++) {
-        int place = p->info->aConstraintUsage[i].argvIndex - 1; /* key arguments come first */
-        if (place >= 0 && (size_t)place < count &&
+        int argument_index =
+            p->info->aConstraintUsage[i].argvIndex - 1; /* key arguments come first */
+        if (argument_index >= 0 && (size_t)argument_index < count &&
             (sqlite3_vtab_in(p->info, i, -1) ||
-             sqlite3_vtab_rhs_value(p->info, i, &values[place]) != SQLITE_OK))
+             sqlite3_vtab_rhs_value(p->info, i, &values[argument_index]) != SQLITE_OK))
             return false;
     }
-    return vtabi_token(schema, (int)count, values, token, NULL) == BASE_OK;
+    return vtabi_compute_partition_token(schema, (int)count, values, token, NULL) == BASE_OK;
 }
 
 /* Appends the replicas to the description, for EXPLAIN QUERY PLAN. xBestIndex cannot distinguish
@@ -652,10 +657,10 @@ static void append_replicas(struct planner *p)
     }
     if (p->rc == BASE_OK && binding->replicas && !p->plan.consistency)
         p->rc = node_replicas_describe(binding->replicas, p->table->host->consistency,
-                                       find_token(p, &token) ? &token : NULL, &p->text);
+                                       compute_literal_token(p, &token) ? &token : NULL, &p->text);
 }
 
-static void plan_cost(struct planner *p)
+static void estimate_cost(struct planner *p)
 {
     sqlite3_index_info *info = p->info;
     switch (p->plan.kind) {
@@ -693,7 +698,7 @@ static int find_binding(struct planner *p)
         p->binding = table->binding;
     else
         table->host->has_stale_plans = true;
-    return rc == BASE_E_INTERRUPTED ? vtabi_fail(&table->base, rc, &err) : SQLITE_OK;
+    return rc == BASE_E_INTERRUPTED ? vtabi_report_status(&table->base, rc, &err) : SQLITE_OK;
 }
 
 int vtabi_best_index(sqlite3_vtab *vtab, sqlite3_index_info *info)
@@ -706,7 +711,7 @@ int vtabi_best_index(sqlite3_vtab *vtab, sqlite3_index_info *info)
     base_buf_init(&p.text, VTABI_BUF_MAX);
     if (p.binding) {
         p.notes.key_layout = p.binding->key_layout;
-        bool keyed = plan_key(&p) || plan_partition(&p);
+        bool keyed = try_row_key_plan(&p) || try_partition_plan(&p);
         p.notes.allows_filtering = allows_filtering(&p);
         p.by_index = !keyed && has_indexed_equality(&p);
         if (!keyed && (p.notes.allows_filtering || p.by_index)) {
@@ -720,12 +725,12 @@ int vtabi_best_index(sqlite3_vtab *vtab, sqlite3_index_info *info)
         p.plan = (struct vtabi_plan){0};
         append_missing_columns(&p);
     } else {
-        take_filters(&p);
-        plan_order(&p);
-        plan_common(&p);
+        use_filters(&p);
+        consume_order_by(&p);
+        plan_query_options(&p);
         append_replicas(&p);
     }
-    plan_cost(&p);
+    estimate_cost(&p);
     info->idxNum = vtabi_plan_encode(&p.plan);
     if (p.rc == BASE_OK)
         p.rc = base_buf_put_u8(&p.text, 0);

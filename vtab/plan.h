@@ -32,7 +32,7 @@ struct vtabi_plan {
     bool in;       /* some key argument is a whole IN list */
     /* Each flag means that xFilter receives the value of allow_filtering, the consistency level,
      * LIMIT or OFFSET as an argument. LIMIT and OFFSET are only hints. */
-    bool allow, consistency, limit, offset;
+    bool has_allow_filtering, consistency, limit, offset;
     enum vtabi_bound lower, upper; /* on the clustering column after the prefix */
     unsigned prefix_count;         /* clustering columns with = or IN */
     unsigned filter_count; /* terms outside the key lookup that the cursor tests on each row */
@@ -42,18 +42,18 @@ struct vtabi_plan {
 #define VTABI_PLAN_FILTERS_MAX 63u
 
 /* Replaces the list of missing columns in idxStr when the statement must be compiled again. */
-#define VTABI_PLAN_AGAIN "rowid"
+#define VTABI_PLAN_RECOMPILE "rowid"
 
 /* The rest of the plan, which is stored after idxStr's terminating NUL. */
 struct vtabi_plan_notes {
     /* Identifies the primary key that the table had during planning. It is 0 if the table's schema
      * was not available. */
     uint64_t key_layout;
-    uint64_t columns_used; /* the statement's colUsed */
-    uint64_t literals;     /* bit i is set if argument i is a literal in the statement */
+    uint64_t columns_used;      /* the statement's colUsed */
+    uint64_t literal_arguments; /* bit i is set if argument i is a literal in the statement */
     /* Bit i is set if SQLite reported the collation BINARY for argument i, although the column's
      * type has its own collation. */
-    uint64_t binary;
+    uint64_t binary_arguments;
     bool is_unconstrained; /* there are no terms, so the plan is REFUSED whatever the key is */
     bool allows_filtering; /* the statement enables allow_filtering */
     bool ordered, unique;  /* the plan guarantees a row order, or at most one row */

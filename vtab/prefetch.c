@@ -8,7 +8,7 @@
  * 1. Prefetched rows are returned only for the lookup for which they were read.
  * 2. The connection must see its own writes, so a batch is discarded if the connection has written
  *    since the batch was requested.
- * 3. A batch holds at most BATCH_SIZE_MAX bytes of rows. The cursor reads larger partitions itself,
+ * 3. A batch holds at most BATCH_BYTES_MAX bytes of rows. The cursor reads larger partitions itself,
  *    row by row.
  * 4. No state outlives its statement: closing a cursor discards it. Where SQLite reopens a
  *    subquery's cursor for each row, cursor.c passes the state to the new cursor. */
@@ -17,16 +17,16 @@
 #include "base/schema/schema.h"
 
 enum {
-    READS_MAX = 16,           /* concurrent reads per batch */
-    ROWS_MAX = 64,            /* lookups per read */
-    BATCH_MAX = 1024,         /* lookups per batch */
-    LIMIT_MAX = 16,           /* largest LIMIT for which partitions are read together */
-    BATCH_SIZE_MAX = 4 << 20, /* bytes of rows */
-    MISPREDICTIONS_MAX = 3,   /* prefetching stops after this many wrong predictions */
-    /* A runahead predicts WANTED_TIMES times the number of lookups so far, and at least
-     * WANTED_MIN. */
-    WANTED_MIN = 64,
-    WANTED_TIMES = 16,
+    READS_MAX = 16,            /* concurrent reads per batch */
+    READ_LOOKUPS_MAX = 64,     /* lookups per read */
+    BATCH_LOOKUPS_MAX = 1024,  /* lookups per batch */
+    LIMIT_MAX = 16,            /* largest LIMIT for which partitions are read together */
+    BATCH_BYTES_MAX = 4 << 20, /* bytes of rows */
+    MISPREDICTIONS_MAX = 3,    /* prefetching stops after this many wrong predictions */
+    /* A runahead predicts PREDICTIONS_FACTOR times the number of lookups so far, and at least
+     * PREDICTIONS_MIN. */
+    PREDICTIONS_MIN = 64,
+    PREDICTIONS_FACTOR = 16,
     STEPS_MIN = 1000, /* rows that a runahead may always rescan */
     STEPS_PER_US = 2, /* approximate rate at which SQLite scans rows */
 };
@@ -46,7 +46,7 @@ struct batch {
         struct node_read *read;
         struct base_read cmd;
         struct base_buf row_keys;
-        struct base_range ranges[ROWS_MAX];
+        struct base_range ranges[READ_LOOKUPS_MAX];
         size_t first, count; /* range of `results` */
         bool open;
     } reads[READS_MAX];
@@ -64,12 +64,12 @@ struct vtabi_prefetch {
     bool ended;                   /* the predicted lookups are the statement's last */
     unsigned mispredictions;
     size_t window; /* most lookups in the next batch */
-    /* `now` is the batch being consumed and `then` the one in flight. Both point into `batches`. */
-    struct batch batches[2], *now, *then;
-    const struct result *result;     /* the result being returned */
-    struct base_reader rows;         /* the rows of `result` that have not been returned yet */
-    int64_t last_lookup_us;          /* time of the latest lookup */
-    uint64_t waited_us, runahead_us; /* time since the latest runahead, and its duration */
+    /* `current_batch` is the batch being consumed and `next_batch` the one in flight. Both point into `batches`. */
+    struct batch batches[2], *current_batch, *next_batch;
+    const struct result *result; /* the result being returned */
+    struct base_reader rows;     /* the rows of `result` that have not been returned yet */
+    int64_t last_lookup_us;      /* time of the latest lookup */
+    uint64_t since_runahead_us, runahead_us; /* time since the latest runahead, and its duration */
 };
 
 static void batch_close(struct batch *batch)
@@ -82,21 +82,21 @@ static void batch_close(struct batch *batch)
     batch->count = 0;
 }
 
-static void discard_predictions(struct vtabi_prefetch *ahead)
+static void discard_predictions(struct vtabi_prefetch *prefetch)
 {
-    batch_close(ahead->now);
-    batch_close(ahead->then);
-    ahead->lookups.count = ahead->next = 0;
-    ahead->ended = false;
+    batch_close(prefetch->current_batch);
+    batch_close(prefetch->next_batch);
+    prefetch->lookups.count = prefetch->next = 0;
+    prefetch->ended = false;
 }
 
-void vtabi_prefetch_free(struct vtabi_prefetch *ahead)
+void vtabi_prefetch_free(struct vtabi_prefetch *prefetch)
 {
-    if (!ahead)
+    if (!prefetch)
         return;
-    discard_predictions(ahead);
-    for (size_t i = 0; i < BASE_COUNT(ahead->batches); i++) {
-        struct batch *batch = &ahead->batches[i];
+    discard_predictions(prefetch);
+    for (size_t i = 0; i < BASE_COUNT(prefetch->batches); i++) {
+        struct batch *batch = &prefetch->batches[i];
         for (size_t k = 0; k < READS_MAX; k++) {
             node_read_free(batch->reads[k].read);
             base_buf_fini(&batch->reads[k].row_keys);
@@ -104,24 +104,24 @@ void vtabi_prefetch_free(struct vtabi_prefetch *ahead)
         free(batch->results);
         base_buf_fini(&batch->rows);
     }
-    vtabi_lookups_fini(&ahead->lookups);
-    free(ahead);
+    vtabi_lookups_fini(&prefetch->lookups);
+    free(prefetch);
 }
 
 static struct vtabi_prefetch *prefetch_new(void)
 {
-    struct vtabi_prefetch *ahead = calloc(1, sizeof *ahead);
-    if (!ahead)
+    struct vtabi_prefetch *prefetch = calloc(1, sizeof *prefetch);
+    if (!prefetch)
         return NULL;
-    for (size_t i = 0; i < BASE_COUNT(ahead->batches); i++) {
-        base_buf_init(&ahead->batches[i].rows, 2 * (size_t)BATCH_SIZE_MAX);
+    for (size_t i = 0; i < BASE_COUNT(prefetch->batches); i++) {
+        base_buf_init(&prefetch->batches[i].rows, 2 * (size_t)BATCH_BYTES_MAX);
         for (size_t k = 0; k < READS_MAX; k++)
-            base_buf_init(&ahead->batches[i].reads[k].row_keys, VTABI_BUF_MAX);
+            base_buf_init(&prefetch->batches[i].reads[k].row_keys, VTABI_BUF_MAX);
     }
-    ahead->now = &ahead->batches[0];
-    ahead->then = &ahead->batches[1];
-    ahead->window = 2;
-    return ahead;
+    prefetch->current_batch = &prefetch->batches[0];
+    prefetch->next_batch = &prefetch->batches[1];
+    prefetch->window = 2;
+    return prefetch;
 }
 
 /* Issuing reads. */
@@ -144,7 +144,7 @@ static int compare_results(const void *a, const void *b)
 }
 
 /* Fills the batch with one entry per distinct lookup, in sorted order. */
-static int put_results(struct vtabi_prefetch *ahead, struct batch *batch)
+static int list_distinct_lookups(struct vtabi_prefetch *prefetch, struct batch *batch)
 {
     void *results = batch->results;
     size_t n = 0, kept = 0;
@@ -153,7 +153,7 @@ static int put_results(struct vtabi_prefetch *ahead, struct batch *batch)
     if (rc != BASE_OK)
         return rc;
     for (size_t i = 0; i < batch->count; i++) {
-        struct vtabi_lookup lookup = vtabi_lookup_at(&ahead->lookups, batch->first + i);
+        struct vtabi_lookup lookup = vtabi_lookup_at(&prefetch->lookups, batch->first + i);
         if (lookup.pkey.len)
             batch->results[n++] = (struct result){.lookup = lookup};
     }
@@ -167,7 +167,7 @@ static int put_results(struct vtabi_prefetch *ahead, struct batch *batch)
 }
 
 /* Returns true if the lookup selects a single row. */
-static bool is_row(const struct result *result)
+static bool is_single_row_lookup(const struct result *result)
 {
     const struct base_range *range = &result->lookup.range;
     return range->lo.len && base_slice_equal(range->lo, range->hi);
@@ -178,23 +178,23 @@ static bool is_row(const struct result *result)
 static size_t count_combinable(const struct batch *batch,
                                const struct vtabi_filter_call *filter_call, size_t first)
 {
-    const struct result *one = &batch->results[first];
+    const struct result *group = &batch->results[first];
     size_t left = batch->result_count - first, n = 1;
-    size_t keys = node_keys_ahead(filter_call->session, filter_call->schema);
-    keys = keys < ROWS_MAX ? keys : ROWS_MAX;
+    size_t keys = node_max_keys_per_read(filter_call->session, filter_call->schema);
+    keys = keys < READ_LOOKUPS_MAX ? keys : READ_LOOKUPS_MAX;
     bool limited = filter_call->cmd->row_limit != UINT64_MAX;
     /* Reads with a LIMIT are combined only if it is small, and not in a write transaction, whose
      * buffered writes may hide some of the fetched rows. */
     if (limited &&
         (filter_call->cmd->row_limit > LIMIT_MAX || filter_call->table->link->joined_count))
         return 1;
-    while (n < keys && n < left && is_same_range(&one[n].lookup.range, &one->lookup.range))
+    while (n < keys && n < left && is_same_range(&group[n].lookup.range, &group->lookup.range))
         n++;
     if (n > 1)
         return n; /* A read of several partitions has one range, so it cannot take other rows. */
-    while (n < ROWS_MAX && n < left && !limited &&
-           base_slice_equal(one[n].lookup.pkey, one->lookup.pkey) && is_row(&one[n - 1]) &&
-           is_row(&one[n]))
+    while (n < READ_LOOKUPS_MAX && n < left && !limited &&
+           base_slice_equal(group[n].lookup.pkey, group->lookup.pkey) &&
+           is_single_row_lookup(&group[n - 1]) && is_single_row_lookup(&group[n]))
         n++;
     return n;
 }
@@ -238,24 +238,25 @@ static int read_begin(struct batch *batch, struct read *read,
 }
 
 /* Starts the reads for the predicted lookups from `first` on. The batch covers up to `window`
- * lookups, and shrinks until it needs no more concurrent reads than node_reads_ahead() allows. */
-static int batch_begin(struct vtabi_prefetch *ahead, struct batch *batch,
+ * lookups, and shrinks until it needs no more concurrent reads than node_max_concurrent_reads() allows. */
+static int batch_begin(struct vtabi_prefetch *prefetch, struct batch *batch,
                        const struct vtabi_filter_call *filter_call, size_t first,
                        struct base_err *err)
 {
-    size_t left = ahead->lookups.count - first, reads = node_reads_ahead(filter_call->session);
+    size_t left = prefetch->lookups.count - first,
+           reads = node_max_concurrent_reads(filter_call->session);
     size_t done = 0;
     reads = reads < READS_MAX ? reads : READS_MAX;
     batch_close(batch);
     batch->first = first;
-    batch->count = ahead->window < left ? ahead->window : left;
+    batch->count = prefetch->window < left ? prefetch->window : left;
     batch->write_count = filter_call->table->host->write_count;
     batch->consistency = filter_call->consistency;
     batch->backwards = filter_call->cmd->reversed && filter_call->cmd->row_limit == UINT64_MAX;
     base_buf_reset(&batch->rows);
     for (;; batch->count = batch->count / 2 > reads ? batch->count / 2 : reads) {
         size_t needed = 0;
-        if (put_results(ahead, batch) != BASE_OK)
+        if (list_distinct_lookups(prefetch, batch) != BASE_OK)
             return base_err_no_memory(err, "join");
         for (size_t i = 0; i < batch->result_count; i += count_combinable(batch, filter_call, i))
             needed++;
@@ -275,7 +276,7 @@ static int batch_begin(struct vtabi_prefetch *ahead, struct batch *batch,
 
 /* Collecting results. */
 
-static int keep_row(struct batch *batch, const struct base_live_row *row)
+static int store_row(struct batch *batch, const struct base_live_row *row)
 {
     size_t at = batch->rows.len;
     int rc = base_buf_put_bytes(&batch->rows, row->ckey);
@@ -305,7 +306,7 @@ static int collect_read(struct batch *batch, struct read *read, struct base_err 
     size_t i = read->first, end = read->first + read->count;
     struct base_live_row row;
     batch->results[i].at = batch->results[i].end = batch->rows.len;
-    while (i < end && batch->rows.len < BATCH_SIZE_MAX) {
+    while (i < end && batch->rows.len < BATCH_BYTES_MAX) {
         int c = 1, rc = node_read_next(read->read, &row, err);
         if (rc != BASE_OK)
             return rc;
@@ -316,7 +317,7 @@ static int collect_read(struct batch *batch, struct read *read, struct base_err 
         }
         if (c) /* the end, or a row that this transaction wrote to another partition */
             continue;
-        if (keep_row(batch, &row) != BASE_OK)
+        if (store_row(batch, &row) != BASE_OK)
             break;
         batch->results[i].end = batch->rows.len;
     }
@@ -324,7 +325,7 @@ static int collect_read(struct batch *batch, struct read *read, struct base_err 
 }
 
 /* Waits for the batch's reads, stores their rows, and chooses the size of the next batch. */
-static int batch_collect(struct vtabi_prefetch *ahead, struct batch *batch, struct base_err *err)
+static int batch_collect(struct vtabi_prefetch *prefetch, struct batch *batch, struct base_err *err)
 {
     int rc = BASE_OK;
     for (size_t i = 0; i < READS_MAX; i++) {
@@ -340,20 +341,21 @@ static int batch_collect(struct vtabi_prefetch *ahead, struct batch *batch, stru
     for (size_t i = 0; i < batch->result_count; i++)
         incomplete += !batch->results[i].complete;
     if (2 * incomplete > batch->result_count)
-        ahead->mispredictions =
+        prefetch->mispredictions =
             MISPREDICTIONS_MAX; /* partitions are too large, so stop prefetching */
     /* Double the size of the next batch, as far as its rows are likely to fit. */
-    size_t fit = BATCH_SIZE_MAX / 2 / (batch->rows.len / batch->count + 1) + 1;
-    ahead->window = ahead->window * 2 < BATCH_MAX ? ahead->window * 2 : BATCH_MAX;
-    if (ahead->window > fit)
-        ahead->window = fit;
+    size_t fit = BATCH_BYTES_MAX / 2 / (batch->rows.len / batch->count + 1) + 1;
+    prefetch->window =
+        prefetch->window * 2 < BATCH_LOOKUPS_MAX ? prefetch->window * 2 : BATCH_LOOKUPS_MAX;
+    if (prefetch->window > fit)
+        prefetch->window = fit;
     return rc;
 }
 
 /* Returns true if the batch covers predicted lookup `at` and is still valid: the connection has not
  * written since, and the consistency level is the same. */
-static bool is_current(const struct batch *batch, size_t at,
-                       const struct vtabi_filter_call *filter_call)
+static bool batch_can_serve(const struct batch *batch, size_t at,
+                            const struct vtabi_filter_call *filter_call)
 {
     return at >= batch->first && at < batch->first + batch->count &&
            batch->write_count == filter_call->table->host->write_count &&
@@ -362,117 +364,121 @@ static bool is_current(const struct batch *batch, size_t at,
 
 /* Selects the rows for predicted lookup `at`. If the current batch does not cover it, switches to a
  * batch that does and starts the one after that. */
-static int result(struct vtabi_prefetch *ahead, size_t at,
+static int result(struct vtabi_prefetch *prefetch, size_t at,
                   const struct vtabi_filter_call *filter_call, bool *prefetched,
                   struct base_err *err)
 {
     int rc = BASE_OK;
-    if (!is_current(ahead->now, at, filter_call)) {
-        struct batch *batch = ahead->then;
-        ahead->then = ahead->now;
-        ahead->now = batch;
-        if (!is_current(batch, at, filter_call))
-            rc = batch_begin(ahead, batch, filter_call, at, err);
+    if (!batch_can_serve(prefetch->current_batch, at, filter_call)) {
+        struct batch *batch = prefetch->next_batch;
+        prefetch->next_batch = prefetch->current_batch;
+        prefetch->current_batch = batch;
+        if (!batch_can_serve(batch, at, filter_call))
+            rc = batch_begin(prefetch, batch, filter_call, at, err);
         size_t next = batch->first + batch->count;
-        batch_close(ahead->then);
-        if (rc == BASE_OK && next < ahead->lookups.count)
-            rc = batch_begin(ahead, ahead->then, filter_call, next, err);
+        batch_close(prefetch->next_batch);
+        if (rc == BASE_OK && next < prefetch->lookups.count)
+            rc = batch_begin(prefetch, prefetch->next_batch, filter_call, next, err);
         if (rc == BASE_OK)
-            rc = batch_collect(ahead, batch, err);
+            rc = batch_collect(prefetch, batch, err);
         if (rc != BASE_OK) {
-            discard_predictions(ahead);
+            discard_predictions(prefetch);
             return rc;
         }
     }
-    const struct result wanted = {.lookup = vtabi_lookup_at(&ahead->lookups, at)};
-    ahead->result = bsearch(&wanted, ahead->now->results, ahead->now->result_count,
-                            sizeof *ahead->now->results, compare_results);
-    *prefetched = ahead->result && ahead->result->complete;
+    const struct result wanted = {.lookup = vtabi_lookup_at(&prefetch->lookups, at)};
+    prefetch->result =
+        bsearch(&wanted, prefetch->current_batch->results, prefetch->current_batch->result_count,
+                sizeof *prefetch->current_batch->results, compare_results);
+    *prefetched = prefetch->result && prefetch->result->complete;
     if (*prefetched)
-        ahead->rows = base_reader(base_slice(ahead->now->rows.data + ahead->result->at,
-                                             ahead->result->end - ahead->result->at));
+        prefetch->rows =
+            base_reader(base_slice(prefetch->current_batch->rows.data + prefetch->result->at,
+                                   prefetch->result->end - prefetch->result->at));
     return BASE_OK;
 }
 
 /* Prediction. */
 
-static uint64_t elapsed(int64_t from_us, int64_t to_us)
+static uint64_t elapsed_us(int64_t from_us, int64_t to_us)
 {
     return to_us > from_us ? (uint64_t)(to_us - from_us) : 0;
 }
 
 /* Runs ahead to predict the next lookups, unless less time has passed since the previous runahead
  * than that runahead took. */
-static void predict_lookups(struct vtabi_prefetch *ahead,
+static void predict_lookups(struct vtabi_prefetch *prefetch,
                             const struct vtabi_filter_call *filter_call,
                             const struct vtabi_lookup *lookup)
 {
     bool too_early, ended = false;
-    size_t wanted = filter_call->number * WANTED_TIMES;
-    if (ahead->waited_us < ahead->runahead_us)
+    size_t wanted = filter_call->number * PREDICTIONS_FACTOR;
+    if (prefetch->since_runahead_us < prefetch->runahead_us)
         return;
-    int64_t then_us = node_wall_us();
-    bool found = vtabi_run_ahead(
-        filter_call->table, filter_call->idx_num, filter_call->idx_str, filter_call->number, lookup,
-        wanted > WANTED_MIN ? wanted : WANTED_MIN, STEPS_MIN + ahead->waited_us * STEPS_PER_US,
-        &ahead->lookups, &ended, &too_early);
+    int64_t start_us = node_wall_us();
+    bool found = vtabi_run_ahead(filter_call->table, filter_call->idx_num, filter_call->idx_str,
+                                 filter_call->number, lookup,
+                                 wanted > PREDICTIONS_MIN ? wanted : PREDICTIONS_MIN,
+                                 STEPS_MIN + prefetch->since_runahead_us * STEPS_PER_US,
+                                 &prefetch->lookups, &ended, &too_early);
     if (!found)
-        discard_predictions(ahead);
+        discard_predictions(prefetch);
     if (!found && too_early)
         return;
-    ahead->waited_us = 0;
-    ahead->runahead_us = elapsed(then_us, node_wall_us());
-    ahead->ended = ended;
+    prefetch->since_runahead_us = 0;
+    prefetch->runahead_us = elapsed_us(start_us, node_wall_us());
+    prefetch->ended = ended;
     if (!found)
-        ahead->mispredictions =
+        prefetch->mispredictions =
             MISPREDICTIONS_MAX; /* the statement cannot be predicted, so stop trying */
 }
 
-int vtabi_prefetch_lookup(struct vtabi_prefetch **ahead_io,
+int vtabi_prefetch_lookup(struct vtabi_prefetch **prefetch_io,
                           const struct vtabi_filter_call *filter_call, bool *prefetched,
                           struct base_err *err)
 {
-    struct vtabi_prefetch *ahead = *ahead_io;
+    struct vtabi_prefetch *prefetch = *prefetch_io;
     struct vtabi_lookup lookup;
     int64_t now_us = node_wall_us();
     *prefetched = false;
-    if (!ahead && !(*ahead_io = ahead = prefetch_new()))
+    if (!prefetch && !(*prefetch_io = prefetch = prefetch_new()))
         return base_err_no_memory(err, "join");
-    if (ahead->mispredictions == MISPREDICTIONS_MAX)
+    if (prefetch->mispredictions == MISPREDICTIONS_MAX)
         return BASE_OK;
-    ahead->waited_us += elapsed(ahead->last_lookup_us ? ahead->last_lookup_us : now_us, now_us);
-    ahead->last_lookup_us = now_us;
-    vtabi_lookup_of(filter_call->request, &lookup);
-    if (ahead->next < ahead->lookups.count) {
-        const struct vtabi_lookup expected = vtabi_lookup_at(&ahead->lookups, ahead->next);
+    prefetch->since_runahead_us +=
+        elapsed_us(prefetch->last_lookup_us ? prefetch->last_lookup_us : now_us, now_us);
+    prefetch->last_lookup_us = now_us;
+    vtabi_lookup_from_request(filter_call->request, &lookup);
+    if (prefetch->next < prefetch->lookups.count) {
+        const struct vtabi_lookup expected = vtabi_lookup_at(&prefetch->lookups, prefetch->next);
         if (vtabi_lookup_compare(&expected, &lookup) != 0) {
-            ahead->mispredictions++;
-            discard_predictions(ahead);
+            prefetch->mispredictions++;
+            discard_predictions(prefetch);
         }
     }
-    if (ahead->next == ahead->lookups.count && !ahead->ended) {
-        discard_predictions(ahead);
-        predict_lookups(ahead, filter_call, &lookup);
+    if (prefetch->next == prefetch->lookups.count && !prefetch->ended) {
+        discard_predictions(prefetch);
+        predict_lookups(prefetch, filter_call, &lookup);
     }
-    if (ahead->next == ahead->lookups.count)
+    if (prefetch->next == prefetch->lookups.count)
         return BASE_OK;
-    size_t at = ahead->next++;
-    return lookup.pkey.len ? result(ahead, at, filter_call, prefetched, err) : BASE_OK;
+    size_t at = prefetch->next++;
+    return lookup.pkey.len ? result(prefetch, at, filter_call, prefetched, err) : BASE_OK;
 }
 
-void vtabi_prefetch_next(struct vtabi_prefetch *ahead, struct base_live_row *out)
+void vtabi_prefetch_next(struct vtabi_prefetch *prefetch, struct base_live_row *out)
 {
-    struct base_reader *rows = &ahead->rows, last = *rows;
+    struct base_reader *rows = &prefetch->rows, last = *rows;
     uint32_t len;
     *out = (struct base_live_row){0};
     if (base_reader_left(rows) == 0)
         return;
-    if (ahead->now->backwards) {
+    if (prefetch->current_batch->backwards) {
         last.p = rows->end - sizeof len - base_get_le32(rows->end - sizeof len);
         rows->end = last.p;
         rows = &last;
     }
     if (base_get_bytes(rows, &out->ckey) && base_get_bytes(rows, &out->row) &&
         base_get_bytes(rows, &out->static_row) && base_get_u32le(rows, &len))
-        out->pkey = ahead->result->lookup.pkey;
+        out->pkey = prefetch->result->lookup.pkey;
 }

@@ -19,17 +19,17 @@ struct vtabi_lookup {
     struct base_range range;
 };
 /* A list of lookups in the order in which they are made. `bytes` holds the partition key, lower
- * bound and upper bound of each, one after the other. `places` has one entry per lookup, with its
+ * bound and upper bound of each, one after the other. `spans` has one entry per lookup, with its
  * offset in `bytes` and the three lengths. */
 struct vtabi_lookups {
     struct base_buf bytes;
     struct vtabi_lookup_span {
         size_t at, pkey_len, lo_len, hi_len;
-    } * places;
+    } * spans;
     size_t count, cap;
 };
 /* Sets *out to the lookup that the request makes. Its slices point into the request. */
-void vtabi_lookup_of(const struct vtabi_request *request, struct vtabi_lookup *out);
+void vtabi_lookup_from_request(const struct vtabi_request *request, struct vtabi_lookup *out);
 /* Returns lookup `i`. Its slices point into the list. */
 struct vtabi_lookup vtabi_lookup_at(const struct vtabi_lookups *lookups, size_t i);
 /* Orders lookups by partition key, lower bound and upper bound. Returns <0, 0 or >0. */
@@ -50,7 +50,7 @@ struct vtabi_runahead {
     const char *idx_str;
     /* `seen` counts the cursors with this plan so far; `ordinal` selects the one to record. */
     unsigned seen, ordinal;
-    uint64_t others;               /* remaining budget of lookups that other cursors may execute */
+    uint64_t other_lookups_left;   /* remaining budget of lookups that other cursors may execute */
     uint64_t skip;                 /* lookups to skip before recording starts */
     size_t wanted;                 /* the runahead stops after recording this many lookups */
     struct vtabi_lookups *lookups; /* receives the recorded lookups; not owned */
@@ -66,14 +66,14 @@ int vtabi_runahead_record(struct vtabi_runahead *runahead, const struct vtabi_re
  * when the budget for such lookups is used up. */
 int vtabi_runahead_count_other(struct vtabi_runahead *runahead);
 /* Predicts up to `wanted` lookups that the running statement will make on the table with this plan,
- * and stores them in *out. The first `skip` lookups are left out, and the next must equal `now`,
+ * and stores them in *out. The first `skip` lookups are left out, and the next must equal `current_lookup`,
  * the lookup that the real cursor is making. Sets *ended if no further lookups will follow.
  *
  * Returns false if there is no prediction. *too_early is then set if a later attempt may succeed:
  * the statement has already scanned more than `steps_max` rows, and runahead would repeat that
  * work. */
 bool vtabi_run_ahead(const struct vtabi_table *table, int idx_num, const char *idx_str,
-                     uint64_t skip, const struct vtabi_lookup *now, size_t wanted,
+                     uint64_t skip, const struct vtabi_lookup *current_lookup, size_t wanted,
                      uint64_t steps_max, struct vtabi_lookups *out, bool *ended, bool *too_early);
 
 /* prefetch.c */
@@ -96,12 +96,12 @@ struct vtabi_filter_call {
 /* Tries to serve an xFilter call from prefetched rows, allocating the prefetch state on first use.
  * If it sets *prefetched, vtabi_prefetch_next() returns the rows; otherwise the cursor must read
  * them itself. Returns NOMEM or the error of a read. */
-BASE_MUST int vtabi_prefetch_lookup(struct vtabi_prefetch **ahead,
+BASE_MUST int vtabi_prefetch_lookup(struct vtabi_prefetch **prefetch,
                                     const struct vtabi_filter_call *filter_call, bool *prefetched,
                                     struct base_err *err);
 /* Returns the next prefetched row of the current lookup. out->pkey is empty at the end. The row is
  * valid until the next call of vtabi_prefetch_lookup(). */
-void vtabi_prefetch_next(struct vtabi_prefetch *ahead, struct base_live_row *out);
-void vtabi_prefetch_free(struct vtabi_prefetch *ahead); /* accepts NULL */
+void vtabi_prefetch_next(struct vtabi_prefetch *prefetch, struct base_live_row *out);
+void vtabi_prefetch_free(struct vtabi_prefetch *prefetch); /* accepts NULL */
 
 #endif

@@ -29,8 +29,8 @@ static void values_fini(struct values *v)
 }
 
 /* Serializes the SQL arguments as the types of the statement's bind markers. */
-static int values_set(struct values *v, const struct node_query *query, int argc,
-                      sqlite3_value **argv, struct base_err *err)
+static int values_serialize(struct values *v, const struct node_query *query, int argc,
+                            sqlite3_value **argv, struct base_err *err)
 {
     const struct cql_column_spec *specs;
     size_t ends[VALUES_MAX], count = cql_prepared_binds(node_query_prepared(query), &specs);
@@ -86,13 +86,13 @@ static int run_statement(struct vtabi_host *host, int argc, sqlite3_value **argv
     struct vtabi_link *link;
     struct values values;
     host->write_count++; /* the statement may write */
-    int rc = vtabi_host_default(host, true, &link, err);
+    int rc = vtabi_host_open_default_link(host, true, &link, err);
     if (rc == BASE_OK)
         rc = node_query_prepare(link->session, text_of(argv[0]), &query, err);
     if (rc != BASE_OK)
         return rc;
     values_init(&values);
-    rc = values_set(&values, query, argc - 1, argv + 1, err);
+    rc = values_serialize(&values, query, argc - 1, argv + 1, err);
     if (rc == BASE_OK && writes_rows(query))
         rc = vtabi_txn_prepare_cql_write(link, err);
     if (rc == BASE_OK)
@@ -121,9 +121,9 @@ void vtabi_cql_function(sqlite3_context *context, int argc, sqlite3_value **argv
     base_buf_init(&out, VTABI_BUF_MAX);
     int rc = run_statement(vtabi_function_host(context), argc, argv, &out, &rows, &err);
     if (rc == BASE_OK)
-        vtabi_value_result(context,
-                           &(struct base_sql_value){.kind = rows ? BASE_SQL_JSON : BASE_SQL_TEXT,
-                                                    .bytes = base_buf_view(&out)});
+        vtabi_set_result(context,
+                         &(struct base_sql_value){.kind = rows ? BASE_SQL_JSON : BASE_SQL_TEXT,
+                                                  .bytes = base_buf_view(&out)});
     else
         vtabi_fail_function(context, rc, &err);
     base_buf_fini(&out);
@@ -223,7 +223,7 @@ static int query_open(sqlite3_vtab *vtab, sqlite3_vtab_cursor **out)
     const int rc =
         vtabi_check_caller(((struct query_table *)vtab)->host->db, "ringlet_query", &err);
     if (rc != BASE_OK)
-        return vtabi_fail(vtab, rc, &err);
+        return vtabi_report_status(vtab, rc, &err);
     struct query_cursor *c = sqlite3_malloc64(sizeof *c);
     if (!c)
         return SQLITE_NOMEM;
@@ -247,7 +247,7 @@ static int query_close(sqlite3_vtab_cursor *cursor)
 }
 
 /* Fetches the page that starts at c->paging_state. */
-static int run_page(struct query_cursor *c, struct base_err *err)
+static int fetch_page(struct query_cursor *c, struct base_err *err)
 {
     const struct query_table *table = (const struct query_table *)c->base.pVtab;
     const struct node_query_options options = {.consistency = table->host->consistency,
@@ -272,7 +272,8 @@ static int advance(struct query_cursor *c, struct base_err *err)
         }
         base_buf_reset(&c->paging_state); /* copied, because the next run invalidates the result */
         rc = base_buf_put_slice(&c->paging_state, base_buf_view(&c->result->paging_state));
-        rc = rc == BASE_OK ? run_page(c, err) : base_err_set(err, rc, "%s", base_err_words(rc));
+        rc =
+            rc == BASE_OK ? fetch_page(c, err) : base_err_set(err, rc, "%s", base_err_describe(rc));
     }
     if (rc != BASE_OK)
         return rc;
@@ -281,7 +282,7 @@ static int advance(struct query_cursor *c, struct base_err *err)
     return node_query_row_json(c->result, &c->at, &c->row, err);
 }
 
-static bool gives_rows(const struct cql_prepared *prepared)
+static bool returns_rows(const struct cql_prepared *prepared)
 {
     enum cql_statement_kind kind = cql_prepared_kind(prepared);
     const struct cql_column_spec *columns;
@@ -294,18 +295,18 @@ static int start_query(struct query_cursor *c, int argc, sqlite3_value **argv, s
 {
     const struct query_table *table = (const struct query_table *)c->base.pVtab;
     struct vtabi_link *link;
-    int rc = vtabi_host_default(table->host, true, &link, err);
+    int rc = vtabi_host_open_default_link(table->host, true, &link, err);
     if (rc == BASE_OK)
         rc = node_query_prepare(link->session, text_of(argv[0]), &c->query, err);
-    if (rc == BASE_OK && !gives_rows(node_query_prepared(c->query)))
+    if (rc == BASE_OK && !returns_rows(node_query_prepared(c->query)))
         rc = base_err_set(err, BASE_E_INVALID,
                           "ringlet_query requires a statement that returns rows; use SELECT "
                           "ringlet_cql('…') for other statements");
     c->value_count = (size_t)argc - 1;
     if (rc == BASE_OK)
-        rc = values_set(&c->values, c->query, argc - 1, argv + 1, err);
+        rc = values_serialize(&c->values, c->query, argc - 1, argv + 1, err);
     if (rc == BASE_OK)
-        rc = run_page(c, err);
+        rc = fetch_page(c, err);
     if (rc != BASE_OK)
         return rc;
     c->eof = false;
@@ -327,14 +328,14 @@ static int query_filter(sqlite3_vtab_cursor *cursor, int idx_num, const char *id
     if (host->runahead) /* the statement may write, so it must not run twice */
         return SQLITE_INTERRUPT;
     host->write_count++;
-    return vtabi_fail(c->base.pVtab, start_query(c, argc, argv, &err), &err);
+    return vtabi_report_status(c->base.pVtab, start_query(c, argc, argv, &err), &err);
 }
 
 static int query_next(sqlite3_vtab_cursor *cursor)
 {
     struct query_cursor *c = (struct query_cursor *)cursor;
     struct base_err err = {0};
-    return vtabi_fail(c->base.pVtab, advance(c, &err), &err);
+    return vtabi_report_status(c->base.pVtab, advance(c, &err), &err);
 }
 
 static int query_eof(sqlite3_vtab_cursor *cursor)
@@ -346,8 +347,8 @@ static int query_column(sqlite3_vtab_cursor *cursor, sqlite3_context *context, i
 {
     struct query_cursor *c = (struct query_cursor *)cursor;
     if (column == COLUMN_ROW)
-        vtabi_value_result(context, &(struct base_sql_value){.kind = BASE_SQL_JSON,
-                                                             .bytes = base_buf_view(&c->row)});
+        vtabi_set_result(context, &(struct base_sql_value){.kind = BASE_SQL_JSON,
+                                                           .bytes = base_buf_view(&c->row)});
     return SQLITE_OK;
 }
 

@@ -33,7 +33,7 @@ struct lists {
         size_t at, len;
     } * spans; /* in request->values */
     size_t span_count, span_cap;
-    size_t *odometer;         /* by key column: the index of its current value in its list */
+    size_t *value_indexes;    /* by key column: the index of its current value in its list */
     struct base_slice *tuple; /* by key column: its current value */
 };
 
@@ -63,7 +63,7 @@ static int add_part(struct vtabi_request *request, size_t at, size_t pkey_len)
                                 request->part_count + 1, sizeof *request->parts);
     if (rc == BASE_OK)
         request->parts[request->part_count++] =
-            (struct vtabi_span){at, request->keys.len - at, pkey_len};
+            (struct vtabi_key_span){at, request->keys.len - at, pkey_len};
     return rc;
 }
 
@@ -71,7 +71,7 @@ static int add_part(struct vtabi_request *request, size_t at, size_t pkey_len)
 
 /* Adds a ringlet_key value to the request. A value that is not a valid key matches nothing and is
  * skipped. */
-static int add_key(struct vtabi_request *request, sqlite3_value *in)
+static int add_row_key(struct vtabi_request *request, sqlite3_value *in)
 {
     if (sqlite3_value_type(in) != SQLITE_BLOB)
         return BASE_OK;
@@ -88,18 +88,18 @@ static int add_key(struct vtabi_request *request, sqlite3_value *in)
     return rc == BASE_OK ? add_part(request, at, pkey_len) : rc;
 }
 
-static int build_keys(struct vtabi_request *request, const struct vtabi_plan *plan,
-                      sqlite3_value *in, struct base_err *err)
+static int build_row_keys(struct vtabi_request *request, const struct vtabi_plan *plan,
+                          sqlite3_value *in, struct base_err *err)
 {
     int rc = BASE_OK;
     if (!plan->in) {
-        rc = add_key(request, in);
+        rc = add_row_key(request, in);
     } else {
         sqlite3_value *value;
-        for (int sqlite = sqlite3_vtab_in_first(in, &value);
-             rc == BASE_OK && sqlite == SQLITE_OK && value;
-             sqlite = sqlite3_vtab_in_next(in, &value))
-            rc = add_key(request, value);
+        for (int sqlite_rc = sqlite3_vtab_in_first(in, &value);
+             rc == BASE_OK && sqlite_rc == SQLITE_OK && value;
+             sqlite_rc = sqlite3_vtab_in_next(in, &value))
+            rc = add_row_key(request, value);
     }
     return rc == BASE_OK ? rc : base_err_no_memory(err, NULL);
 }
@@ -125,29 +125,30 @@ static int add_operand(struct vtabi_request *request, struct lists *lists, struc
 {
     bool none;
     size_t at = request->values.len;
-    int rc = vtabi_operand_equal(request->table, column, in, &request->values, &none, err);
+    int rc =
+        vtabi_convert_equality_operand(request->table, column, in, &request->values, &none, err);
     if (rc == BASE_OK && !none)
         rc = add_span(request, lists, list, at, err);
     size_t len = request->values.len - at;
-    if (rc != BASE_OK || none || !vtabi_has_zeros(column->type) ||
+    if (rc != BASE_OK || none || !vtabi_has_signed_zeros(column->type) ||
         !vtabi_is_zero(column->type, base_slice(request->values.data + at, len)))
         return rc;
-    vtabi_set_zero(&request->values, at, false);
+    vtabi_set_zero_sign(&request->values, at, false);
     static const uint8_t zeros[8];
     size_t other = request->values.len;
     if (base_buf_put(&request->values, zeros, len) != BASE_OK)
         return base_err_no_memory(err, NULL);
-    vtabi_set_zero(&request->values, other, true);
+    vtabi_set_zero_sign(&request->values, other, true);
     return add_span(request, lists, list, other, err);
 }
 
 static bool is_literal(const struct vtabi_request *request, size_t argument)
 {
-    return argument < 64 && request->notes.literals >> argument & 1;
+    return argument < 64 && request->notes.literal_arguments >> argument & 1;
 }
 
 /* The list to which a key column's values are added, and the context for doing so. */
-struct destination {
+struct list_builder {
     struct vtabi_request *request;
     struct lists *lists;
     struct list *list;
@@ -156,7 +157,7 @@ struct destination {
 
 static int add_found_key(void *ctx, struct base_slice value)
 {
-    const struct destination *to = ctx;
+    const struct list_builder *to = ctx;
     const size_t at = to->request->values.len;
     if (base_buf_put_slice(&to->request->values, value) != BASE_OK)
         return base_err_no_memory(to->err, NULL);
@@ -165,8 +166,8 @@ static int add_found_key(void *ctx, struct base_slice value)
 }
 
 /* Adds every stored value of the column that may equal the operand. */
-static int add_matches(struct destination *to, const struct base_column *column, sqlite3_value *in,
-                       bool literal)
+static int add_matching_keys(struct list_builder *to, const struct base_column *column,
+                             sqlite3_value *in, bool literal)
 {
     int rc = BASE_OK;
     if (vtabi_may_compare_as_number(to->request->table, column, in, literal, true))
@@ -196,7 +197,7 @@ int vtabi_request_check_collation(struct vtabi_request *request, const struct ba
         kinds = VTABI_COLLATED_SUBQUERY;
     else if (!sqlite3_value_frombind(in))
         kinds = VTABI_COLLATED_ROW_VALUE;
-    if (argument < 64 && request->notes.binary >> argument & 1)
+    if (argument < 64 && request->notes.binary_arguments >> argument & 1)
         kinds |= VTABI_COLLATED_BINARY;
     if (!has_hidden_collation(request, kinds))
         return BASE_OK;
@@ -222,7 +223,7 @@ int vtabi_request_check_row_value(struct vtabi_request *request, const struct ba
 }
 
 /* Returns true if the list holds a key that is not the operand's own text, such as '01' for 1. */
-static bool has_other_spelling(const struct destination *to, sqlite3_value *in)
+static bool has_other_spelling(const struct list_builder *to, sqlite3_value *in)
 {
     const char *digits = (const char *)sqlite3_value_text(in);
     const struct base_slice text = base_slice_str(digits ? digits : "");
@@ -236,16 +237,16 @@ static bool has_other_spelling(const struct destination *to, sqlite3_value *in)
 
 /* Refuses a lookup of a text key that would go wrong in a row-value IN. There, SQLite would drop
  * the key '01' for the number 1, and would return the key '1' twice for the operands 1 and '1'. */
-static int check_text_lookup(const struct destination *to, const struct base_column *column,
+static int check_text_lookup(const struct list_builder *to, const struct base_column *column,
                              sqlite3_value *in, size_t argument)
 {
     struct vtabi_request *request = to->request;
     const uint64_t bit = (uint64_t)1 << (argument < 63 ? argument : 63);
     if (to->list->found_count)
-        request->by_number |= bit;
+        request->looked_up_by_number |= bit;
     else if (sqlite3_value_type(in) == SQLITE_TEXT)
-        request->by_text |= bit;
-    if ((request->by_number & request->by_text & bit) ||
+        request->looked_up_by_text |= bit;
+    if ((request->looked_up_by_number & request->looked_up_by_text & bit) ||
         (to->list->found_count && has_other_spelling(to, in)))
         return vtabi_request_check_row_value(request, column, to->err);
     return BASE_OK;
@@ -253,13 +254,13 @@ static int check_text_lookup(const struct destination *to, const struct base_col
 
 /* Fills the list from an argument that is one value, not a whole IN list. Returns INVALID if the
  * lookup could produce a wrong result. */
-static int add_single(struct destination *to, const struct base_column *column, sqlite3_value *in,
-                      size_t argument)
+static int add_single_operand(struct list_builder *to, const struct base_column *column,
+                              sqlite3_value *in, size_t argument)
 {
     const struct vtabi_request *request = to->request;
     int rc = vtabi_request_check_collation(to->request, column, in, argument, to->err);
     if (rc == BASE_OK)
-        rc = add_matches(to, column, in, is_literal(request, argument));
+        rc = add_matching_keys(to, column, in, is_literal(request, argument));
     if (rc == BASE_OK && base_type_is_textual(column->type))
         rc = check_text_lookup(to, column, in, argument);
     /* The plan assumed a single value. SQLite relies on that to skip sorting, and to stop an UPDATE
@@ -275,23 +276,24 @@ static int add_single(struct destination *to, const struct base_column *column, 
 }
 
 /* Fills the list of key column `index` from its argument, which is a value or an IN list. */
-static int add_list(struct vtabi_request *request, struct lists *lists,
-                    const struct base_table *schema, size_t index, sqlite3_value *in,
-                    struct base_err *err)
+static int fill_value_list(struct vtabi_request *request, struct lists *lists,
+                           const struct base_table *schema, size_t index, sqlite3_value *in,
+                           struct base_err *err)
 {
-    struct destination to = {request, lists, &lists->lists[index], err};
+    struct list_builder to = {request, lists, &lists->lists[index], err};
     const struct base_column *column = &schema->columns[index];
     sqlite3_value *value = NULL;
     *to.list = (struct list){.first = lists->span_count};
-    int sqlite = request->has_lists ? sqlite3_vtab_in_first(in, &value) : SQLITE_ERROR;
-    if (sqlite != SQLITE_OK && sqlite != SQLITE_DONE)
-        return add_single(&to, column, in, index);
+    int sqlite_rc = request->has_lists ? sqlite3_vtab_in_first(in, &value) : SQLITE_ERROR;
+    if (sqlite_rc != SQLITE_OK && sqlite_rc != SQLITE_DONE)
+        return add_single_operand(&to, column, in, index);
     if (base_type_is_textual(column->type) &&
         has_hidden_collation(request, VTABI_COLLATED_SUBQUERY))
         return vtabi_key_search(request, column, NULL, add_found_key, &to, err);
     int rc = vtabi_request_check_collation(request, column, NULL, index, err);
-    for (; rc == BASE_OK && sqlite == SQLITE_OK && value; sqlite = sqlite3_vtab_in_next(in, &value))
-        rc = add_matches(&to, column, value, false);
+    for (; rc == BASE_OK && sqlite_rc == SQLITE_OK && value;
+         sqlite_rc = sqlite3_vtab_in_next(in, &value))
+        rc = add_matching_keys(&to, column, value, false);
     return rc;
 }
 
@@ -299,13 +301,13 @@ static int lists_init(struct lists *lists, size_t count)
 {
     *lists = (struct lists){0};
     uint8_t *block =
-        sqlite3_malloc64((count + 1) * (sizeof lists->lists[0] + sizeof lists->odometer[0] +
+        sqlite3_malloc64((count + 1) * (sizeof lists->lists[0] + sizeof lists->value_indexes[0] +
                                         sizeof lists->tuple[0]));
     if (!block)
         return BASE_E_NOMEM;
     lists->lists = (struct list *)(void *)block;
     lists->tuple = (struct base_slice *)(void *)(lists->lists + count + 1);
-    lists->odometer = (size_t *)(void *)(lists->tuple + count + 1);
+    lists->value_indexes = (size_t *)(void *)(lists->tuple + count + 1);
     return BASE_OK;
 }
 
@@ -323,7 +325,7 @@ static bool tuple_first(const struct vtabi_request *request, struct lists *lists
     for (size_t i = first; i < first + n; i++) {
         if (lists->lists[i].count == 0)
             return false;
-        lists->odometer[i] = 0;
+        lists->value_indexes[i] = 0;
         struct value_span span = lists->spans[lists->lists[i].first];
         lists->tuple[i] = base_slice(request->values.data + span.at, span.len);
     }
@@ -334,10 +336,10 @@ static bool tuple_next(const struct vtabi_request *request, struct lists *lists,
                        size_t n)
 {
     for (size_t i = first + n; i-- > first;) {
-        bool carry = ++lists->odometer[i] == lists->lists[i].count;
+        bool carry = ++lists->value_indexes[i] == lists->lists[i].count;
         if (carry)
-            lists->odometer[i] = 0;
-        struct value_span span = lists->spans[lists->lists[i].first + lists->odometer[i]];
+            lists->value_indexes[i] = 0;
+        struct value_span span = lists->spans[lists->lists[i].first + lists->value_indexes[i]];
         lists->tuple[i] = base_slice(request->values.data + span.at, span.len);
         if (!carry)
             return true;
@@ -354,8 +356,8 @@ static int fail_too_many_keys(struct base_err *err)
 /* Partitions. */
 
 /* Adds a partition key to the request for each combination of the first `n` lists. */
-static int build_partitions(struct vtabi_request *request, struct lists *lists, size_t n,
-                            struct base_err *err)
+static int build_partition_keys(struct vtabi_request *request, struct lists *lists, size_t n,
+                                struct base_err *err)
 {
     struct base_buf pk;
     int rc = BASE_OK;
@@ -382,7 +384,7 @@ static int build_partitions(struct vtabi_request *request, struct lists *lists, 
 
 static int compare_parts(const void *a, const void *b, void *keys)
 {
-    const struct vtabi_span *x = a, *y = b;
+    const struct vtabi_key_span *x = a, *y = b;
     const uint8_t *data = ((struct base_buf *)keys)->data;
     return base_slice_compare(base_slice(data + x->at, x->len), base_slice(data + y->at, y->len));
 }
@@ -406,7 +408,7 @@ static void sort_parts(struct vtabi_request *request)
 
 /* One encoded end of a range on the clustering column after the prefix. */
 struct bound {
-    bool given; /* false if this end is unbounded after conversion */
+    bool is_bounded; /* false if this end is unbounded after conversion */
     bool strict;
     struct base_buf bytes; /* in clustering key encoding */
 };
@@ -423,30 +425,30 @@ static bool is_unusable_bound(const struct vtabi_table *table, const struct base
 /* Converts argv[argument]. Sets *nothing if no value satisfies the bound. */
 static int convert_bound(const struct vtabi_request *request, struct bound *bound, bool is_lower,
                          bool strict, const struct base_column *column, sqlite3_value **argv,
-                         size_t argument, bool *nothing, struct base_err *err)
+                         size_t argument, bool *matches_nothing, struct base_err *err)
 {
     struct base_buf value;
     enum base_operand operand;
     if (is_unusable_bound(request->table, column, argv[argument], is_literal(request, argument)))
         return BASE_OK;
     base_buf_init(&value, VTABI_BUF_MAX);
-    int rc = vtabi_operand(request->table, column, argv[argument], &operand, &value, err);
-    switch (rc == BASE_OK ? operand : BASE_OPERAND_LOW) {
+    int rc = vtabi_convert_operand(request->table, column, argv[argument], &operand, &value, err);
+    switch (rc == BASE_OK ? operand : BASE_OPERAND_BELOW_ALL) {
     case BASE_OPERAND_NONE:
-        *nothing = true;
+        *matches_nothing = true;
         break;
-    case BASE_OPERAND_LOW:
-        *nothing |= !is_lower;
+    case BASE_OPERAND_BELOW_ALL:
+        *matches_nothing |= !is_lower;
         break;
-    case BASE_OPERAND_HIGH:
-        *nothing |= is_lower;
+    case BASE_OPERAND_ABOVE_ALL:
+        *matches_nothing |= is_lower;
         break;
-    case BASE_OPERAND_BELOW:
+    case BASE_OPERAND_ROUNDED_DOWN:
     case BASE_OPERAND_EXACT:
-        bound->given = true;
+        bound->is_bounded = true;
         bound->strict = operand == BASE_OPERAND_EXACT ? strict : is_lower;
         if (operand == BASE_OPERAND_EXACT && vtabi_is_zero(column->type, base_buf_view(&value)))
-            vtabi_set_zero(&value, 0, is_lower != strict); /* include or exclude both zeros */
+            vtabi_set_zero_sign(&value, 0, is_lower != strict); /* include or exclude both zeros */
         rc = base_ckey_put_bound(column->type, column->descending, base_buf_view(&value), 0,
                                  &bound->bytes, err);
         break;
@@ -476,19 +478,19 @@ struct range_span {
 };
 
 /* Completes the slice for the clustering prefix that occupies `out` from offset `at`, and stores
- * its location in *span. If `full` is set, the prefix is a whole clustering key and selects one
+ * its location in *span. If `is_full_key` is set, the prefix is a whole clustering key and selects one
  * row. `descending` is the order of the bounded column. */
-static int put_range(struct base_buf *out, size_t at, bool full, bool descending,
+static int put_range(struct base_buf *out, size_t at, bool is_full_key, bool descending,
                      const struct bound *lower, const struct bound *upper, struct range_span *span)
 {
     size_t prefix_len = out->len - at;
-    if (full) {
+    if (is_full_key) {
         *span = (struct range_span){at, prefix_len + 1, at, prefix_len + 1};
         return base_ckey_end(BASE_KEY_AT, out);
     }
     const struct bound *lo = descending ? upper : lower, *hi = descending ? lower : upper;
-    lo = lo->given ? lo : NULL;
-    hi = hi->given ? hi : NULL;
+    lo = lo->is_bounded ? lo : NULL;
+    hi = hi->is_bounded ? hi : NULL;
     span->lo = out->len;
     int rc =
         put_position(out, at, prefix_len, lo, lo && lo->strict ? BASE_KEY_AFTER : BASE_KEY_BEFORE);
@@ -551,25 +553,26 @@ static int build_slices(struct vtabi_request *request, struct lists *lists,
                         const struct bound *lower, const struct bound *upper, struct base_err *err)
 {
     size_t first = schema->partition_key_count, n = plan->prefix_count, count = 0, cap = 0;
-    bool full = n == schema->clustering_count;
-    bool descending = !full && schema->columns[first + n].descending;
+    bool is_full_key = n == schema->clustering_count;
+    bool descending = !is_full_key && schema->columns[first + n].descending;
     struct range_span one, *spans = &one;
     int rc = BASE_OK;
-    void *grown = NULL;
+    void *heap_spans = NULL;
     for (bool more = tuple_first(request, lists, first, n); more && rc == BASE_OK;
          more = tuple_next(request, lists, first, n)) {
         size_t at = request->bounds.len;
         if (count > 0 && count >= cap) { /* a second slice moves the array to the heap */
-            rc = base_array_reserve(&grown, &cap, count + 1, sizeof *spans);
+            rc = base_array_reserve(&heap_spans, &cap, count + 1, sizeof *spans);
             if (rc != BASE_OK)
                 break;
             if (spans == &one)
-                *(struct range_span *)grown = one;
-            spans = grown;
+                *(struct range_span *)heap_spans = one;
+            spans = heap_spans;
         }
         rc = put_prefix(request, schema, lists->tuple + first, n, err);
         if (rc == BASE_OK)
-            rc = put_range(&request->bounds, at, full, descending, lower, upper, &spans[count]);
+            rc = put_range(&request->bounds, at, is_full_key, descending, lower, upper,
+                           &spans[count]);
         if (rc == BASE_E_LIMIT) { /* longer than any valid key, so no row matches */
             request->bounds.len = at;
             rc = BASE_OK;
@@ -580,7 +583,7 @@ static int build_slices(struct vtabi_request *request, struct lists *lists,
     }
     if (rc == BASE_OK)
         rc = finish_ranges(request, spans, count);
-    free(grown);
+    free(heap_spans);
     return rc;
 }
 
@@ -588,7 +591,7 @@ static int build_slices(struct vtabi_request *request, struct lists *lists,
 
 static int convert_bounds(const struct vtabi_request *request, const struct vtabi_plan *plan,
                           const struct base_table *schema, sqlite3_value **argv, int *used,
-                          struct bound *lower, struct bound *upper, bool *nothing,
+                          struct bound *lower, struct bound *upper, bool *matches_nothing,
                           struct base_err *err)
 {
     int rc = BASE_OK;
@@ -598,36 +601,36 @@ static int convert_bounds(const struct vtabi_request *request, const struct vtab
         &schema->columns[schema->partition_key_count + plan->prefix_count];
     if (plan->lower)
         rc = convert_bound(request, lower, true, plan->lower == VTABI_BOUND_STRICT, column, argv,
-                           (size_t)(*used)++, nothing, err);
+                           (size_t)(*used)++, matches_nothing, err);
     if (rc == BASE_OK && plan->upper)
         rc = convert_bound(request, upper, false, plan->upper == VTABI_BOUND_STRICT, column, argv,
-                           (size_t)(*used)++, nothing, err);
+                           (size_t)(*used)++, matches_nothing, err);
     return rc;
 }
 
 /* Builds the partition keys and slices of a PARTITION plan. */
-static int build_partition(struct vtabi_request *request, const struct base_table *schema,
-                           const struct vtabi_plan *plan, sqlite3_value **argv, int *used,
-                           struct base_err *err)
+static int build_partition_request(struct vtabi_request *request, const struct base_table *schema,
+                                   const struct vtabi_plan *plan, sqlite3_value **argv, int *used,
+                                   struct base_err *err)
 {
     struct lists lists;
     struct bound lower = {0}, upper = {0};
     size_t keys = schema->partition_key_count + plan->prefix_count;
-    bool nothing = false;
+    bool matches_nothing = false;
     int rc = lists_init(&lists, keys);
     if (rc != BASE_OK)
         return base_err_no_memory(err, NULL);
     base_buf_init(&lower.bytes, VTABI_BUF_MAX);
     base_buf_init(&upper.bytes, VTABI_BUF_MAX);
     *used = (int)keys;
-    rc = convert_bounds(request, plan, schema, argv, used, &lower, &upper, &nothing, err);
-    for (size_t i = 0; rc == BASE_OK && i < keys && !nothing; i++) {
-        rc = add_list(request, &lists, schema, i, argv[i], err);
+    rc = convert_bounds(request, plan, schema, argv, used, &lower, &upper, &matches_nothing, err);
+    for (size_t i = 0; rc == BASE_OK && i < keys && !matches_nothing; i++) {
+        rc = fill_value_list(request, &lists, schema, i, argv[i], err);
         if (rc == BASE_OK && i + 1 == schema->partition_key_count)
-            rc = build_partitions(request, &lists, i + 1, err); /* a key search reads them */
+            rc = build_partition_keys(request, &lists, i + 1, err); /* a key search reads them */
     }
-    request->whole = plan->prefix_count == 0 && !plan->lower && !plan->upper;
-    if (rc == BASE_OK && !nothing && !request->whole)
+    request->whole_partitions = plan->prefix_count == 0 && !plan->lower && !plan->upper;
+    if (rc == BASE_OK && !matches_nothing && !request->whole_partitions)
         rc = build_slices(request, &lists, schema, plan, &lower, &upper, err);
     base_buf_fini(&lower.bytes);
     base_buf_fini(&upper.bytes);
@@ -646,12 +649,12 @@ int vtabi_request_build(struct vtabi_request *request, const struct vtabi_table 
     request->table = table;
     request->has_lists = plan->in;
     request->part_count = request->range_count = 0;
-    request->whole = false;
+    request->whole_partitions = false;
     *used = 0;
     if (plan->kind == VTABI_PLAN_KEY)
-        rc = build_keys(request, plan, argv[(*used)++], err);
+        rc = build_row_keys(request, plan, argv[(*used)++], err);
     else if (plan->kind == VTABI_PLAN_PARTITION)
-        rc = build_partition(request, binding->table, plan, argv, used, err);
+        rc = build_partition_request(request, binding->table, plan, argv, used, err);
     if (rc == BASE_OK)
         sort_parts(request);
     return rc;

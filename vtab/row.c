@@ -29,7 +29,7 @@ int vtabi_row_init(struct vtabi_row *row, const struct vtabi_binding *binding)
         return BASE_E_NOMEM;
     row->pk_values = (struct base_slice *)(void *)block;
     row->ck_ends = (size_t *)(void *)(block + keys);
-    row->slots = (struct vtabi_slot *)(void *)(block + keys + ends);
+    row->slots = (struct vtabi_cell_slot *)(void *)(block + keys + ends);
     memset(row->slots, 0, slots);
     return BASE_OK;
 }
@@ -45,7 +45,7 @@ void vtabi_row_fini(struct vtabi_row *row)
     *row = (struct vtabi_row){0};
 }
 
-static int corrupt(const struct vtabi_row *row, const char *what, struct base_err *err)
+static int fail_corrupt(const struct vtabi_row *row, const char *what, struct base_err *err)
 {
     return base_err_set(err, BASE_E_CORRUPT, "%.*s.%.*s: corrupt %s",
                         BASE_SLICE_ARG(row->binding->table->keyspace),
@@ -54,12 +54,12 @@ static int corrupt(const struct vtabi_row *row, const char *what, struct base_er
 
 /* Returns the value of the partition key column at `position`, decoding the key if the partition
  * has changed. */
-static int partition_value(struct vtabi_row *row, uint32_t position, struct base_slice *value,
-                           struct base_err *err)
+static int get_partition_key_value(struct vtabi_row *row, uint32_t position,
+                                   struct base_slice *value, struct base_err *err)
 {
     const struct base_table *schema = row->binding->table;
-    if (!row->pk_known || !base_slice_equal(base_buf_view(&row->pkey), row->live.pkey)) {
-        row->pk_known = false;
+    if (!row->is_pk_decoded || !base_slice_equal(base_buf_view(&row->pkey), row->live.pkey)) {
+        row->is_pk_decoded = false;
         base_buf_reset(&row->pkey);
         base_buf_reset(&row->pk);
         int rc = base_buf_put_slice(&row->pkey, row->live.pkey);
@@ -70,7 +70,7 @@ static int partition_value(struct vtabi_row *row, uint32_t position, struct base
                                err);
         if (rc != BASE_OK)
             return rc;
-        row->pk_known = true;
+        row->is_pk_decoded = true;
     }
     *value = row->pk_values[position];
     return BASE_OK;
@@ -79,58 +79,58 @@ static int partition_value(struct vtabi_row *row, uint32_t position, struct base
 /* Decodes the next clustering value and appends it to row->ck. If the key encoding is lossy
  * (decimal 1.00), the value comes from the row, which then stores the values as written (its
  * `originals`). */
-static int clustering_next(struct vtabi_row *row, struct base_err *err)
+static int decode_next_clustering_value(struct vtabi_row *row, struct base_err *err)
 {
     const struct base_table *schema = row->binding->table;
     const struct base_column *column =
-        &schema->columns[schema->partition_key_count + row->ck_known];
+        &schema->columns[schema->partition_key_count + row->ck_decoded_count];
     int rc;
-    if (row->ck_original) {
+    if (row->ck_reads_originals) {
         struct base_slice bytes;
         rc = base_get_bytes(&row->ck_reader, &bytes)
                  ? base_buf_put_slice(&row->ck, bytes)
-                 : corrupt(row, "original clustering values", err);
+                 : fail_corrupt(row, "original clustering values", err);
     } else {
         uint8_t position;
         bool empty;
         rc = base_ckey_get(column->type, column->descending, &row->ck_reader, &row->ck, &empty,
                            &position, err);
         if (rc == BASE_OK && position)
-            rc = corrupt(row, "clustering key", err);
+            rc = fail_corrupt(row, "clustering key", err);
     }
     if (rc == BASE_OK)
-        row->ck_ends[++row->ck_known] = row->ck.len;
+        row->ck_ends[++row->ck_decoded_count] = row->ck.len;
     return rc;
 }
 
 /* Starts decoding the clustering values of the current row. */
-static int clustering_begin(struct vtabi_row *row, struct base_err *err)
+static int begin_clustering_decode(struct vtabi_row *row, struct base_err *err)
 {
     row->ck_number = row->number;
-    row->ck_known = 0;
+    row->ck_decoded_count = 0;
     row->ck_ends[0] = 0;
     base_buf_reset(&row->ck);
-    row->ck_original = row->live.row.len && (row->live.row.data[0] & BASE_ROW_ORIGINALS);
+    row->ck_reads_originals = row->live.row.len && (row->live.row.data[0] & BASE_ROW_ORIGINALS);
     row->ck_reader = base_reader(row->live.ckey);
-    if (row->ck_original) {
+    if (row->ck_reads_originals) {
         struct base_row head;
         if (!base_row_decode(row->live.row, &head))
-            return corrupt(row, "row", err);
+            return fail_corrupt(row, "row", err);
         row->ck_reader = base_reader(head.originals);
     }
     return BASE_OK;
 }
 
-static int clustering_value(struct vtabi_row *row, uint32_t position, struct base_slice *value,
-                            struct base_err *err)
+static int get_clustering_value(struct vtabi_row *row, uint32_t position, struct base_slice *value,
+                                struct base_err *err)
 {
     if (row->ck_number != row->number) {
-        int rc = clustering_begin(row, err);
+        int rc = begin_clustering_decode(row, err);
         if (rc != BASE_OK)
             return rc;
     }
-    while (row->ck_known <= position) {
-        int rc = clustering_next(row, err);
+    while (row->ck_decoded_count <= position) {
+        int rc = decode_next_clustering_value(row, err);
         if (rc != BASE_OK)
             return rc;
     }
@@ -145,8 +145,8 @@ static int clustering_value(struct vtabi_row *row, uint32_t position, struct bas
  * sets *found to its slot or to NULL. The loop uses a local iterator that stays in registers.
  * Copying a struct that was just written field by field would stall on the store buffer, which
  * costs a third of a scan's time. */
-static int cells_find(struct vtabi_row *row, bool is_static, uint32_t id, struct vtabi_slot **found,
-                      struct base_err *err)
+static int find_cell_slot(struct vtabi_row *row, bool is_static, uint32_t id,
+                          struct vtabi_cell_slot **found, struct base_err *err)
 {
     struct vtabi_cells *cells = &row->cells[is_static];
     struct base_cells it = {.column = 0};
@@ -158,7 +158,7 @@ static int cells_find(struct vtabi_row *row, bool is_static, uint32_t id, struct
         if (encoded.len == 0)
             upto = UINT32_MAX;
         else if (!base_row_decode(encoded, &head))
-            return corrupt(row, "row", err);
+            return fail_corrupt(row, "row", err);
         else
             it = base_cells_begin(&head);
     } else {
@@ -171,7 +171,7 @@ static int cells_find(struct vtabi_row *row, bool is_static, uint32_t id, struct
         struct base_cell cell;
         int n = base_cells_next(&it, &cell);
         if (n < 0)
-            return corrupt(row, "cells", err);
+            return fail_corrupt(row, "cells", err);
         if (n == 0) {
             upto = UINT32_MAX;
             break;
@@ -180,7 +180,7 @@ static int cells_find(struct vtabi_row *row, bool is_static, uint32_t id, struct
         if (cell.column >= row->binding->id_count ||
             (cell.flags & (BASE_CELL_DEAD | BASE_CELL_COMPLEX_DELETION)))
             continue;
-        struct vtabi_slot *slot = &row->slots[cell.column];
+        struct vtabi_cell_slot *slot = &row->slots[cell.column];
         if (slot->number != row->number) {
             slot->number = row->number;
             slot->value = cell.value;
@@ -197,25 +197,25 @@ static int cells_find(struct vtabi_row *row, bool is_static, uint32_t id, struct
 }
 
 /* Assembles the cells of a multi-cell column into its serialized value. */
-static int assemble(struct vtabi_row *row, const struct vtabi_slot *slot,
-                    const struct base_column *column, struct base_slice *value, bool *present,
-                    struct base_err *err)
+static int assemble_multicell_value(struct vtabi_row *row, const struct vtabi_cell_slot *slot,
+                                    const struct base_column *column, struct base_slice *value,
+                                    bool *present, struct base_err *err)
 {
     struct base_cells it = row->cells[column->kind == BASE_COLUMN_STATIC].it;
-    struct base_implode implode;
+    struct base_cell_assembler implode;
     struct base_cell cell;
     bool is_null = true;
     int n = 0;
     it.reader.p = slot->at;
     it.column = slot->column_before;
     base_buf_reset(&row->value);
-    int rc = base_implode_begin(&implode, column->type, &row->value, err);
+    int rc = base_cell_assembler_begin(&implode, column->type, &row->value, err);
     while (rc == BASE_OK && (n = base_cells_next(&it, &cell)) > 0 && cell.column == column->id)
-        rc = base_implode_add(&implode, &cell, err);
+        rc = base_cell_assembler_add(&implode, &cell, err);
     if (n < 0)
-        return corrupt(row, "cells", err);
+        return fail_corrupt(row, "cells", err);
     if (rc == BASE_OK)
-        rc = base_implode_end(&implode, &is_null, err);
+        rc = base_cell_assembler_end(&implode, &is_null, err);
     *present = !is_null;
     *value = base_buf_view(&row->value);
     return rc;
@@ -228,7 +228,7 @@ static int sum_counter_shards(struct vtabi_row *row, struct base_slice *value, s
     uint8_t bytes[8];
     int64_t sum;
     if (!base_counter_total(*value, &sum))
-        return corrupt(row, "counter", err);
+        return fail_corrupt(row, "counter", err);
     base_put_be64(bytes, (uint64_t)sum);
     base_buf_reset(&row->value);
     int rc = base_buf_put(&row->value, bytes, sizeof bytes);
@@ -236,15 +236,15 @@ static int sum_counter_shards(struct vtabi_row *row, struct base_slice *value, s
     return rc;
 }
 
-static int cell_value(struct vtabi_row *row, const struct base_column *column,
-                      struct base_slice *value, bool *present, struct base_err *err)
+static int get_cell_value(struct vtabi_row *row, const struct base_column *column,
+                          struct base_slice *value, bool *present, struct base_err *err)
 {
-    struct vtabi_slot *slot;
-    int rc = cells_find(row, column->kind == BASE_COLUMN_STATIC, column->id, &slot, err);
+    struct vtabi_cell_slot *slot;
+    int rc = find_cell_slot(row, column->kind == BASE_COLUMN_STATIC, column->id, &slot, err);
     if (rc != BASE_OK || !slot)
         return rc;
     if (BASE_UNLIKELY(base_type_is_multicell(column->type)))
-        return assemble(row, slot, column, value, present, err);
+        return assemble_multicell_value(row, slot, column, value, present, err);
     *present = true;
     *value = slot->value;
     return BASE_LIKELY(column->type->kind != BASE_TYPE_COUNTER)
@@ -254,8 +254,8 @@ static int cell_value(struct vtabi_row *row, const struct base_column *column,
 
 /* Values. */
 
-int vtabi_row_value(struct vtabi_row *row, const struct base_column *column,
-                    struct base_slice *value, bool *present, struct base_err *err)
+int vtabi_row_get_value(struct vtabi_row *row, const struct base_column *column,
+                        struct base_slice *value, bool *present, struct base_err *err)
 {
     *value = (struct base_slice){0};
     *present = false;
@@ -269,46 +269,46 @@ int vtabi_row_value(struct vtabi_row *row, const struct base_column *column,
     switch (column->kind) {
     case BASE_COLUMN_PARTITION_KEY:
         *present = true;
-        return partition_value(row, column->position, value, err);
+        return get_partition_key_value(row, column->position, value, err);
     case BASE_COLUMN_CLUSTERING:
         *present = row->live.ckey.len > 0;
-        return *present ? clustering_value(row, column->position, value, err) : BASE_OK;
+        return *present ? get_clustering_value(row, column->position, value, err) : BASE_OK;
     case BASE_COLUMN_STATIC:
     case BASE_COLUMN_REGULAR:
         break;
     }
-    return cell_value(row, column, value, present, err);
+    return get_cell_value(row, column, value, present, err);
 }
 
-/* The result of find_plain(), a fast path for a value among the first PLAIN_CELLS cells of a row
+/* The result of find_cell_fast(), a fast path for a value among the first FAST_CELLS_MAX cells of a row
  * that has only a row marker and cells. Most scans need no more, and filling the slots would cost
- * them more than it saves. PLAIN_UNKNOWN means that the caller must use cells_find(). */
-enum plain { PLAIN_UNKNOWN, PLAIN_NULL, PLAIN_FOUND };
-#define PLAIN_CELLS 6
-static inline enum plain find_plain(const struct vtabi_row *row, uint32_t id,
-                                    struct base_slice *value)
+ * them more than it saves. FAST_UNKNOWN means that the caller must use find_cell_slot(). */
+enum fast_result { FAST_UNKNOWN, FAST_NULL, FAST_FOUND };
+#define FAST_CELLS_MAX 6
+static inline enum fast_result find_cell_fast(const struct vtabi_row *row, uint32_t id,
+                                              struct base_slice *value)
 {
     struct base_cells it;
     struct base_cell cell;
     *value = (struct base_slice){0};
     if (row->cells[0].number == row->number || !base_cells_begin_plain(row->live.row, &it))
-        return PLAIN_UNKNOWN;
-    for (int i = 0; i < PLAIN_CELLS; i++) {
+        return FAST_UNKNOWN;
+    for (int i = 0; i < FAST_CELLS_MAX; i++) {
         int n = base_cells_next(&it, &cell);
         if (n == 0 || (n > 0 && cell.column > id))
-            return PLAIN_NULL;
+            return FAST_NULL;
         if (n < 0 || (cell.column == id && cell.flags))
-            return PLAIN_UNKNOWN;
+            return FAST_UNKNOWN;
         if (cell.column == id) {
             *value = cell.value;
-            return PLAIN_FOUND;
+            return FAST_FOUND;
         }
     }
-    return PLAIN_UNKNOWN;
+    return FAST_UNKNOWN;
 }
 
-bool vtabi_row_quick(struct vtabi_row *row, const struct base_column *column,
-                     sqlite3_context *context)
+bool vtabi_row_try_fast_result(struct vtabi_row *row, const struct base_column *column,
+                               sqlite3_context *context)
 {
     struct base_sql_value value;
     struct base_slice bytes;
@@ -322,7 +322,7 @@ bool vtabi_row_quick(struct vtabi_row *row, const struct base_column *column,
         if (!base_value_to_sql_quick(column->type, bytes, &value) &&
             base_value_to_sql(column->type, bytes, &value, &row->scratch, NULL) != BASE_OK)
             return false;
-        vtabi_value_result(context, &value);
+        vtabi_set_result(context, &value);
         return true;
     }
     if (column->kind == BASE_COLUMN_CLUSTERING) {
@@ -333,42 +333,42 @@ bool vtabi_row_quick(struct vtabi_row *row, const struct base_column *column,
         return true;
     }
     if (column->kind == BASE_COLUMN_PARTITION_KEY) { /* SQLite retests a text key on each row */
-        if (partition_value(row, column->position, &bytes, NULL) != BASE_OK ||
+        if (get_partition_key_value(row, column->position, &bytes, NULL) != BASE_OK ||
             !base_value_to_sql_quick(column->type, bytes, &value))
             return false;
-        vtabi_value_result(context, &value);
+        vtabi_set_result(context, &value);
         return true;
     }
     if (column->kind != BASE_COLUMN_REGULAR)
         return false;
-    enum plain plain = find_plain(row, column->id, &bytes);
-    if (plain == PLAIN_UNKNOWN) {
-        struct vtabi_slot *slot;
+    enum fast_result fast_result = find_cell_fast(row, column->id, &bytes);
+    if (fast_result == FAST_UNKNOWN) {
+        struct vtabi_cell_slot *slot;
         if (column->type->kind == BASE_TYPE_COUNTER)
             return false;
-        if (cells_find(row, false, column->id, &slot, NULL) != BASE_OK)
+        if (find_cell_slot(row, false, column->id, &slot, NULL) != BASE_OK)
             return false;
-        plain = slot ? PLAIN_FOUND : PLAIN_NULL;
+        fast_result = slot ? FAST_FOUND : FAST_NULL;
         bytes = slot ? slot->value : bytes;
     }
-    if (plain == PLAIN_NULL)
+    if (fast_result == FAST_NULL)
         return true; /* SQLite's result is NULL by default */
     if (!base_value_to_sql_quick(column->type, bytes, &value))
         return false;
     if (value.kind == BASE_SQL_INTEGER)
         sqlite3_result_int64(context, value.integer);
     else
-        vtabi_value_result(context, &value);
+        vtabi_set_result(context, &value);
     return true;
 }
 
-int vtabi_row_sql(struct vtabi_row *row, const struct base_column *column,
-                  struct base_sql_value *out, struct base_err *err)
+int vtabi_row_get_sql_value(struct vtabi_row *row, const struct base_column *column,
+                            struct base_sql_value *out, struct base_err *err)
 {
     struct base_slice value;
     bool present;
     out->kind = BASE_SQL_NULL;
-    int rc = vtabi_row_value(row, column, &value, &present, err);
+    int rc = vtabi_row_get_value(row, column, &value, &present, err);
     if (rc != BASE_OK || !present)
         return rc;
     if (BASE_LIKELY(base_value_to_sql_quick(column->type, value, out)))
@@ -381,7 +381,7 @@ int vtabi_row_sql(struct vtabi_row *row, const struct base_column *column,
     return rc;
 }
 
-int vtabi_row_key(struct vtabi_row *row, struct base_buf *out, struct base_err *err)
+int vtabi_row_put_key(struct vtabi_row *row, struct base_buf *out, struct base_err *err)
 {
     const struct base_table *table = row->binding->table;
     int rc = base_buf_put_slice(out, row->live.pkey);
@@ -399,12 +399,13 @@ int vtabi_row_key(struct vtabi_row *row, struct base_buf *out, struct base_err *
 
 /* The TTL is that of the row marker. A row that only UPDATE created has no marker, and uses the TTL
  * of its longest-lived cell. The write time is the latest among the marker and the live cells. */
-bool vtabi_row_times(struct vtabi_row *row, int64_t now_s, int64_t *ttl_s, int64_t *writetime_us)
+bool vtabi_row_get_ttl_writetime(struct vtabi_row *row, int64_t now_s, int64_t *ttl_s,
+                                 int64_t *writetime_us)
 {
     struct base_slice encoded = row->live.ckey.len ? row->live.row : row->live.static_row;
     struct base_row head;
     struct base_cell cell;
-    bool mortal = true;
+    bool has_expiry = true;
     int64_t expires_s = 0;
     int n = 0;
     *ttl_s = -1;
@@ -414,7 +415,7 @@ bool vtabi_row_times(struct vtabi_row *row, int64_t now_s, int64_t *ttl_s, int64
     *writetime_us = base_row_liveness_ts(&head);
     bool marker = *writetime_us > BASE_TS_UNKNOWN;
     if (marker) {
-        mortal = (head.flags & BASE_ROW_LIVENESS_TTL) != 0;
+        has_expiry = (head.flags & BASE_ROW_LIVENESS_TTL) != 0;
         expires_s = head.expires_s;
     }
     struct base_cells it = base_cells_begin(&head);
@@ -425,10 +426,10 @@ bool vtabi_row_times(struct vtabi_row *row, int64_t now_s, int64_t *ttl_s, int64
             *writetime_us = cell.ts;
         if (marker)
             continue;
-        mortal = mortal && (cell.flags & BASE_CELL_EXPIRING);
+        has_expiry = has_expiry && (cell.flags & BASE_CELL_EXPIRING);
         expires_s = cell.local_s > expires_s ? cell.local_s : expires_s;
     }
-    if (mortal && expires_s)
+    if (has_expiry && expires_s)
         *ttl_s = expires_s > now_s ? expires_s - now_s : 0;
     return n == 0;
 }

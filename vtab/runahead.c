@@ -28,24 +28,24 @@ enum {
     LOOKUPS_SIZE_MAX = 8 << 20,
 };
 
-void vtabi_lookup_of(const struct vtabi_request *request, struct vtabi_lookup *out)
+void vtabi_lookup_from_request(const struct vtabi_request *request, struct vtabi_lookup *out)
 {
     *out = (struct vtabi_lookup){0};
-    if (request->part_count != 1 || (!request->whole && request->range_count != 1))
+    if (request->part_count != 1 || (!request->whole_partitions && request->range_count != 1))
         return;
     out->pkey = base_slice(request->keys.data + request->parts[0].at, request->parts[0].pkey_len);
-    if (!request->whole)
+    if (!request->whole_partitions)
         out->range = request->ranges[0];
 }
 
 struct vtabi_lookup vtabi_lookup_at(const struct vtabi_lookups *lookups, size_t i)
 {
     BASE_ASSERT(i < lookups->count);
-    const struct vtabi_lookup_span *place = &lookups->places[i];
-    const uint8_t *at = lookups->bytes.data + place->at;
-    return (struct vtabi_lookup){{at, place->pkey_len},
-                                 {{at + place->pkey_len, place->lo_len},
-                                  {at + place->pkey_len + place->lo_len, place->hi_len}}};
+    const struct vtabi_lookup_span *span = &lookups->spans[i];
+    const uint8_t *at = lookups->bytes.data + span->at;
+    return (struct vtabi_lookup){
+        {at, span->pkey_len},
+        {{at + span->pkey_len, span->lo_len}, {at + span->pkey_len + span->lo_len, span->hi_len}}};
 }
 
 int vtabi_lookup_compare(const struct vtabi_lookup *a, const struct vtabi_lookup *b)
@@ -59,7 +59,7 @@ int vtabi_lookup_compare(const struct vtabi_lookup *a, const struct vtabi_lookup
 void vtabi_lookups_fini(struct vtabi_lookups *lookups)
 {
     base_buf_fini(&lookups->bytes);
-    free(lookups->places);
+    free(lookups->spans);
     *lookups = (struct vtabi_lookups){0};
 }
 
@@ -76,42 +76,41 @@ bool vtabi_runahead_is_target(struct vtabi_runahead *runahead, const struct vtab
 
 int vtabi_runahead_count_other(struct vtabi_runahead *runahead)
 {
-    return runahead->others-- ? SQLITE_OK : SQLITE_INTERRUPT;
+    return runahead->other_lookups_left-- ? SQLITE_OK : SQLITE_INTERRUPT;
 }
 
 int vtabi_runahead_record(struct vtabi_runahead *runahead, const struct vtabi_request *request)
 {
     struct vtabi_lookups *lookups = runahead->lookups;
     struct vtabi_lookup lookup;
-    void *places = lookups->places;
+    void *spans = lookups->spans;
     if (runahead->skip) {
         runahead->skip--;
         return SQLITE_OK;
     }
-    vtabi_lookup_of(request, &lookup);
-    int rc =
-        base_array_reserve(&places, &lookups->cap, lookups->count + 1, sizeof *lookups->places);
-    lookups->places = places;
+    vtabi_lookup_from_request(request, &lookup);
+    int rc = base_array_reserve(&spans, &lookups->cap, lookups->count + 1, sizeof *lookups->spans);
+    lookups->spans = spans;
     size_t at = lookups->bytes.len;
     const struct base_slice parts[] = {lookup.pkey, lookup.range.lo, lookup.range.hi};
     for (size_t i = 0; rc == BASE_OK && i < BASE_COUNT(parts); i++)
         rc = base_buf_put_slice(&lookups->bytes, parts[i]);
     if (rc == BASE_OK)
-        lookups->places[lookups->count++] = (struct vtabi_lookup_span){
+        lookups->spans[lookups->count++] = (struct vtabi_lookup_span){
             at, lookup.pkey.len, lookup.range.lo.len, lookup.range.hi.len};
     return rc == BASE_OK && lookups->count < runahead->wanted ? SQLITE_OK : SQLITE_INTERRUPT;
 }
 
 /* Returns true if extra calls of the function are harmless: it is deterministic, or built in and
- * not DIRECTONLY. `called` is the function as EXPLAIN prints it. */
-static bool is_repeatable(sqlite3 *db, const char *called)
+ * not DIRECTONLY. `function_text` is the function as EXPLAIN prints it. */
+static bool is_function_repeatable(sqlite3 *db, const char *function_text)
 {
     static const char text[] =
         "SELECT min((builtin AND NOT flags & %d) OR (flags & %d) <> 0) FROM pragma_function_list "
         "WHERE name = '%.*q'";
     sqlite3_stmt *query = NULL;
-    int len = (int)strcspn(called, "(");
-    char *sql = sqlite3_mprintf(text, SQLITE_DIRECTONLY, SQLITE_DETERMINISTIC, len, called);
+    int len = (int)strcspn(function_text, "(");
+    char *sql = sqlite3_mprintf(text, SQLITE_DIRECTONLY, SQLITE_DETERMINISTIC, len, function_text);
     bool repeatable = sql && sqlite3_prepare_v2(db, sql, -1, &query, NULL) == SQLITE_OK &&
                       sqlite3_step(query) == SQLITE_ROW && sqlite3_column_int(query, 0);
     sqlite3_finalize(query);
@@ -120,39 +119,39 @@ static bool is_repeatable(sqlite3 *db, const char *called)
 }
 
 /* Returns true if every function in the statement's bytecode is repeatable. */
-static bool may_repeat(sqlite3 *db, const char *sql)
+static bool is_statement_repeatable(sqlite3 *db, const char *sql)
 {
     sqlite3_stmt *program = NULL;
     char seen[64] = "";
     char *explain = sqlite3_mprintf("EXPLAIN %s", sql);
-    bool may = explain && sqlite3_prepare_v2(db, explain, -1, &program, NULL) == SQLITE_OK;
+    bool is_safe = explain && sqlite3_prepare_v2(db, explain, -1, &program, NULL) == SQLITE_OK;
     int rc = SQLITE_ROW;
-    while (may && (rc = sqlite3_step(program)) == SQLITE_ROW) {
+    while (is_safe && (rc = sqlite3_step(program)) == SQLITE_ROW) {
         const char *operation = (const char *)sqlite3_column_text(program, 1);
-        const char *called = (const char *)sqlite3_column_text(program, 5);
+        const char *function_text = (const char *)sqlite3_column_text(program, 5);
         bool calls = operation && (strstr(operation, "Func") || strncmp(operation, "Agg", 3) == 0);
-        if (!calls || !called || strcmp(called, seen) == 0)
+        if (!calls || !function_text || strcmp(function_text, seen) == 0)
             continue;
-        may = is_repeatable(db, called);
-        snprintf(seen, sizeof seen, "%s", called);
+        is_safe = is_function_repeatable(db, function_text);
+        snprintf(seen, sizeof seen, "%s", function_text);
     }
     sqlite3_finalize(program);
     sqlite3_free(explain);
-    return may && rc == SQLITE_DONE;
+    return is_safe && rc == SQLITE_DONE;
 }
 
 /* Runs one statement until it ends or enough lookups are recorded. Returns false if it is not safe
  * to repeat, cannot be prepared, or is not the caller because its first recorded lookup differs
- * from `now`. */
+ * from `current_lookup`. */
 static bool record_lookups(struct vtabi_runahead *runahead, const char *sql,
-                           const struct vtabi_lookup *now, bool *ended)
+                           const struct vtabi_lookup *current_lookup, bool *ended)
 {
     struct vtabi_host *host = runahead->table->host;
     struct vtabi_lookups *lookups = runahead->lookups;
     int rc = SQLITE_ROW;
     lookups->count = 0;
     base_buf_reset(&lookups->bytes);
-    if (!may_repeat(host->db, sql) ||
+    if (!is_statement_repeatable(host->db, sql) ||
         sqlite3_prepare_v2(host->db, sql, -1, &runahead->statement, NULL) != SQLITE_OK)
         return false;
     host->runahead = runahead;
@@ -164,7 +163,7 @@ static bool record_lookups(struct vtabi_runahead *runahead, const char *sql,
     if (lookups->count == 0)
         return false;
     const struct vtabi_lookup first = vtabi_lookup_at(lookups, 0);
-    return vtabi_lookup_compare(&first, now) == 0;
+    return vtabi_lookup_compare(&first, current_lookup) == 0;
 }
 
 /* Returns true if the statement is running, read-only and not an EXPLAIN. */
@@ -182,7 +181,7 @@ static uint64_t count_scan_steps(sqlite3_stmt *statement)
 }
 
 bool vtabi_run_ahead(const struct vtabi_table *table, int idx_num, const char *idx_str,
-                     uint64_t skip, const struct vtabi_lookup *now, size_t wanted,
+                     uint64_t skip, const struct vtabi_lookup *current_lookup, size_t wanted,
                      uint64_t steps_max, struct vtabi_lookups *out, bool *ended, bool *too_early)
 {
     struct vtabi_host *host = table->host;
@@ -215,8 +214,9 @@ bool vtabi_run_ahead(const struct vtabi_table *table, int idx_num, const char *i
             runahead.seen = 0;
             runahead.ordinal = i;
             runahead.skip = skip;
-            runahead.others = skip + wanted;
-            found = record_lookups(&runahead, bound ? bound : sqlite3_sql(next), now, ended);
+            runahead.other_lookups_left = skip + wanted;
+            found =
+                record_lookups(&runahead, bound ? bound : sqlite3_sql(next), current_lookup, ended);
             if (runahead.seen <= i)
                 break;
         }

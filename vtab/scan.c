@@ -25,7 +25,7 @@ enum {
 #define DECLARATION                                                                                \
     "CREATE TABLE x(\"row\" TEXT, done REAL, source HIDDEN, selected HIDDEN, condition HIDDEN, "   \
     "jobs HIDDEN, rows_per_second HIDDEN, bytes_per_second HIDDEN)"
-#define JOBS 4
+#define DEFAULT_JOBS 4
 
 struct scan_table {
     sqlite3_vtab base; /* must be first */
@@ -34,10 +34,10 @@ struct scan_table {
 struct scan_cursor {
     sqlite3_vtab_cursor base; /* must be first */
     struct node_scan *scan;
-    struct base_slice row;         /* the current row as JSON; empty at the end */
-    double done;                   /* the value of COLUMN_DONE */
-    sqlite3_int64 number;          /* the current row's rowid */
-    sqlite3_value *given[COLUMNS]; /* copies of the arguments, for xColumn */
+    struct base_slice row;             /* the current row as JSON; empty at the end */
+    double done;                       /* the value of COLUMN_DONE */
+    sqlite3_int64 number;              /* the current row's rowid */
+    sqlite3_value *arguments[COLUMNS]; /* copies of the arguments, for xColumn */
 };
 
 static void scan_release(void *host)
@@ -103,7 +103,7 @@ static int scan_open(sqlite3_vtab *vtab, sqlite3_vtab_cursor **out)
     struct base_err err = {0};
     const int rc = vtabi_check_caller(((struct scan_table *)vtab)->host->db, "ringlet_scan", &err);
     if (rc != BASE_OK)
-        return vtabi_fail(vtab, rc, &err);
+        return vtabi_report_status(vtab, rc, &err);
     struct scan_cursor *c = sqlite3_malloc64(sizeof *c);
     if (!c)
         return SQLITE_NOMEM;
@@ -116,7 +116,7 @@ static void scan_reset(struct scan_cursor *c)
 {
     node_scan_free(c->scan);
     for (int i = 0; i < COLUMNS; i++)
-        sqlite3_value_free(c->given[i]);
+        sqlite3_value_free(c->arguments[i]);
     *c = (struct scan_cursor){.base = c->base};
 }
 
@@ -127,10 +127,10 @@ static int scan_close(sqlite3_vtab_cursor *cursor)
     return SQLITE_OK;
 }
 
-static struct base_slice text_of(sqlite3_value *value, const char *otherwise)
+static struct base_slice text_of(sqlite3_value *value, const char *fallback)
 {
     const unsigned char *text = value ? sqlite3_value_text(value) : NULL;
-    return text ? base_slice(text, (size_t)sqlite3_value_bytes(value)) : base_slice_str(otherwise);
+    return text ? base_slice(text, (size_t)sqlite3_value_bytes(value)) : base_slice_str(fallback);
 }
 
 /* Reads a limit. An absent or NULL value yields 0, which means that no limit is specified. Returns
@@ -145,25 +145,25 @@ static int read_limit(sqlite3_value *value, const char *name, uint64_t *out, str
 }
 
 /* Opens the scan with the cursor's arguments and fetches its first row. */
-static int start(struct scan_cursor *c, struct base_err *err)
+static int start_scan(struct scan_cursor *c, struct base_err *err)
 {
     struct vtabi_host *host = ((struct scan_table *)c->base.pVtab)->host;
-    struct node_scan_options options = {.table = text_of(c->given[COLUMN_TABLE], ""),
-                                        .selected = text_of(c->given[COLUMN_SELECTED], "*"),
-                                        .condition = text_of(c->given[COLUMN_CONDITION], ""),
+    struct node_scan_options options = {.table = text_of(c->arguments[COLUMN_TABLE], ""),
+                                        .selected = text_of(c->arguments[COLUMN_SELECTED], "*"),
+                                        .condition = text_of(c->arguments[COLUMN_CONDITION], ""),
                                         .consistency = host->consistency};
     struct vtabi_link *link;
     uint64_t jobs = 0;
-    int rc = read_limit(c->given[COLUMN_JOBS], "jobs", &jobs, err);
+    int rc = read_limit(c->arguments[COLUMN_JOBS], "jobs", &jobs, err);
     if (rc == BASE_OK)
-        rc = read_limit(c->given[COLUMN_ROWS_PER_SECOND], "rows_per_second",
+        rc = read_limit(c->arguments[COLUMN_ROWS_PER_SECOND], "rows_per_second",
                         &options.rows_per_second, err);
     if (rc == BASE_OK)
-        rc = read_limit(c->given[COLUMN_BYTES_PER_SECOND], "bytes_per_second",
+        rc = read_limit(c->arguments[COLUMN_BYTES_PER_SECOND], "bytes_per_second",
                         &options.bytes_per_second, err);
-    options.jobs = jobs == 0 ? JOBS : jobs < UINT32_MAX ? (unsigned)jobs : UINT32_MAX;
+    options.jobs = jobs == 0 ? DEFAULT_JOBS : jobs < UINT32_MAX ? (unsigned)jobs : UINT32_MAX;
     if (rc == BASE_OK)
-        rc = vtabi_host_default(host, true, &link, err);
+        rc = vtabi_host_open_default_link(host, true, &link, err);
     if (rc == BASE_OK)
         rc = node_scan_open(link->session, &options, &c->scan, err);
     return rc == BASE_OK ? node_scan_next(c->scan, &c->row, &c->done, err) : rc;
@@ -182,11 +182,11 @@ static int scan_filter(sqlite3_vtab_cursor *cursor, int idx_num, const char *idx
     for (int column = COLUMN_TABLE, i = 0; column < COLUMNS && i < argc; column++) {
         if (!(idx_num >> column & 1))
             continue;
-        c->given[column] = sqlite3_value_dup(argv[i++]);
-        if (!c->given[column])
+        c->arguments[column] = sqlite3_value_dup(argv[i++]);
+        if (!c->arguments[column])
             return SQLITE_NOMEM;
     }
-    return vtabi_fail(cursor->pVtab, start(c, &err), &err);
+    return vtabi_report_status(cursor->pVtab, start_scan(c, &err), &err);
 }
 
 static int scan_next(sqlite3_vtab_cursor *cursor)
@@ -194,7 +194,8 @@ static int scan_next(sqlite3_vtab_cursor *cursor)
     struct scan_cursor *c = (struct scan_cursor *)cursor;
     struct base_err err = {0};
     c->number++;
-    return vtabi_fail(cursor->pVtab, node_scan_next(c->scan, &c->row, &c->done, &err), &err);
+    return vtabi_report_status(cursor->pVtab, node_scan_next(c->scan, &c->row, &c->done, &err),
+                               &err);
 }
 
 static int scan_eof(sqlite3_vtab_cursor *cursor)
@@ -206,12 +207,11 @@ static int scan_column(sqlite3_vtab_cursor *cursor, sqlite3_context *context, in
 {
     struct scan_cursor *c = (struct scan_cursor *)cursor;
     if (column == COLUMN_ROW)
-        vtabi_value_result(context,
-                           &(struct base_sql_value){.kind = BASE_SQL_JSON, .bytes = c->row});
+        vtabi_set_result(context, &(struct base_sql_value){.kind = BASE_SQL_JSON, .bytes = c->row});
     else if (column == COLUMN_DONE)
         sqlite3_result_double(context, c->done);
-    else if (c->given[column])
-        sqlite3_result_value(context, c->given[column]);
+    else if (c->arguments[column])
+        sqlite3_result_value(context, c->arguments[column]);
     return SQLITE_OK;
 }
 

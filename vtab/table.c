@@ -63,10 +63,10 @@ static struct vtabi_binding *binding_alloc(int declared, const struct base_table
     b->columns = (const struct base_column **)(b + 1);
     b->partition = (int *)(b->columns + n);
     b->clustering = b->partition + schema->partition_key_count;
-    b->by_id = b->clustering + schema->clustering_count;
-    b->cells = b->by_id + ids;
+    b->declared_by_id = b->clustering + schema->clustering_count;
+    b->cells = b->declared_by_id + ids;
     for (size_t i = 0; i < ids; i++)
-        b->by_id[i] = -1;
+        b->declared_by_id[i] = -1;
     return b;
 }
 
@@ -85,10 +85,12 @@ static void binding_add_cell(struct vtabi_binding *b, int first, int column)
 
 /* Returns STALE if the column was declared to SQLite with another type or collation than its CQL
  * type needs. */
-static int check_declaration(const struct vtabi_table *table, const struct vtabi_declared *declared,
+static int check_declaration(const struct vtabi_table *table,
+                             const struct vtabi_declared_column *declared,
                              const struct base_column *column, struct base_err *err)
 {
-    const char *sql_type = vtabi_sql_type(column->type), *collation = vtabi_collation(column->type);
+    const char *sql_type = vtabi_sql_type(column->type),
+               *collation = vtabi_collation_name(column->type);
     if (strcmp(declared->sql_type, sql_type) == 0 && strcmp(declared->collation, collation) == 0)
         return BASE_OK;
     return base_err_set(err, BASE_E_STALE,
@@ -109,7 +111,7 @@ static uint64_t compute_key_layout(const struct vtabi_binding *b)
     uint64_t hash = 0;
     for (size_t i = 0; i < partition_count + clustering_count; i++) {
         const struct base_column *column = &b->table->columns[i];
-        const uint64_t parts[] = {hash, (uint64_t)b->by_id[column->id], column->type->kind,
+        const uint64_t parts[] = {hash, (uint64_t)b->declared_by_id[column->id], column->type->kind,
                                   column->descending};
         hash = base_checksum(parts, sizeof parts);
     }
@@ -124,7 +126,7 @@ static int binding_fill(struct vtabi_binding *b, const struct vtabi_table *table
     size_t keys = 0;
     for (int i = 0; i < table->column_count; i++) {
         const struct base_column *c = base_table_column(b->table, table->columns[i]);
-        int column = i + table->column_first;
+        int column = i + table->first_user_column;
         b->columns[i] = c;
         if (!c)
             continue;
@@ -132,7 +134,7 @@ static int binding_fill(struct vtabi_binding *b, const struct vtabi_table *table
         if (rc != BASE_OK)
             return rc;
         BASE_ASSERT(c->id < b->id_count);
-        b->by_id[c->id] = column;
+        b->declared_by_id[c->id] = column;
         b->has_static |= c->kind == BASE_COLUMN_STATIC;
         switch (c->kind) {
         case BASE_COLUMN_PARTITION_KEY:
@@ -145,7 +147,7 @@ static int binding_fill(struct vtabi_binding *b, const struct vtabi_table *table
             break;
         case BASE_COLUMN_STATIC:
         case BASE_COLUMN_REGULAR:
-            binding_add_cell(b, table->column_first, column);
+            binding_add_cell(b, table->first_user_column, column);
             break;
         }
     }
@@ -157,7 +159,7 @@ static int binding_fill(struct vtabi_binding *b, const struct vtabi_table *table
     return BASE_OK;
 }
 
-static int not_found(const struct vtabi_table *table, struct base_err *err)
+static int fail_table_not_found(const struct vtabi_table *table, struct base_err *err)
 {
     return base_err_set(err, BASE_E_NOTFOUND, "table %.*s.%.*s does not exist in %s",
                         BASE_SLICE_ARG(table->keyspace), BASE_SLICE_ARG(table->cql_name),
@@ -179,7 +181,7 @@ static int look_up_table(const struct vtabi_table *table, struct base_schema **s
     base_schema_release(*schema);
     *schema = node_schema(table->link->node);
     *found = base_schema_table(*schema, table->keyspace, table->cql_name);
-    return *found ? BASE_OK : not_found(table, err);
+    return *found ? BASE_OK : fail_table_not_found(table, err);
 }
 
 /* Finds the table's link again and checks access to it: ringlet_open or ringlet_connect may have
@@ -190,7 +192,7 @@ static int resolve_link(struct vtabi_table *table, struct base_err *err)
 {
     struct vtabi_link *link;
     int trusted = 0;
-    int rc = vtabi_host_link(table->host, table->schema, table->node_dir, &link, err);
+    int rc = vtabi_host_resolve_link(table->host, table->schema, table->node_spec, &link, err);
     if (rc == BASE_OK)
         rc = vtabi_check_access(table, link, err);
     if (rc != BASE_OK)
@@ -288,20 +290,20 @@ int vtabi_table_bind_for_plan(struct vtabi_table *table, struct base_err *err)
 
 struct base_slice vtabi_column_name(const struct vtabi_table *table, int column)
 {
-    int index = column - table->column_first;
+    int index = column - table->first_user_column;
     BASE_ASSERT(index >= 0 && index < table->column_count);
     return table->columns[index];
 }
 
 /* Create and connect. */
 
-static void writer_each(struct vtabi_writer *writer, void (*what)(struct base_buf *buf))
+static void writer_for_each_buffer(struct vtabi_writer *writer, void (*apply)(struct base_buf *buf))
 {
     struct base_buf *bufs[] = {&writer->value,     &writer->pk,         &writer->pkey,
                                &writer->ckey,      &writer->originals,  &writer->row,
                                &writer->condition, &writer->static_row, &writer->mutation};
     for (size_t i = 0; i < BASE_COUNT(bufs); i++)
-        what(bufs[i]);
+        apply(bufs[i]);
 }
 
 static void writer_buf_init(struct base_buf *buf)
@@ -311,7 +313,7 @@ static void writer_buf_init(struct base_buf *buf)
 
 static void writer_init(struct vtabi_writer *writer)
 {
-    writer_each(writer, writer_buf_init);
+    writer_for_each_buffer(writer, writer_buf_init);
     base_buf_init_shared(&writer->mutation, VTABI_BUF_MAX);
 }
 
@@ -327,7 +329,7 @@ static void table_free(struct vtabi_table *table)
     vtabi_key_set_clear(&table->replaced_keys);
     vtabi_key_set_clear(&table->static_increments);
     vtabi_binding_release(table->binding);
-    writer_each(&table->writer, base_buf_fini);
+    writer_for_each_buffer(&table->writer, base_buf_fini);
     base_arena_fini(&table->arena);
     sqlite3_free(table->schema);
     sqlite3_free(table->name);
@@ -379,8 +381,8 @@ static int connect_to_node(struct vtabi_table *table, const struct vtabi_shadow 
 }
 
 /* Returns the columns in the node's schema, ordered by id and allocated in the table's arena. */
-static int columns_of_node(struct vtabi_table *table, struct vtabi_declared **out, int *count,
-                           struct base_err *err)
+static int get_schema_columns(struct vtabi_table *table, struct vtabi_declared_column **out,
+                              int *count, struct base_err *err)
 {
     struct base_schema *schema;
     const struct base_table *found;
@@ -393,9 +395,9 @@ static int columns_of_node(struct vtabi_table *table, struct vtabi_declared **ou
         const struct base_column *column = base_table_column_by_id(found, id);
         if (!column)
             continue;
-        struct vtabi_declared *declared = &(*out)[(*count)++];
+        struct vtabi_declared_column *declared = &(*out)[(*count)++];
         declared->sql_type = vtabi_sql_type(column->type);
-        declared->collation = vtabi_collation(column->type);
+        declared->collation = vtabi_collation_name(column->type);
         rc = base_arena_copy(&table->arena, column->name, &declared->name);
     }
     base_schema_release(schema);
@@ -404,8 +406,8 @@ static int columns_of_node(struct vtabi_table *table, struct vtabi_declared **ou
 
 /* Moves the recorded columns to the front, in their recorded order. The order of ids is not stable:
  * Apache Cassandra lists columns by name. */
-static void order_as_recorded(const struct vtabi_shadow *recorded, struct vtabi_declared *columns,
-                              int count)
+static void order_as_recorded(const struct vtabi_shadow *recorded,
+                              struct vtabi_declared_column *columns, int count)
 {
     int at = 0;
     for (int i = 0; i < recorded->count; i++) {
@@ -414,14 +416,15 @@ static void order_as_recorded(const struct vtabi_shadow *recorded, struct vtabi_
             from++;
         if (from == count)
             continue; /* the column has been dropped */
-        struct vtabi_declared column = columns[from];
+        struct vtabi_declared_column column = columns[from];
         memmove(&columns[at + 1], &columns[at], (size_t)(from - at) * sizeof column);
         columns[at++] = column;
     }
 }
 
 /* Stores the declared columns and their names in the table. */
-static int keep_names(struct vtabi_table *table, const struct vtabi_declared *columns, int count)
+static int store_declared_columns(struct vtabi_table *table,
+                                  const struct vtabi_declared_column *columns, int count)
 {
     table->columns =
         base_arena_alloc(&table->arena, ((size_t)count + 1) * sizeof table->columns[0]);
@@ -434,26 +437,27 @@ static int keep_names(struct vtabi_table *table, const struct vtabi_declared *co
 }
 
 /* Appends a "did you mean" suggestion to the error, if there is one. */
-static void suggest(const struct vtabi_table *table, const struct vtabi_definition *definition,
-                    struct base_err *err)
+static void append_spelling_suggestion(const struct vtabi_table *table,
+                                       const struct vtabi_definition *definition,
+                                       struct base_err *err)
 {
     struct base_schema *schema =
         table->link && table->link->node ? node_schema(table->link->node) : NULL;
-    vtabi_define_suggest(definition, schema, err);
+    vtabi_definition_suggest_spelling(definition, schema, err);
     base_schema_release(schema);
 }
 
 /* Sets the link of a table that is being created or connected, unless it has no access to it. */
-static int find_first_link(struct vtabi_table *table, bool create, struct base_err *err)
+static int resolve_initial_link(struct vtabi_table *table, bool create, struct base_err *err)
 {
     struct vtabi_link *link;
-    int rc = vtabi_host_link(table->host, table->schema, table->node_dir, &link, err);
+    int rc = vtabi_host_resolve_link(table->host, table->schema, table->node_spec, &link, err);
     if (rc != BASE_OK)
         return rc;
-    if (create && table->node_dir.len && link->origin < VTABI_ORIGIN_CREATE)
+    if (create && table->node_spec.len && link->origin < VTABI_ORIGIN_CREATE)
         link->origin = VTABI_ORIGIN_CREATE;
     const enum vtabi_access access = vtabi_get_access(link, table->schema);
-    if (access == VTABI_ACCESS_NONE || (access == VTABI_ACCESS_DIRECT && !table->node_dir.len))
+    if (access == VTABI_ACCESS_NONE || (access == VTABI_ACCESS_DIRECT && !table->node_spec.len))
         return vtabi_refuse_access(link, err);
     table->link = link;
     table->may_use_link = access == VTABI_ACCESS_FULL;
@@ -464,28 +468,28 @@ static int find_first_link(struct vtabi_table *table, bool create, struct base_e
 /* Returns the columns to declare: the node's if it is available, otherwise, for xConnect, those
  * that the definition or the shadow table records. */
 static int find_columns(struct vtabi_table *table, const struct vtabi_definition *definition,
-                        bool create, struct vtabi_declared **columns, int *count,
+                        bool create, struct vtabi_declared_column **columns, int *count,
                         struct base_err *err)
 {
     struct vtabi_shadow recorded = {0};
     int rc = BASE_OK;
     if (!definition->attach)
-        rc = vtabi_define_columns(&table->arena, definition->columns, &recorded.columns,
-                                  &recorded.count, err);
+        rc = vtabi_definition_parse_columns(&table->arena, definition->columns, &recorded.columns,
+                                            &recorded.count, err);
     else if (!create)
         rc = vtabi_shadow_read(table, &recorded, err);
     if (rc != BASE_OK)
         return rc;
-    rc = find_first_link(table, create, err);
+    rc = resolve_initial_link(table, create, err);
     if (rc == BASE_OK)
         rc = create ? create_in_node(table, definition, err)
                     : connect_to_node(table, &recorded, err);
     if (rc == BASE_OK)
-        rc = columns_of_node(table, columns, count, err);
+        rc = get_schema_columns(table, columns, count, err);
     if (rc == BASE_OK) {
         order_as_recorded(&recorded, *columns, *count);
     } else if (create) {
-        suggest(table, definition, err);
+        append_spelling_suggestion(table, definition, err);
     } else if (recorded.count) {
         *columns = recorded.columns;
         *count = recorded.count;
@@ -499,8 +503,8 @@ static int find_columns(struct vtabi_table *table, const struct vtabi_definition
 static bool is_self_contained(const struct vtabi_table *table)
 {
     const char *file = sqlite3_db_filename(table->host->db, table->schema);
-    return table->link && table->link->node && !table->node_dir.len && !table->host->default_link &&
-           ((file && file[0]) || strcmp(table->schema, "main") == 0);
+    return table->link && table->link->node && !table->node_spec.len &&
+           !table->host->default_link && ((file && file[0]) || strcmp(table->schema, "main") == 0);
 }
 
 /* Does the work of xCreate, if `create` is set, or of xConnect: parses the definition, finds the
@@ -509,22 +513,22 @@ static int table_setup(struct vtabi_table *table, int argc, const char *const *a
                        struct base_err *err)
 {
     struct vtabi_definition definition;
-    struct vtabi_declared *columns = NULL;
+    struct vtabi_declared_column *columns = NULL;
     int count = 0;
-    int rc = vtabi_define_parse(&table->arena, argc, argv, &definition, err);
+    int rc = vtabi_definition_parse(&table->arena, argc, argv, &definition, err);
     if (rc != BASE_OK)
         return rc;
     table->keyspace = definition.keyspace;
     table->cql_name = definition.table;
-    table->node_dir = definition.node_dir;
-    table->renames = definition.names_table;
+    table->node_spec = definition.node_spec;
+    table->is_renamable = definition.names_table;
     table->attached = definition.attach;
-    table->long_names = definition.long_names;
+    table->long_names_only = definition.long_names_only;
     rc = find_columns(table, &definition, create, &columns, &count, err);
     if (rc == BASE_OK)
-        rc = keep_names(table, columns, count);
+        rc = store_declared_columns(table, columns, count);
     if (rc == BASE_OK)
-        rc = vtabi_declare(table, columns, count, err);
+        rc = vtabi_declare_table(table, columns, count, err);
     if (rc == BASE_OK && create)
         rc = vtabi_shadow_create(table, columns, count, err);
     if (rc == BASE_OK && create)
@@ -542,7 +546,7 @@ static int create_or_connect(sqlite3 *db, void *aux, int argc, const char *const
         return SQLITE_NOMEM;
     int rc = table_setup(table, argc, argv, create, &err);
     if (rc != BASE_OK) {
-        *message = sqlite3_mprintf("%s", err.text[0] ? err.text : base_err_words(rc));
+        *message = sqlite3_mprintf("%s", err.text[0] ? err.text : base_err_describe(rc));
         table_free(table);
         return vtabi_sqlite_code(rc);
     }
@@ -600,7 +604,7 @@ static int module_rename(sqlite3_vtab *vtab, const char *name)
 {
     struct vtabi_table *table = (struct vtabi_table *)vtab;
     struct base_err err = {0};
-    if (!table->renames) {
+    if (!table->is_renamable) {
         base_err_set(&err, BASE_E_INVALID,
                      "%s is named after %.*s.%.*s: to use another name, create it with "
                      "table='%.*s' or attach "
@@ -608,7 +612,7 @@ static int module_rename(sqlite3_vtab *vtab, const char *name)
                      table->name, BASE_SLICE_ARG(table->keyspace), BASE_SLICE_ARG(table->cql_name),
                      BASE_SLICE_ARG(table->cql_name), BASE_SLICE_ARG(table->keyspace),
                      BASE_SLICE_ARG(table->cql_name));
-        return vtabi_fail(vtab, BASE_E_INVALID, &err);
+        return vtabi_report_status(vtab, BASE_E_INVALID, &err);
     }
     char *copy = sqlite3_mprintf("%s", name);
     if (!copy)
@@ -616,7 +620,7 @@ static int module_rename(sqlite3_vtab *vtab, const char *name)
     int rc = vtabi_shadow_rename(table, name, &err);
     if (rc != BASE_OK) {
         sqlite3_free(copy);
-        return vtabi_fail(vtab, rc, &err);
+        return vtabi_report_status(vtab, rc, &err);
     }
     sqlite3_free(table->name);
     table->name = copy;
@@ -635,7 +639,7 @@ static int check_write(struct vtabi_table *table)
     if (rc == BASE_OK)
         rc = node_enable_writes(table->link->node, &err);
     table->may_write = rc == BASE_OK;
-    return vtabi_fail(&table->base, rc, &err);
+    return vtabi_report_status(&table->base, rc, &err);
 }
 
 static int module_begin(sqlite3_vtab *vtab)

@@ -28,12 +28,12 @@ static void discard_reads(struct vtabi_link *link)
 {
     if (link->session && !node_is_forked(link->node))
         node_txn_discard_reads(link->session);
-    link->recorded = NODE_READS_SEPARATE;
+    link->recorded_scope = NODE_READS_SEPARATE;
 }
 
 void vtabi_txn_end_statement(struct vtabi_link *link)
 {
-    if (link->recorded == NODE_READS_STATEMENT && !link->joined_count)
+    if (link->recorded_scope == NODE_READS_STATEMENT && !link->joined_count)
         discard_reads(link);
 }
 
@@ -41,7 +41,7 @@ void vtabi_txn_end_statement(struct vtabi_link *link)
 static void discard_ended_reads(struct vtabi_host *host)
 {
     if (!host->marker.is_set ||
-        (!sqlite3_get_autocommit(host->db) && !vtabi_marker_has_ended(&host->marker, host->db)))
+        (!sqlite3_get_autocommit(host->db) && !vtabi_txn_marker_has_ended(&host->marker, host->db)))
         return;
     host->marker.is_set = false;
     for (struct vtabi_link *link = host->links; link; link = link->next)
@@ -52,7 +52,7 @@ static void discard_ended_reads(struct vtabi_host *host)
 bool vtabi_txn_has_reads(struct vtabi_link *link)
 {
     discard_ended_reads(link->host);
-    return link->recorded >= NODE_READS_TRANSACTION;
+    return link->recorded_scope >= NODE_READS_TRANSACTION;
 }
 
 /* Returns INVALID if the transaction would span two stores while it uses transactional tables,
@@ -63,9 +63,9 @@ static int check_single_store(const struct vtabi_link *link, bool is_transaction
                               struct base_err *err)
 {
     for (const struct vtabi_link *other = link->host->links; other; other = other->next) {
-        const bool is_used = other->joined_count || other->recorded >= NODE_READS_TRANSACTION;
+        const bool is_used = other->joined_count || other->recorded_scope >= NODE_READS_TRANSACTION;
         if (other != link &&
-            (is_transactional ? is_used : other->recorded == NODE_READS_TRANSACTION))
+            (is_transactional ? is_used : other->recorded_scope == NODE_READS_TRANSACTION))
             return base_err_set(err, BASE_E_INVALID,
                                 "a transaction that uses transactional tables cannot span both %s "
                                 "and %s: split it, or if they are the same cluster, spell its "
@@ -127,18 +127,18 @@ void vtabi_txn_leave(struct vtabi_table *table)
         link->synced_count--;
     if (--link->joined_count == 0 && link->session && !node_is_forked(link->node)) {
         node_txn_end(link->session);
-        link->recorded = NODE_READS_SEPARATE;
+        link->recorded_scope = NODE_READS_SEPARATE;
     }
 }
 
 /* Joins the link to SQLite's transaction with a write that changes nothing. This locks the main
  * database and resets changes(), so it is the last resort. */
-static int enlist(struct vtabi_link *link, struct base_err *err)
+static int enlist_link(struct vtabi_link *link, struct base_err *err)
 {
     const unsigned joined_before = link->joined_count;
-    link->host->enlisting = link;
+    link->host->enlisting_link = link;
     int rc = vtabi_exec(link->host->db, err, "INSERT INTO main.ringlet_enlist SELECT 0 WHERE 0");
-    link->host->enlisting = NULL;
+    link->host->enlisting_link = NULL;
     if (rc == BASE_OK && link->joined_count == joined_before)
         rc = base_err_set(
             err, BASE_E_EXISTS,
@@ -154,7 +154,7 @@ int vtabi_txn_prepare_access(void *arg, bool writes, struct base_err *err)
     discard_ended_reads(host);
     if (autocommit && !link->joined_count) {
         const bool is_lookup = link->is_looking_up_rows;
-        link->recorded = is_lookup ? NODE_READS_STATEMENT : link->recorded;
+        link->recorded_scope = is_lookup ? NODE_READS_STATEMENT : link->recorded_scope;
         node_txn_set_read_scope(link->session,
                                 is_lookup ? NODE_READS_STATEMENT : NODE_READS_SEPARATE);
         return BASE_OK;
@@ -162,16 +162,16 @@ int vtabi_txn_prepare_access(void *arg, bool writes, struct base_err *err)
     vtabi_txn_end_statement(link);
     int rc = check_single_store(link, true, err);
     if (rc == BASE_OK && !link->joined_count && writes)
-        rc = enlist(link, err); /* a write by ringlet_cql must wait for COMMIT */
+        rc = enlist_link(link, err); /* a write by ringlet_cql must wait for COMMIT */
     if (rc != BASE_OK)
         return rc;
-    if (!link->joined_count && vtabi_marker_is_ambiguous(host->db))
-        (void)!enlist(link, NULL); /* if this fails, the marker is not exact */
+    if (!link->joined_count && vtabi_txn_marker_is_ambiguous(host->db))
+        (void)!enlist_link(link, NULL); /* if this fails, the marker is not exact */
     if (!link->joined_count)
-        vtabi_marker_set(&host->marker, host->db);
-    link->recorded = link->joined_count || host->marker.is_exact ? NODE_READS_TRANSACTION
-                                                                 : NODE_READS_UNKNOWN_START;
-    node_txn_set_read_scope(link->session, autocommit ? NODE_READS_SEPARATE : link->recorded);
+        vtabi_txn_marker_set(&host->marker, host->db);
+    link->recorded_scope = link->joined_count || host->marker.is_exact ? NODE_READS_TRANSACTION
+                                                                       : NODE_READS_UNKNOWN_START;
+    node_txn_set_read_scope(link->session, autocommit ? NODE_READS_SEPARATE : link->recorded_scope);
     return BASE_OK;
 }
 
@@ -190,7 +190,7 @@ int vtabi_txn_prepare_drop(const struct vtabi_table *table, struct base_err *err
     if (!table->joined || link->joined_count > 1 ||
         !(link->has_cql_write || vtabi_txn_has_reads(link)))
         return BASE_OK;
-    return enlist(link, err);
+    return enlist_link(link, err);
 }
 
 int vtabi_txn_begin(sqlite3_vtab *vtab)
@@ -200,7 +200,7 @@ int vtabi_txn_begin(sqlite3_vtab *vtab)
     int rc = vtabi_table_bind(table, &err);
     if (rc == BASE_OK)
         rc = vtabi_txn_join(table, &err);
-    return vtabi_fail(vtab, rc, &err);
+    return vtabi_report_status(vtab, rc, &err);
 }
 
 int vtabi_txn_begin_created(sqlite3_vtab *vtab)
@@ -210,11 +210,11 @@ int vtabi_txn_begin_created(sqlite3_vtab *vtab)
     if (sqlite3_get_autocommit(table->host->db))
         return SQLITE_OK;
     /* INSERT ... SELECT opens a statement savepoint, which is announced to the table (fact 3). */
-    return vtabi_fail(vtab,
-                      vtabi_exec(table->host->db, &err,
-                                 "INSERT INTO \"%w\".\"%w\"(\"%.*w\") SELECT NULL WHERE 0",
-                                 table->schema, table->name, BASE_SLICE_ARG(table->columns[0])),
-                      &err);
+    return vtabi_report_status(
+        vtab,
+        vtabi_exec(table->host->db, &err, "INSERT INTO \"%w\".\"%w\"(\"%.*w\") SELECT NULL WHERE 0",
+                   table->schema, table->name, BASE_SLICE_ARG(table->columns[0])),
+        &err);
 }
 
 int vtabi_txn_sync(sqlite3_vtab *vtab)
@@ -232,10 +232,10 @@ int vtabi_txn_sync(sqlite3_vtab *vtab)
     if (++link->synced_count < link->joined_count)
         return SQLITE_OK;
     if (node_is_forked(link->node))
-        return vtabi_fail(
+        return vtabi_report_status(
             vtab, base_err_set(&err, BASE_E_CLOSED, "this connection was opened before fork()"),
             &err);
-    return vtabi_fail(vtab, node_txn_apply(link->session, &err), &err);
+    return vtabi_report_status(vtab, node_txn_apply(link->session, &err), &err);
 }
 
 int vtabi_txn_commit(sqlite3_vtab *vtab)
@@ -268,7 +268,7 @@ int vtabi_txn_savepoint(sqlite3_vtab *vtab, int level)
     int rc = node_txn_savepoint(link->session, level, &err);
     if (rc == BASE_OK)
         link->savepoint_count = level + 1;
-    return vtabi_fail(vtab, rc, &err);
+    return vtabi_report_status(vtab, rc, &err);
 }
 
 int vtabi_txn_release(sqlite3_vtab *vtab, int level)
@@ -328,11 +328,11 @@ static int enlist_begin(sqlite3_vtab *vtab)
 {
     struct vtabi_table *table = (struct vtabi_table *)vtab;
     struct base_err err = {0};
-    table->link = table->host->enlisting;
+    table->link = table->host->enlisting_link;
     int rc = table->link
                  ? vtabi_txn_join(table, &err)
                  : base_err_set(&err, BASE_E_INVALID, "ringlet_enlist is for internal use only");
-    return vtabi_fail(vtab, rc, &err);
+    return vtabi_report_status(vtab, rc, &err);
 }
 
 static int enlist_best_index(sqlite3_vtab *vtab, sqlite3_index_info *info)
@@ -341,7 +341,7 @@ static int enlist_best_index(sqlite3_vtab *vtab, sqlite3_index_info *info)
     return SQLITE_OK;
 }
 
-/* The statement in enlist() neither reads nor changes a row, and no other is supported. */
+/* The statement in enlist_link() neither reads nor changes a row, and no other is supported. */
 static int enlist_open(sqlite3_vtab *vtab, sqlite3_vtab_cursor **out)
 {
     (void)vtab, (void)out;
@@ -354,7 +354,7 @@ static int enlist_update(sqlite3_vtab *vtab, int argc, sqlite3_value **argv, sql
     return SQLITE_MISUSE;
 }
 
-int vtabi_txn_register(struct vtabi_host *host)
+int vtabi_txn_register_enlist_table(struct vtabi_host *host)
 {
     static const sqlite3_module module = {
         .iVersion = 2,

@@ -37,7 +37,7 @@ static int fail_column(const struct vtabi_write *w, int column, const char *text
  * Returns `rc`. */
 static int fail_constraint(struct vtabi_write *w, int rc)
 {
-    w->sqlite = SQLITE_CONSTRAINT;
+    w->sqlite_rc = SQLITE_CONSTRAINT;
     return rc;
 }
 
@@ -45,7 +45,7 @@ static int fail_constraint(struct vtabi_write *w, int rc)
 
 /* Returns true if the statement assigns the hidden column. `SET ttl = ttl` changes no value, yet it
  * determines the lifetime of the other columns, so it is looked for in the statement's text. */
-static bool assigns_hidden(const struct vtabi_write *w, enum vtabi_hidden kind, int name)
+static bool assigns_hidden(const struct vtabi_write *w, enum vtabi_hidden_column kind, int name)
 {
     return vtabi_is_assigned(w, w->table->hidden[kind][name]) ||
            (w->image.len && (kind == VTABI_TTL || kind == VTABI_WRITETIME) &&
@@ -55,8 +55,8 @@ static bool assigns_hidden(const struct vtabi_write *w, enum vtabi_hidden kind, 
 
 /* Calls `set` for each name of the hidden column to which the statement assigns a non-NULL value.
  * If both names are assigned, the last one wins. */
-static int set_by_names(struct vtabi_write *w, enum vtabi_hidden kind,
-                        int (*set)(struct vtabi_write *w, sqlite3_value *value))
+static int apply_hidden_column(struct vtabi_write *w, enum vtabi_hidden_column kind,
+                               int (*set)(struct vtabi_write *w, sqlite3_value *value))
 {
     int rc = BASE_OK;
     for (int i = 0; rc == BASE_OK && w->argv && i < VTABI_HIDDEN_NAMES; i++) {
@@ -103,7 +103,7 @@ static bool is_conditional_insert(const struct vtabi_write *w)
 }
 
 /* Sets the write's consistency level from the value of the hidden column. */
-static int set_level(struct vtabi_write *w, sqlite3_value *value)
+static int set_explicit_consistency(struct vtabi_write *w, sqlite3_value *value)
 {
     const char *text = (const char *)sqlite3_value_text(value);
     int code = text ? base_consistency_parse(base_slice_str(text)) : -1;
@@ -122,7 +122,7 @@ static int set_consistency(struct vtabi_write *w)
     int scan = w->insert ? -1 : w->table->scan_consistency;
     w->consistency = scan >= 0 ? scan : w->table->host->consistency;
     w->local_serial = w->table->host->serial_consistency == BASE_CL_LOCAL_SERIAL;
-    int rc = set_by_names(w, VTABI_CONSISTENCY, set_level);
+    int rc = apply_hidden_column(w, VTABI_CONSISTENCY, set_explicit_consistency);
     /* A serial level chooses the Paxos quorum, and the row is committed to the same quorum. */
     if (is_serial(w->consistency) && is_conditional_insert(w)) {
         w->local_serial = w->consistency == BASE_CL_LOCAL_SERIAL;
@@ -140,9 +140,9 @@ static int set_hidden(struct vtabi_write *w)
     w->ttl = w->schema->options.default_time_to_live_s;
     int rc = set_consistency(w);
     if (rc == BASE_OK)
-        rc = set_by_names(w, VTABI_WRITETIME, set_writetime);
+        rc = apply_hidden_column(w, VTABI_WRITETIME, set_writetime);
     if (rc == BASE_OK)
-        rc = set_by_names(w, VTABI_TTL, set_ttl);
+        rc = apply_hidden_column(w, VTABI_TTL, set_ttl);
     if (rc == BASE_OK && (w->has_writetime || w->ttl) && base_table_has_counters(w->schema))
         rc = base_err_set(w->err, BASE_E_INVALID,
                           "%s: cannot set ttl or writetime on a counter table", w->table->name);
@@ -152,7 +152,7 @@ static int set_hidden(struct vtabi_write *w)
 /* Reading the existing row. */
 
 /* Reads the live row with this key, or the partition's static row if `ckey` is empty, and sets
- * *found. The caller must call probe_end() when it has finished with the row. */
+ * *found. The caller must call close_probe_read() when it has finished with the row. */
 static int probe(struct vtabi_write *w, struct base_slice pkey, struct base_slice ckey,
                  struct base_live_row *live, bool *found)
 {
@@ -169,33 +169,33 @@ static int probe(struct vtabi_write *w, struct base_slice pkey, struct base_slic
     int rc = node_read_open(link->session, w->schema, cmd,
                             w->consistency == BASE_CL_ANY ? BASE_CL_ONE : w->consistency,
                             &link->probe, w->err);
-    link->probing = rc == BASE_OK;
+    link->is_probe_open = rc == BASE_OK;
     if (rc == BASE_OK)
         rc = node_read_next(link->probe, live, w->err);
     *found = rc == BASE_OK && live->pkey.len && (ckey.len || live->static_row.len);
-    return rc; /* the read stays open until probe_end() */
+    return rc; /* the read stays open until close_probe_read() */
 }
 
-static void probe_end(struct vtabi_write *w)
+static void close_probe_read(struct vtabi_write *w)
 {
-    if (w->table->link->probing)
+    if (w->table->link->is_probe_open)
         node_read_close(w->table->link->probe);
-    w->table->link->probing = false;
+    w->table->link->is_probe_open = false;
 }
 
 /* Keys. */
 
 /* Appends the value of a key column of the new row to the writer's `value` buffer. If the statement
  * does not assign the column, the value comes from the old row. */
-static int key_value(struct vtabi_write *w, int column)
+static int put_key_value(struct vtabi_write *w, int column)
 {
-    const struct base_column *c = vtabi_write_column(w, column);
+    const struct base_column *c = vtabi_write_get_column(w, column);
     sqlite3_value *in = w->argv[column];
     struct base_sql_value sql;
     if (w->old && !vtabi_is_assigned(w, column)) {
         struct base_slice value;
         bool present;
-        int rc = vtabi_row_value(w->old, c, &value, &present, w->err);
+        int rc = vtabi_row_get_value(w->old, c, &value, &present, w->err);
         return rc == BASE_OK ? base_buf_put_slice(&w->w->value, value) : rc;
     }
     vtabi_value_get(in, &sql);
@@ -214,10 +214,10 @@ static int build_pkey(struct vtabi_write *w)
 {
     struct vtabi_writer *b = w->w;
     size_t n = w->schema->partition_key_count;
-    struct base_slice few[8], *values = few;
-    size_t ends_few[8], *ends = ends_few;
+    struct base_slice inline_values[8], *values = inline_values;
+    size_t inline_ends[8], *ends = inline_ends;
     int rc = BASE_OK;
-    if (n > BASE_COUNT(few)) {
+    if (n > BASE_COUNT(inline_values)) {
         values = sqlite3_malloc64(n * (sizeof values[0] + sizeof ends[0]));
         if (!values)
             return BASE_E_NOMEM;
@@ -225,7 +225,7 @@ static int build_pkey(struct vtabi_write *w)
     }
     base_buf_reset(&b->value);
     for (size_t i = 0; rc == BASE_OK && i < n; i++) {
-        rc = key_value(w, w->binding->partition[i]);
+        rc = put_key_value(w, w->binding->partition[i]);
         ends[i] = b->value.len;
     }
     for (size_t i = 0, from = 0; rc == BASE_OK && i < n; from = ends[i++])
@@ -237,7 +237,7 @@ static int build_pkey(struct vtabi_write *w)
         rc = rc == BASE_OK ? base_pkey_put(base_buf_view(&b->pk), &b->pkey)
                            : base_err_wrap(w->err, rc, "%s", w->table->name);
     }
-    if (values != few)
+    if (values != inline_values)
         sqlite3_free(values);
     return rc;
 }
@@ -254,12 +254,12 @@ static int build_ckey(struct vtabi_write *w)
     base_buf_reset(&b->originals);
     for (size_t i = 0; rc == BASE_OK && i < w->schema->clustering_count; i++) {
         int column = w->binding->clustering[i];
-        const struct base_column *c = vtabi_write_column(w, column);
+        const struct base_column *c = vtabi_write_get_column(w, column);
         base_buf_reset(&b->value);
-        rc = key_value(w, column);
+        rc = put_key_value(w, column);
         len += b->value.len;
         if (rc == BASE_OK)
-            rc = base_key_check(len, w->err);
+            rc = base_key_check_length(len, w->err);
         if (rc == BASE_OK) {
             rc = base_ckey_put(c->type, c->descending, base_buf_view(&b->value), &b->ckey, &exact,
                                w->err);
@@ -287,7 +287,7 @@ static int put_mutation(struct vtabi_write *w, struct base_slice pkey, struct ba
 /* Submits the `count` mutations that have been built. The first write of an autocommit statement
  * shares its buffer with the session to avoid a copy. Other writes are copied into the transaction,
  * so the buffer is reused. */
-static int submit(struct vtabi_write *w, size_t count)
+static int submit_mutations(struct vtabi_write *w, size_t count)
 {
     struct node_session *session = w->table->link->session;
     const bool standalone = !w->table->wrote && sqlite3_get_autocommit(w->table->host->db);
@@ -295,7 +295,7 @@ static int submit(struct vtabi_write *w, size_t count)
     struct base_write spec = {.mutations = base_buf_view(&w->w->mutation),
                               .mutation_count = count,
                               .consistency = w->consistency,
-                              .logged = count > 1 && !node_session_batch_unlogged(session)};
+                              .logged = count > 1 && !node_session_is_batch_unlogged(session)};
     if (standalone)
         spec.bytes = base_buf_share(&w->w->mutation);
     int rc = node_write(session, w->schema, &spec, NULL, w->err);
@@ -306,7 +306,7 @@ static int submit(struct vtabi_write *w, size_t count)
 /* INSERT. */
 
 /* Returns a constraint error with the message that SQLite uses for a UNIQUE violation. */
-static int unique_failed(struct vtabi_write *w)
+static int fail_unique_constraint(struct vtabi_write *w)
 {
     char names[512];
     size_t at = 0;
@@ -326,8 +326,8 @@ static int check_absent(struct vtabi_write *w, struct base_slice pkey, struct ba
     struct base_live_row live;
     bool found = false;
     int rc = probe(w, pkey, ckey, &live, &found);
-    probe_end(w);
-    return rc == BASE_OK && found ? unique_failed(w) : rc;
+    close_probe_read(w);
+    return rc == BASE_OK && found ? fail_unique_constraint(w) : rc;
 }
 
 /* Writes the mutation of an INSERT OR IGNORE, OR FAIL or OR ROLLBACK. */
@@ -345,7 +345,7 @@ static int submit_if_absent(struct vtabi_write *w)
         scope = NODE_INSERT_ONLY_ROW;
     table->wrote = true;
     int rc = node_insert_if_absent(table->link->session, w->schema, &spec, scope, w->err);
-    return rc == BASE_E_CONDITION ? unique_failed(w) : rc;
+    return rc == BASE_E_CONDITION ? fail_unique_constraint(w) : rc;
 }
 
 /* Returns true if the INSERT writes only the static row: the table has static columns, and all
@@ -358,7 +358,7 @@ static bool is_static_insert(const struct vtabi_write *w)
         if (sqlite3_value_type(w->argv[w->binding->clustering[i]]) != SQLITE_NULL)
             return false;
     for (int i = 0; i < w->binding->cell_count; i++)
-        if (vtabi_write_column(w, w->binding->cells[i])->kind == BASE_COLUMN_REGULAR &&
+        if (vtabi_write_get_column(w, w->binding->cells[i])->kind == BASE_COLUMN_REGULAR &&
             sqlite3_value_type(w->argv[w->binding->cells[i]]) != SQLITE_NULL)
             return false;
     return true;
@@ -368,7 +368,7 @@ static bool is_static_insert(const struct vtabi_write *w)
 static int check_dropped(const struct vtabi_write *w)
 {
     for (int i = 0; i < w->table->column_count; i++) {
-        int column = i + w->table->column_first;
+        int column = i + w->table->first_user_column;
         if (!w->binding->columns[i] && vtabi_is_assigned(w, column) &&
             sqlite3_value_type(w->argv[column]) != SQLITE_NULL)
             return fail_column(w, column, "the column was dropped");
@@ -381,14 +381,14 @@ static int insert(struct vtabi_write *w)
     struct vtabi_writer *b = w->w;
     bool wrote = true, wrote_static;
     bool standalone = is_static_insert(w);
-    if (sqlite3_value_type(w->argv[w->table->column_key]) != SQLITE_NULL)
+    if (sqlite3_value_type(w->argv[w->table->row_key_column]) != SQLITE_NULL)
         return base_err_set(
             w->err, BASE_E_INVALID,
             "%s: cannot insert into ringlet_key: it is derived from the primary key",
             w->table->name);
     int rc = check_dropped(w);
     if (rc == BASE_OK)
-        rc = vtabi_counters_check(w->table, w->argv, w->conflict, w->err);
+        rc = vtabi_check_counter_insert(w->table, w->argv, w->conflict, w->err);
     if (rc == BASE_OK)
         rc = set_hidden(w);
     if (rc == BASE_OK)
@@ -418,7 +418,7 @@ static int insert(struct vtabi_write *w)
     rc = put_mutation(w, base_buf_view(&b->pkey), base_buf_view(&b->ckey));
     if (rc != BASE_OK)
         return rc;
-    return condition ? submit_if_absent(w) : submit(w, 1);
+    return condition ? submit_if_absent(w) : submit_mutations(w, 1);
 }
 
 /* Turns an error `rc` that OR IGNORE would suppress into a real error if the INSERT has a RETURNING
@@ -426,10 +426,10 @@ static int insert(struct vtabi_write *w)
  * wrongly report the row as inserted. */
 static int refuse_ignored_returning(struct vtabi_write *w, int rc)
 {
-    if (w->sqlite != SQLITE_CONSTRAINT || w->conflict != SQLITE_IGNORE ||
+    if (w->sqlite_rc != SQLITE_CONSTRAINT || w->conflict != SQLITE_IGNORE ||
         !vtabi_is_insert_returning(w->table->host->db, w->table->name))
         return rc;
-    w->sqlite = SQLITE_ERROR;
+    w->sqlite_rc = SQLITE_ERROR;
     return base_err_wrap(w->err, rc,
                          "INSERT OR IGNORE cannot skip a row, because SQLite would still return it "
                          "(remove RETURNING and check changes())");
@@ -444,12 +444,13 @@ static int fail_invalid_key(const struct vtabi_write *w)
 
 /* Splits a ringlet_key value into the partition key, the clustering key and w->counters. Returns
  * INVALID if it is malformed. */
-static int split_key(struct vtabi_write *w, sqlite3_value *k, struct base_slice *pkey,
+static int split_key(struct vtabi_write *w, sqlite3_value *key_argument, struct base_slice *pkey,
                      struct base_slice *ckey)
 {
-    struct base_slice key = base_slice(sqlite3_value_blob(k), (size_t)sqlite3_value_bytes(k));
+    struct base_slice key =
+        base_slice(sqlite3_value_blob(key_argument), (size_t)sqlite3_value_bytes(key_argument));
     size_t len = key.len ? base_pkey_len(key) : 0;
-    if (sqlite3_value_type(k) != SQLITE_BLOB || len == 0)
+    if (sqlite3_value_type(key_argument) != SQLITE_BLOB || len == 0)
         return fail_invalid_key(w);
     size_t counters = vtabi_counters_len(w->binding);
     if (key.len - len < counters)
@@ -460,10 +461,10 @@ static int split_key(struct vtabi_write *w, sqlite3_value *k, struct base_slice 
     return BASE_OK;
 }
 
-static int delete (struct vtabi_write *w, sqlite3_value *k)
+static int delete_row(struct vtabi_write *w, sqlite3_value *key_argument)
 {
     struct base_slice pkey, ckey;
-    int rc = split_key(w, k, &pkey, &ckey);
+    int rc = split_key(w, key_argument, &pkey, &ckey);
     if (rc == BASE_OK)
         rc = set_consistency(w);
     if (rc != BASE_OK)
@@ -473,13 +474,13 @@ static int delete (struct vtabi_write *w, sqlite3_value *k)
     rc = ckey.len ? vtabi_build_row_deletion(w) : vtabi_build_static_deletion(w);
     if (rc == BASE_OK)
         rc = put_mutation(w, pkey, ckey);
-    return rc == BASE_OK ? submit(w, 1) : rc;
+    return rc == BASE_OK ? submit_mutations(w, 1) : rc;
 }
 
 /* UPDATE. */
 
 /* Returns true if the statement assigns a primary key column. */
-static bool names_key_column(const struct vtabi_write *w)
+static bool assigns_key_column(const struct vtabi_write *w)
 {
     for (size_t i = 0; i < w->schema->partition_key_count; i++)
         if (vtabi_is_assigned(w, w->binding->partition[i]))
@@ -547,7 +548,7 @@ static int check_not_replaced(struct vtabi_write *w, struct base_slice key)
 
 /* Executes an UPDATE that changes the primary key, by writing a complete new row and deleting the
  * old one. */
-static int move(struct vtabi_write *w, struct base_slice old_pkey, struct base_slice old_ckey)
+static int move_row(struct vtabi_write *w, struct base_slice old_pkey, struct base_slice old_ckey)
 {
     struct vtabi_writer *b = w->w;
     bool wrote;
@@ -560,7 +561,7 @@ static int move(struct vtabi_write *w, struct base_slice old_pkey, struct base_s
         rc = vtabi_check_moved_lifetime(w);
     if (rc == BASE_OK)
         rc = put_mutation(w, base_buf_view(&b->pkey), base_buf_view(&b->ckey));
-    probe_end(w); /* the old row is no longer needed */
+    close_probe_read(w); /* the old row is no longer needed */
     if (rc == BASE_OK)
         rc = w->conflict == SQLITE_REPLACE
                  ? remember_replaced(w)
@@ -569,7 +570,7 @@ static int move(struct vtabi_write *w, struct base_slice old_pkey, struct base_s
         rc = vtabi_build_row_deletion(w);
     if (rc == BASE_OK)
         rc = put_mutation(w, old_pkey, old_ckey);
-    return rc == BASE_OK ? submit(w, 2) : rc;
+    return rc == BASE_OK ? submit_mutations(w, 2) : rc;
 }
 
 /* Executes an UPDATE that keeps the primary key, by writing only the assigned cells. */
@@ -595,7 +596,7 @@ static int update_cells(struct vtabi_write *w, struct base_slice pkey, struct ba
     if (rc == BASE_OK && (wrote || wrote_static)) {
         rc = put_mutation(w, pkey, ckey);
         if (rc == BASE_OK)
-            rc = submit(w, 1);
+            rc = submit_mutations(w, 1);
     }
     return rc;
 }
@@ -629,7 +630,7 @@ static int update_after_read(struct vtabi_write *w, struct base_slice pkey, stru
     rc = probe(w, pkey, ckey, &live, &found);
     if (rc == BASE_OK && found) {
         old.live = live;
-        vtabi_row_next(&old);
+        vtabi_row_invalidate(&old);
         w->old = &old;
         rc = set_hidden(w);
         if (rc == BASE_OK && ckey.len) {
@@ -642,9 +643,9 @@ static int update_after_read(struct vtabi_write *w, struct base_slice pkey, stru
             rc = check_static_key(w, pkey);
         }
         if (rc == BASE_OK)
-            rc = moved ? move(w, pkey, ckey) : update_cells(w, pkey, ckey);
+            rc = moved ? move_row(w, pkey, ckey) : update_cells(w, pkey, ckey);
     }
-    probe_end(w);
+    close_probe_read(w);
     w->old = NULL;
     vtabi_row_fini(&old);
     return rc;
@@ -652,43 +653,45 @@ static int update_after_read(struct vtabi_write *w, struct base_slice pkey, stru
 
 /* Prepares one row of an UPDATE ... FROM. Sets *is_repeated if the statement has passed the row
  * before and it must not be updated twice. */
-static int prepare_update_from(struct vtabi_write *w, sqlite3_value *old_k, struct base_slice key,
+static int prepare_update_from(struct vtabi_write *w, sqlite3_value *old_key, struct base_slice key,
                                bool *is_repeated)
 {
     struct vtabi_table *table = w->table;
-    sqlite3_value *new_k = w->argv[table->column_key], *image = w->argv[table->column_image];
-    const size_t len = (size_t)sqlite3_value_bytes(old_k);
+    sqlite3_value *new_key = w->argv[table->row_key_column],
+                  *image = w->argv[table->row_image_column];
+    const size_t len = (size_t)sqlite3_value_bytes(old_key);
     bool is_new = true;
     int rc = BASE_OK;
-    if (!sqlite3_value_nochange(new_k) &&
-        (sqlite3_value_type(new_k) != SQLITE_BLOB || (size_t)sqlite3_value_bytes(new_k) != len ||
-         memcmp(sqlite3_value_blob(new_k), sqlite3_value_blob(old_k), len) != 0))
+    if (!sqlite3_value_nochange(new_key) &&
+        (sqlite3_value_type(new_key) != SQLITE_BLOB ||
+         (size_t)sqlite3_value_bytes(new_key) != len ||
+         memcmp(sqlite3_value_blob(new_key), sqlite3_value_blob(old_key), len) != 0))
         return base_err_set(w->err, BASE_E_INVALID,
                             "%s: cannot update ringlet_key: it is derived from the primary key; "
                             "set the primary key columns instead",
                             table->name);
     w->image = base_slice(sqlite3_value_blob(image), (size_t)sqlite3_value_bytes(image));
-    if (!table->updates_from) {
+    if (!table->in_update_from) {
         vtabi_key_set_clear(&table->updated_keys);
         rc = node_txn_savepoint(table->link->session, STATEMENT_SAVEPOINT, w->err);
-        table->updates_from = rc == BASE_OK;
+        table->in_update_from = rc == BASE_OK;
     }
-    if (rc == BASE_OK && (w->counters.len || names_key_column(w)))
+    if (rc == BASE_OK && (w->counters.len || assigns_key_column(w)))
         rc = vtabi_key_set_add(&table->updated_keys, key, &is_new);
     *is_repeated = !is_new;
     return rc;
 }
 
-static int update(struct vtabi_write *w, sqlite3_value *old_k, sqlite3_value *new_k)
+static int update_row(struct vtabi_write *w, sqlite3_value *old_key, sqlite3_value *new_key)
 {
     struct base_slice pkey, ckey;
     bool is_repeated = false;
-    int rc = split_key(w, old_k, &pkey, &ckey);
+    int rc = split_key(w, old_key, &pkey, &ckey);
     if (rc == BASE_OK)
         w->old_pkey = pkey;
-    if (rc == BASE_OK && !sqlite3_value_nochange(new_k))
-        rc =
-            prepare_update_from(w, old_k, base_slice(pkey.data, pkey.len + ckey.len), &is_repeated);
+    if (rc == BASE_OK && !sqlite3_value_nochange(new_key))
+        rc = prepare_update_from(w, old_key, base_slice(pkey.data, pkey.len + ckey.len),
+                                 &is_repeated);
     if (rc == BASE_OK && !is_repeated)
         rc = check_not_replaced(w, base_slice(pkey.data, pkey.len + ckey.len));
     if (rc == BASE_OK)
@@ -698,7 +701,7 @@ static int update(struct vtabi_write *w, sqlite3_value *old_k, sqlite3_value *ne
     base_buf_reset(&w->w->originals);
     if (rc != BASE_OK || is_repeated)
         return rc;
-    if (names_key_column(w) || has_lossy_clustering(w->schema))
+    if (assigns_key_column(w) || has_lossy_clustering(w->schema))
         return update_after_read(w, pkey, ckey);
     rc = set_hidden(w);
     return rc == BASE_OK ? update_cells(w, pkey, ckey) : rc;
@@ -708,8 +711,9 @@ static int update(struct vtabi_write *w, sqlite3_value *old_k, sqlite3_value *ne
  * them. */
 static void undo_update_from(const struct vtabi_write *w)
 {
-    const bool keeps = w->sqlite && (w->conflict == SQLITE_IGNORE || w->conflict == SQLITE_FAIL);
-    if (w->table->updates_from && !keeps)
+    const bool keeps_earlier_rows =
+        w->sqlite_rc && (w->conflict == SQLITE_IGNORE || w->conflict == SQLITE_FAIL);
+    if (w->table->in_update_from && !keeps_earlier_rows)
         node_txn_rollback_to(w->table->link->session, STATEMENT_SAVEPOINT);
 }
 
@@ -726,7 +730,7 @@ int vtabi_update(sqlite3_vtab *vtab, int argc, sqlite3_value **argv, sqlite3_int
     if (rc == BASE_OK && !table->wrote)
         rc = vtabi_txn_check_alias(table, &err);
     if (rc != BASE_OK)
-        return vtabi_fail(vtab, rc, &err);
+        return vtabi_report_status(vtab, rc, &err);
     struct vtabi_write w = {
         .table = table,
         .binding = table->binding,
@@ -739,14 +743,14 @@ int vtabi_update(sqlite3_vtab *vtab, int argc, sqlite3_value **argv, sqlite3_int
     };
     base_buf_reset(&w.w->mutation);
     if (argc == 1)
-        rc = delete (&w, argv[0]);
+        rc = delete_row(&w, argv[0]);
     else if (w.insert)
         rc = refuse_ignored_returning(&w, insert(&w));
-    else if ((rc = update(&w, argv[0], argv[1])) != BASE_OK)
+    else if ((rc = update_row(&w, argv[0], argv[1])) != BASE_OK)
         undo_update_from(&w);
     table->link->has_updated = true;
     if (rc == BASE_OK)
         return SQLITE_OK;
-    int sqlite = vtabi_fail(vtab, rc, &err);
-    return w.sqlite ? w.sqlite : sqlite;
+    int sqlite_rc = vtabi_report_status(vtab, rc, &err);
+    return w.sqlite_rc ? w.sqlite_rc : sqlite_rc;
 }

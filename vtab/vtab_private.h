@@ -74,7 +74,7 @@ struct vtabi_link {
     struct node_read *probe; /* xUpdate's single-row read; reused to avoid allocation */
     struct base_read probe_cmd;
     struct base_range probe_range;
-    bool probing;                 /* `probe` is open; it reads with `probe_cmd` and `probe_range` */
+    bool is_probe_open;           /* `probe` is open; it reads with `probe_cmd` and `probe_range` */
     unsigned cursor_count;        /* cursors that hold a read of this session */
     struct node_read *spare_read; /* left by a closed cursor for reuse */
     /* The transaction that all tables of the link share (txn.c): the number of tables that take
@@ -85,8 +85,9 @@ struct vtabi_link {
     bool has_updated;    /* xUpdate has been called in this transaction */
     bool has_cql_write;  /* ringlet_cql may have buffered a write in it */
     /* Reads of transactional tables (txn.c). */
-    enum node_read_scope recorded; /* the scope of the reads that the session may have recorded */
-    bool is_looking_up_rows;       /* a cursor is opening a read by whole primary key */
+    enum node_read_scope
+        recorded_scope;      /* the scope of the reads that the session may have recorded */
+    bool is_looking_up_rows; /* a cursor is opening a read by whole primary key */
 };
 
 struct vtabi_host {
@@ -102,13 +103,13 @@ struct vtabi_host {
     int consistency, serial_consistency;
     bool unlogged; /* transactions are written as unlogged batches; set by ringlet_batch() */
     /* detects the end of the explicit transaction that last read without writing */
-    struct vtabi_marker marker;
+    struct vtabi_txn_marker marker;
     /* the link that a write to the internal table ringlet_enlist is adding to the transaction */
-    struct vtabi_link *enlisting;
+    struct vtabi_link *enlisting_link;
     bool prefetches_joins;           /* set by ringlet_join_prefetch() */
     int encoding;                    /* SQLITE_UTF8 or SQLITE_UTF16; 0 until it is needed */
     uint64_t uuid_ticks;             /* timestamp of the last timeuuid, in 100 ns units */
-    int64_t probed_us;               /* time of the last check for an interrupt */
+    int64_t interrupt_checked_us;    /* time of the last check for an interrupt */
     uint64_t write_count;            /* counts operations that may have changed rows of any table */
     struct vtabi_runahead *runahead; /* set during runahead execution (prefetch.h) */
 };
@@ -117,13 +118,13 @@ struct vtabi_binding {
     unsigned refs;
     struct base_schema *schema;     /* the snapshot; the binding holds a reference */
     const struct base_table *table; /* the CQL table in `schema` */
-    /* by declared index minus `column_first`; NULL if the column was dropped */
+    /* by declared index minus `first_user_column`; NULL if the column was dropped */
     const struct base_column **columns;
-    int *partition;    /* declared index of each partition key column */
-    int *clustering;   /* declared index of each clustering column */
-    int *by_id;        /* column id → declared index, or -1 */
-    uint32_t id_count; /* length of `by_id` */
-    int *cells;        /* declared indices of static and regular columns, ascending by column id */
+    int *partition;      /* declared index of each partition key column */
+    int *clustering;     /* declared index of each clustering column */
+    int *declared_by_id; /* column id → declared index, or -1 */
+    uint32_t id_count;   /* length of `declared_by_id` */
+    int *cells; /* declared indices of static and regular columns, ascending by column id */
     int cell_count;
     bool has_static; /* one of the declared columns is static */
     /* Identifies the primary key's columns, types and order; never 0. Plans depend on these. */
@@ -146,7 +147,7 @@ struct vtabi_writer {
 /* The hidden columns, which let SQL access query options and row metadata. Each has a unique long
  * name (ringlet_ttl). It also has a short name (ttl), unless a column of the table has that name or
  * the definition specifies short_names='no'. */
-enum vtabi_hidden {
+enum vtabi_hidden_column {
     VTABI_ALLOW_FILTERING,
     VTABI_CONSISTENCY,
     VTABI_TTL,
@@ -171,18 +172,19 @@ struct vtabi_table {
     struct base_arena arena; /* holds the parsed definition */
     struct base_slice keyspace, cql_name;
     /* the option node='…', which is a directory or a cluster's URL; empty if absent */
-    struct base_slice node_dir;
-    bool renames;               /* the definition names the CQL table, so RENAME is allowed */
+    struct base_slice node_spec;
+    bool is_renamable;          /* the definition names the CQL table, so RENAME is allowed */
     bool attached;              /* attach form; a shadow table records the columns */
-    bool long_names;            /* short_names='no' */
+    bool long_names_only;       /* short_names='no' */
     struct base_slice *columns; /* names of the declared user columns */
-    const struct vtabi_declared *declared; /* the same columns with their types and collations */
-    int column_count;                      /* number of user columns */
-    int column_first;                      /* declared index of the first user column */
-    int column_image; /* the row as it was read, for UPDATE ... FROM (vtab/sqlite/update_from.h) */
-    int column_key;   /* declared index of ringlet_key */
+    const struct vtabi_declared_column
+        *declared;         /* the same columns with their types and collations */
+    int column_count;      /* number of user columns */
+    int first_user_column; /* declared index of the first user column */
+    int row_image_column; /* the row as it was read, for UPDATE ... FROM (vtab/sqlite/update_from.h) */
+    int row_key_column;                                 /* declared index of ringlet_key */
     int hidden[VTABI_HIDDEN_KINDS][VTABI_HIDDEN_NAMES]; /* declared indexes; -1 if absent */
-    struct base_slice allow_name;                       /* "allow_filtering" or its long name */
+    struct base_slice allow_filtering_name;             /* "allow_filtering" or its long name */
     /* The table takes part in its link's transaction, and has been written in it. */
     bool joined, wrote;
     bool may_write;       /* the read-only check passed for the current transaction */
@@ -190,7 +192,7 @@ struct vtabi_table {
     int scan_consistency; /* level of the latest scan, which the writes that follow it inherit */
     /* Whether an UPDATE ... FROM has started writing since the latest scan, and the rows it has
      * updated. */
-    bool updates_from;
+    bool in_update_from;
     struct vtabi_key_set updated_keys;
     /* keys to which UPDATE OR REPLACE has moved rows since that scan */
     struct vtabi_key_set replaced_keys;
@@ -210,17 +212,17 @@ void vtabi_host_acquire(struct vtabi_host *host);
 void vtabi_host_release(void *host);
 /* Returns the path of the database file that `schema` keeps its data beside: its own file, or that
  * of the main database if it has none. Returns NULL if neither is a file. */
-const char *vtabi_host_file(const struct vtabi_host *host, const char *schema);
+const char *vtabi_host_get_database_file(const struct vtabi_host *host, const char *schema);
 /* Returns the name of the connection's i-th database, or NULL after the last. SQLite 3.38 cannot
  * list attached databases, so there only "main" is returned. */
 const char *vtabi_get_schema_name(sqlite3 *db, int i);
 /* Returns true if both paths name the same directory, however they are spelled. */
 bool vtabi_is_same_directory(const char *a, const char *b);
 /* Finds or adds the link for the `node=` option of a table in `schema`, or for the default if
- * `node_dir` is empty. It neither opens the link nor checks access to it. */
-BASE_MUST int vtabi_host_link(struct vtabi_host *host, const char *schema,
-                              struct base_slice node_dir, struct vtabi_link **out,
-                              struct base_err *err);
+ * `node_spec` is empty. It neither opens the link nor checks access to it. */
+BASE_MUST int vtabi_host_resolve_link(struct vtabi_host *host, const char *schema,
+                                      struct base_slice node_spec, struct vtabi_link **out,
+                                      struct base_err *err);
 /* Opens the link's node; `create` allows a directory that does not exist yet. The caller must have
  * checked access. Returns CLOSED in the child of a fork that cannot use the node. */
 BASE_MUST int vtabi_link_open(struct vtabi_link *link, const struct node_option *options,
@@ -244,8 +246,8 @@ bool vtabi_host_is_utf8(struct vtabi_host *host);
 BASE_MUST int vtabi_host_close(struct vtabi_host *host, struct base_err *err);
 /* Checks access to the connection's default link and opens it. `create` is as for
  * vtabi_link_open. */
-BASE_MUST int vtabi_host_default(struct vtabi_host *host, bool create, struct vtabi_link **out,
-                                 struct base_err *err);
+BASE_MUST int vtabi_host_open_default_link(struct vtabi_host *host, bool create,
+                                           struct vtabi_link **out, struct base_err *err);
 
 /* access.c: what table definitions may reach. */
 
@@ -279,16 +281,16 @@ struct vtabi_definition {
     struct base_slice keyspace, table; /* the CQL names */
     /* The options node= and with=, and the text of the column definitions. Each is empty if
      * absent. */
-    struct base_slice node_dir, with, columns;
-    bool attach;      /* attach form, as in ringlet(lab.readings) */
-    bool names_table; /* `table` was specified instead of taken from the virtual table's name */
-    bool long_names;  /* hidden columns have only their long names */
+    struct base_slice node_spec, with, columns;
+    bool attach;          /* attach form, as in ringlet(lab.readings) */
+    bool names_table;     /* `table` was specified instead of taken from the virtual table's name */
+    bool long_names_only; /* hidden columns have only their long names */
 };
 /* Parses the arguments of CREATE VIRTUAL TABLE. The slices in *out are allocated in `arena`. */
-BASE_MUST int vtabi_define_parse(struct base_arena *arena, int argc, const char *const *argv,
-                                 struct vtabi_definition *out, struct base_err *err);
+BASE_MUST int vtabi_definition_parse(struct base_arena *arena, int argc, const char *const *argv,
+                                     struct vtabi_definition *out, struct base_err *err);
 /* A user column as it is declared to SQLite. */
-struct vtabi_declared {
+struct vtabi_declared_column {
     struct base_slice name;
     const char *sql_type;
     const char *collation;
@@ -296,30 +298,33 @@ struct vtabi_declared {
 /* Appends a "did you mean" suggestion to an error about a misspelled type, option, column, keyspace
  * or table. It considers the words of the message that follow a quote or a dot. `schema` may be
  * NULL. */
-void vtabi_define_suggest(const struct vtabi_definition *definition,
-                          const struct base_schema *schema, struct base_err *err);
+void vtabi_definition_suggest_spelling(const struct vtabi_definition *definition,
+                                       const struct base_schema *schema, struct base_err *err);
 /* Derives the declared columns from the text of the column definitions, without consulting the
  * node. The array is allocated in `arena`. */
-BASE_MUST int vtabi_define_columns(struct base_arena *arena, struct base_slice definitions,
-                                   struct vtabi_declared **out, int *count, struct base_err *err);
+BASE_MUST int vtabi_definition_parse_columns(struct base_arena *arena,
+                                             struct base_slice definitions,
+                                             struct vtabi_declared_column **out, int *count,
+                                             struct base_err *err);
 /* Returns the SQL type for a CQL type: "INTEGER", "REAL", "BLOB" or "TEXT". */
 const char *vtabi_sql_type(const struct base_type *type);
 /* Declares the user columns and the hidden columns to SQLite, and sets the table's column
  * indexes. */
-BASE_MUST int vtabi_declare(struct vtabi_table *table, const struct vtabi_declared *columns,
-                            int count, struct base_err *err);
+BASE_MUST int vtabi_declare_table(struct vtabi_table *table,
+                                  const struct vtabi_declared_column *columns, int count,
+                                  struct base_err *err);
 
 /* define.c: the shadow table NAME_columns, which records the declared columns of a table in the
  * attach form. For a table that has none, these functions do nothing. They return EXISTS if another
  * object has the name that the shadow table needs. */
 
 struct vtabi_shadow {
-    struct vtabi_declared *columns; /* in the table's arena */
-    int count;                      /* 0 if there is no shadow table */
-    bool lacks_collations;          /* written by release 0.2.0; BINARY is assumed */
+    struct vtabi_declared_column *columns; /* in the table's arena */
+    int count;                             /* 0 if there is no shadow table */
+    bool lacks_collations;                 /* written by release 0.2.0; BINARY is assumed */
 };
 BASE_MUST int vtabi_shadow_create(const struct vtabi_table *table,
-                                  const struct vtabi_declared *columns, int count,
+                                  const struct vtabi_declared_column *columns, int count,
                                   struct base_err *err);
 BASE_MUST int vtabi_shadow_read(struct vtabi_table *table, struct vtabi_shadow *out,
                                 struct base_err *err);
@@ -367,10 +372,10 @@ struct vtabi_filter {
     size_t operand_count;
 };
 /* Builds `count` filters from idxStr and the arguments. The caller frees *filters with
- * vtabi_filters_free(). Bit i of `literals` is set if argv[i] is a literal. */
+ * vtabi_filters_free(). Bit i of `literal_arguments` is set if argv[i] is a literal. */
 BASE_MUST int vtabi_filters_parse(const struct vtabi_table *table,
                                   const struct vtabi_binding *binding, const char *idx_str,
-                                  sqlite3_value **argv, size_t count, uint64_t literals,
+                                  sqlite3_value **argv, size_t count, uint64_t literal_arguments,
                                   struct vtabi_filter **filters, struct base_err *err);
 void vtabi_filters_free(struct vtabi_filter *filters, size_t count);
 /* Sets *match to whether the row satisfies all filters. Fails if a value cannot be decoded. */
@@ -378,18 +383,18 @@ BASE_MUST int vtabi_filters_match(const struct vtabi_table *table,
                                   const struct vtabi_filter *filters, size_t count,
                                   struct vtabi_row *row, bool *match, struct base_err *err);
 /* Prefixes the error's text with "table.column: " and returns `rc`. */
-int vtabi_wrap_column(const struct vtabi_table *table, const struct base_column *column, int rc,
-                      struct base_err *err);
+int vtabi_wrap_column_error(const struct vtabi_table *table, const struct base_column *column,
+                            int rc, struct base_err *err);
 /* Returns true if the value is a float or double zero of either sign. SQL has a single zero,
  * whereas CQL sorts -0.0 before 0.0. */
 bool vtabi_is_zero(const struct base_type *type, struct base_slice value);
 /* Returns true if the type has signed zeros, so that one equality may match two keys. */
-static inline bool vtabi_has_zeros(const struct base_type *type)
+static inline bool vtabi_has_signed_zeros(const struct base_type *type)
 {
     return type->kind == BASE_TYPE_DOUBLE || type->kind == BASE_TYPE_FLOAT;
 }
 /* Sets the sign of the serialized zero that starts at offset `at` in the buffer. */
-void vtabi_set_zero(struct base_buf *buf, size_t at, bool negative);
+void vtabi_set_zero_sign(struct base_buf *buf, size_t at, bool negative);
 /* Returns true if a secondary index finds rows by the column's whole value. */
 bool vtabi_has_value_index(const struct base_table *table, const struct base_column *column);
 /* Returns true if `in` is TEXT that a column of this textual type can hold. */
@@ -401,23 +406,25 @@ bool vtabi_may_compare_as_number(const struct vtabi_table *table, const struct b
                                  sqlite3_value *in, bool is_literal, bool is_equality);
 /* Returns the storage class (SQLITE_*) of a second way to write the type's values, which SQLite
  * cannot compare with the first: TEXT 'true' for a boolean. Returns 0 if there is none. */
-int vtabi_alternative_class(const struct base_type *type);
+int vtabi_alternative_storage_class(const struct base_type *type);
 /* Converts a comparison's operand to the column's type, after applying the column's affinity to
  * `in`. As with base_operand_from_sql(), *operand tells whether the operand is a value of the type,
  * lies between two values, or lies below or above all of them. Appends the serialized value to
  * `out`. */
-BASE_MUST int vtabi_operand(const struct vtabi_table *table, const struct base_column *column,
-                            sqlite3_value *in, enum base_operand *operand, struct base_buf *out,
-                            struct base_err *err);
+BASE_MUST int vtabi_convert_operand(const struct vtabi_table *table,
+                                    const struct base_column *column, sqlite3_value *in,
+                                    enum base_operand *operand, struct base_buf *out,
+                                    struct base_err *err);
 /* Appends the serialized operand of an equality to `out`. If no value of the column's type equals
  * the operand, it sets *none and appends nothing. */
-BASE_MUST int vtabi_operand_equal(const struct vtabi_table *table, const struct base_column *column,
-                                  sqlite3_value *in, struct base_buf *out, bool *none,
-                                  struct base_err *err);
+BASE_MUST int vtabi_convert_equality_operand(const struct vtabi_table *table,
+                                             const struct base_column *column, sqlite3_value *in,
+                                             struct base_buf *out, bool *none,
+                                             struct base_err *err);
 
 /* request.c: converts a plan and its arguments to keys and slices. */
 
-struct vtabi_span {
+struct vtabi_key_span {
     /* `at` and `len` locate a key in `keys`. Its first `pkey_len` bytes are the partition key. */
     size_t at, len, pkey_len;
 };
@@ -430,20 +437,20 @@ struct vtabi_request {
     bool has_lists;                  /* some argument is a whole IN list */
     struct vtabi_key_search *search; /* the latest key search of this statement, or NULL */
     /* Bit i is set if this statement looked up text key column i by a number, or by a text. */
-    uint64_t by_number, by_text;
+    uint64_t looked_up_by_number, looked_up_by_text;
     /* Storage for the serialized operands, for the keys of `parts` and for the bounds of
      * `ranges`. */
     struct base_buf values, keys, bounds;
-    struct vtabi_span *parts; /* partition keys (row keys in a KEY plan), ascending */
+    struct vtabi_key_span *parts; /* partition keys (row keys in a KEY plan), ascending */
     size_t part_count, part_cap;
     struct base_range *ranges; /* PARTITION plan: the slices of every partition */
     size_t range_count, range_cap;
-    bool whole; /* PARTITION plan: read whole partitions, without slices */
+    bool whole_partitions; /* PARTITION plan: read whole partitions, without slices */
 };
 void vtabi_request_init(struct vtabi_request *request);
 void vtabi_request_fini(struct vtabi_request *request);
 /* Builds the keys and slices from xFilter's arguments, and sets *used to the number of arguments
- * consumed. No row matches if part_count is 0, or if a PARTITION plan is not `whole` and
+ * consumed. No row matches if part_count is 0, or if a PARTITION plan is not `whole_partitions` and
  * range_count is 0. A SCAN plan has no keys. */
 BASE_MUST int vtabi_request_build(struct vtabi_request *request, const struct vtabi_table *table,
                                   const struct vtabi_binding *binding,
@@ -487,7 +494,7 @@ int vtabi_cursor_rowid(sqlite3_vtab_cursor *cursor, sqlite3_int64 *rowid);
 
 /* row.c: one live row, decoded column by column. A slot locates one column's cells in the row. */
 
-struct vtabi_slot {
+struct vtabi_cell_slot {
     uint64_t number;         /* number of the row for which this slot is valid */
     struct base_slice value; /* a plain cell's value */
     const uint8_t *at;       /* the first cell of a multi-cell column */
@@ -501,14 +508,14 @@ struct vtabi_row {
      * is its serialized form, and `pk_values` point into `pk`. */
     struct base_buf pkey, pk;
     struct base_slice *pk_values;
-    bool pk_known; /* `pk_values` are valid for `pkey` */
+    bool is_pk_decoded; /* `pk_values` are valid for `pkey` */
     /* Clustering values, decoded up to the last one requested. */
     struct base_buf ck;
     size_t *ck_ends;              /* value i occupies [ck_ends[i], ck_ends[i + 1]) of `ck` */
-    size_t ck_known;              /* number of values decoded so far */
+    size_t ck_decoded_count;      /* number of values decoded so far */
     struct base_reader ck_reader; /* the values that remain to be decoded */
     /* `ck_reader` reads the values as written from the row, because the key is lossy */
-    bool ck_original;
+    bool ck_reads_originals;
     uint64_t ck_number; /* number of the row for which they are valid */
     /* Progress of indexing the cells, up to the last one requested: [0] regular, [1] static. */
     struct vtabi_cells {
@@ -516,7 +523,7 @@ struct vtabi_row {
         uint32_t upto;   /* columns with an id up to this are indexed */
         uint64_t number; /* number of the row for which this is valid */
     } cells[2];
-    struct vtabi_slot *slots; /* by column id */
+    struct vtabi_cell_slot *slots; /* by column id */
     /* `scratch` holds temporary conversions, and `value` an assembled collection or a counter's
      * sum. */
     struct base_buf scratch, value;
@@ -525,27 +532,27 @@ struct vtabi_row {
 BASE_MUST int vtabi_row_init(struct vtabi_row *row, const struct vtabi_binding *binding);
 void vtabi_row_fini(struct vtabi_row *row);
 /* Invalidates the decoded values. Call it for each new row in row->live. */
-static inline void vtabi_row_next(struct vtabi_row *row)
+static inline void vtabi_row_invalidate(struct vtabi_row *row)
 {
     row->number++;
 }
 /* Returns a column's serialized value, which is valid until the next call. *present is false if the
  * value is NULL, or if `column` is NULL because the column was dropped. */
-BASE_MUST int vtabi_row_value(struct vtabi_row *row, const struct base_column *column,
-                              struct base_slice *value, bool *present, struct base_err *err);
-/* Works like vtabi_row_value(), but converts the value to an SQL value. */
-BASE_MUST int vtabi_row_sql(struct vtabi_row *row, const struct base_column *column,
-                            struct base_sql_value *out, struct base_err *err);
+BASE_MUST int vtabi_row_get_value(struct vtabi_row *row, const struct base_column *column,
+                                  struct base_slice *value, bool *present, struct base_err *err);
+/* Works like vtabi_row_get_value(), but converts the value to an SQL value. */
+BASE_MUST int vtabi_row_get_sql_value(struct vtabi_row *row, const struct base_column *column,
+                                      struct base_sql_value *out, struct base_err *err);
 /* Sets SQLite's result directly for the most common kinds of column. Returns false, with nothing
- * set, if the caller must use vtabi_row_sql() instead. */
-bool vtabi_row_quick(struct vtabi_row *row, const struct base_column *column,
-                     sqlite3_context *context);
+ * set, if the caller must use vtabi_row_get_sql_value() instead. */
+bool vtabi_row_try_fast_result(struct vtabi_row *row, const struct base_column *column,
+                               sqlite3_context *context);
 /* Appends the row's encoded partition key and clustering key (ringlet_key) to `out`. */
-BASE_MUST int vtabi_row_key(struct vtabi_row *row, struct base_buf *out, struct base_err *err);
+BASE_MUST int vtabi_row_put_key(struct vtabi_row *row, struct base_buf *out, struct base_err *err);
 /* Computes the row's remaining TTL in seconds (-1 if it does not expire) and its latest write
  * timestamp. Returns false if the row is corrupt. */
-BASE_MUST bool vtabi_row_times(struct vtabi_row *row, int64_t now_s, int64_t *ttl_s,
-                               int64_t *writetime_us);
+BASE_MUST bool vtabi_row_get_ttl_writetime(struct vtabi_row *row, int64_t now_s, int64_t *ttl_s,
+                                           int64_t *writetime_us);
 
 /* cells.c. */
 
@@ -568,13 +575,14 @@ struct vtabi_write {
     struct base_slice old_pkey; /* UPDATE: the partition of the row */
     struct base_slice counters; /* counter values that the scan read; empty for INSERT */
     struct base_err *err;
-    int sqlite; /* if not 0, overrides the SQLite result code derived from the error */
+    int sqlite_rc; /* if not 0, overrides the SQLite result code derived from the error */
 };
 
 /* Returns the schema column for a declared index, or NULL if it was dropped. */
-static inline const struct base_column *vtabi_write_column(const struct vtabi_write *w, int column)
+static inline const struct base_column *vtabi_write_get_column(const struct vtabi_write *w,
+                                                               int column)
 {
-    return w->binding->columns[column - w->table->column_first];
+    return w->binding->columns[column - w->table->first_user_column];
 }
 
 /* Returns true if the statement gives the declared column a value. */
@@ -602,8 +610,8 @@ BASE_MUST int vtabi_counters_put(struct vtabi_row *row, const struct vtabi_table
                                  struct base_buf *out, struct base_err *err);
 /* Checks an INSERT into a counter table. Returns INVALID if its conflict mode is not ABORT or if
  * all its counters are NULL. Other tables always pass. */
-BASE_MUST int vtabi_counters_check(const struct vtabi_table *table, sqlite3_value **argv,
-                                   int conflict, struct base_err *err);
+BASE_MUST int vtabi_check_counter_insert(const struct vtabi_table *table, sqlite3_value **argv,
+                                         int conflict, struct base_err *err);
 
 /* update.c: implements xUpdate. */
 
@@ -639,7 +647,7 @@ BASE_MUST int vtabi_txn_prepare_cql_write(struct vtabi_link *link, struct base_e
 int vtabi_txn_begin_created(sqlite3_vtab *vtab);
 /* Registers ringlet_enlist, an internal table through which a link joins the SQL transaction when
  * none of its tables is written. Returns an SQLite result code. */
-int vtabi_txn_register(struct vtabi_host *host);
+int vtabi_txn_register_enlist_table(struct vtabi_host *host);
 /* The transaction methods of the module, from xBegin to xRollbackTo. They return SQLite result
  * codes. */
 int vtabi_txn_begin(sqlite3_vtab *vtab);
@@ -659,10 +667,10 @@ int vtabi_functions_register(struct vtabi_host *host);
  * result code. */
 int vtabi_functions_confine(struct vtabi_host *host);
 /* Implements the SQL function ringlet_import. */
-void vtabi_import(sqlite3_context *context, int argc, sqlite3_value **argv);
+void vtabi_import_function(sqlite3_context *context, int argc, sqlite3_value **argv);
 /* Registers ringlet_tables and the other eponymous tables that describe the node. Returns an SQLite
  * result code. */
-int vtabi_tables_register(struct vtabi_host *host);
+int vtabi_eponymous_register(struct vtabi_host *host);
 
 /* query.c: CQL statements with bound values. */
 

@@ -301,5 +301,5 @@ int base_command_decode(struct base_slice body, struct base_arena *arena, struct
     if (rc == BASE_OK)
         return rc;
     *out = (struct base_command){0};
-    return base_err_set(err, rc, "decode read command: %s", base_err_words(rc));
+    return base_err_set(err, rc, "decode read command: %s", base_err_describe(rc));
 }

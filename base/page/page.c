@@ -63,7 +63,7 @@ static bool get_record(struct base_reader *in, struct record *out)
 
 /* Returns whether `ckey` has a valid length and is the position of a row (if `at` is set) or of a
  * range bound (otherwise). */
-static bool ckey_is(struct base_slice ckey, bool at)
+static bool is_valid_ckey(struct base_slice ckey, bool at)
 {
     if (ckey.len == 0 || ckey.len > BASE_CKEY_LEN_MAX)
         return false;
@@ -72,7 +72,7 @@ static bool ckey_is(struct base_slice ckey, bool at)
 }
 
 /* Compares two clustering keys in the direction of the read. */
-static int in_order(struct base_slice a, struct base_slice b, bool reversed)
+static int compare_in_read_order(struct base_slice a, struct base_slice b, bool reversed)
 {
     int c = base_slice_compare(a, b);
     return reversed ? -c : c;
@@ -80,7 +80,7 @@ static int in_order(struct base_slice a, struct base_slice b, bool reversed)
 
 /* Returns the bound at which a page that ends at `ckey` closes an open range tombstone. The result
  * is stored in `out`, which must hold ckey.len bytes. */
-static struct base_slice closing_key(struct base_slice ckey, bool reversed, uint8_t *out)
+static struct base_slice make_closing_key(struct base_slice ckey, bool reversed, uint8_t *out)
 {
     memcpy(out, ckey.data, ckey.len);
     if (out[ckey.len - 1] == BASE_KEY_AT)
@@ -99,7 +99,7 @@ struct validator {
 
 /* Returns whether the current partition, if any, may end here: it is not empty and has no open
  * range tombstone. */
-static bool leave_partition(const struct validator *c)
+static bool can_end_partition(const struct validator *c)
 {
     return !c->in_partition || (c->has_content && base_deletion_is_none(c->open));
 }
@@ -107,7 +107,7 @@ static bool leave_partition(const struct validator *c)
 /* Validates a partition record and makes it the current partition. */
 static bool check_partition(struct validator *c, const struct record *record)
 {
-    if (!leave_partition(c) || base_pkey_len(record->pkey) != record->pkey.len ||
+    if (!can_end_partition(c) || base_pkey_len(record->pkey) != record->pkey.len ||
         record->pkey.len == 0 || record->pkey.len > BASE_PKEY_LEN_MAX ||
         (c->in_partition && base_slice_compare(c->pkey, record->pkey) >= 0))
         return false;
@@ -126,15 +126,15 @@ static bool check_partition(struct validator *c, const struct record *record)
 /* Validates a row or a range tombstone marker, including its order in the partition. */
 static bool check_item(struct validator *c, const struct record *record)
 {
-    if (!c->in_partition || !ckey_is(record->ckey, record->tag == BASE_PAGE_ROW) ||
-        (c->ckey.len && in_order(c->ckey, record->ckey, c->reversed) >= 0))
+    if (!c->in_partition || !is_valid_ckey(record->ckey, record->tag == BASE_PAGE_ROW) ||
+        (c->ckey.len && compare_in_read_order(c->ckey, record->ckey, c->reversed) >= 0))
         return false;
     c->ckey = record->ckey;
     c->has_content = true;
     if (record->tag == BASE_PAGE_ROW)
         return base_row_check(record->row);
-    struct base_deletion near = c->reversed ? record->after : record->before;
-    if (base_deletion_equal(record->before, record->after) || !base_deletion_equal(near, c->open))
+    struct base_deletion closed = c->reversed ? record->after : record->before;
+    if (base_deletion_equal(record->before, record->after) || !base_deletion_equal(closed, c->open))
         return false;
     c->open = c->reversed ? record->before : record->after;
     return true;
@@ -144,7 +144,7 @@ static bool check_item(struct validator *c, const struct record *record)
  * after the last row may follow it. */
 static bool check_end(const struct validator *c, const struct record *record)
 {
-    if (!leave_partition(c))
+    if (!can_end_partition(c))
         return false;
     if (record->tag == BASE_PAGE_END)
         return true;
@@ -154,9 +154,9 @@ static bool check_end(const struct validator *c, const struct record *record)
         return false;
     if (!record->ckey.len)
         return true;
-    if (!ckey_is(record->ckey, true) && !ckey_is(record->ckey, false))
+    if (!is_valid_ckey(record->ckey, true) && !is_valid_ckey(record->ckey, false))
         return false;
-    if (order > 0 || !c->ckey.len || in_order(c->ckey, record->ckey, c->reversed) <= 0)
+    if (order > 0 || !c->ckey.len || compare_in_read_order(c->ckey, record->ckey, c->reversed) <= 0)
         return true;
     size_t len = record->ckey.len; /* allow the closing marker directly after the row */
     return c->ckey.len == len && memcmp(c->ckey.data, record->ckey.data, len - 1) == 0 &&
@@ -242,7 +242,7 @@ int base_page_end_compare(const struct base_page_end *a, const struct base_page_
         return c;
     if (!a->ckey.len || !b->ckey.len)
         return (a->ckey.len == 0) - (b->ckey.len == 0);
-    return in_order(a->ckey, b->ckey, reversed);
+    return compare_in_read_order(a->ckey, b->ckey, reversed);
 }
 
 /* A page as a source. */
@@ -251,11 +251,11 @@ struct page_source {
     struct base_source source;
     struct base_reader in;
     bool reversed, bounded, items_ended, at_end;
-    /* If `bounded`, where to stop. An empty `closing` includes the whole partition. */
-    struct base_slice upto_pkey, closing;
-    bool in_last; /* the current partition is `upto_pkey` */
+    /* If `bounded`, where to stop. An empty `closing_ckey` includes the whole partition. */
+    struct base_slice upto_pkey, closing_ckey;
+    bool in_last_partition; /* the current partition is `upto_pkey` */
     struct base_deletion open;
-    uint8_t key[]; /* storage for `upto_pkey` and `closing` */
+    uint8_t key[]; /* storage for `upto_pkey` and `closing_ckey` */
 };
 
 static int fail_corrupt(struct page_source *s, struct base_err *err)
@@ -264,8 +264,8 @@ static int fail_corrupt(struct page_source *s, struct base_err *err)
     return base_err_set(err, BASE_E_CORRUPT, "malformed internode page");
 }
 
-static int page_partition(struct base_source *source, struct base_partition *out,
-                          struct base_err *err)
+static int page_next_partition(struct base_source *source, struct base_partition *out,
+                               struct base_err *err)
 {
     struct page_source *s = BASE_CONTAINER(source, struct page_source, source);
     struct record record;
@@ -282,7 +282,7 @@ static int page_partition(struct base_source *source, struct base_partition *out
             break;
         }
         s->items_ended = false;
-        s->in_last = order == 0;
+        s->in_last_partition = order == 0;
         s->open = BASE_DELETION_NONE;
         *out = (struct base_partition){
             .pkey = record.pkey, .deletion = record.before, .static_row = record.row};
@@ -298,7 +298,7 @@ static int close_at_upto(struct page_source *s, struct base_item *out)
     if (base_deletion_is_none(s->open))
         return BASE_OK;
     *out = (struct base_item){.kind = BASE_ITEM_MARKER,
-                              .ckey = s->closing,
+                              .ckey = s->closing_ckey,
                               .before = s->reversed ? BASE_DELETION_NONE : s->open,
                               .after = s->reversed ? s->open : BASE_DELETION_NONE};
     return BASE_OK;
@@ -316,11 +316,12 @@ static int page_next(struct base_source *source, struct base_item *out, struct b
     if (!get_record(&s->in, &record))
         return fail_corrupt(s, err);
     if (record.tag != BASE_PAGE_ROW && record.tag != BASE_PAGE_MARKER) {
-        s->in = before; /* leave the record for page_partition() */
+        s->in = before; /* leave the record for page_next_partition() */
         s->items_ended = true;
         return BASE_OK;
     }
-    if (s->in_last && s->closing.len && in_order(record.ckey, s->closing, s->reversed) >= 0)
+    if (s->in_last_partition && s->closing_ckey.len &&
+        compare_in_read_order(record.ckey, s->closing_ckey, s->reversed) >= 0)
         return close_at_upto(s, out);
     bool marker = record.tag == BASE_PAGE_MARKER;
     if (marker)
@@ -338,10 +339,10 @@ static void page_close(struct base_source *source)
     free(BASE_CONTAINER(source, struct page_source, source));
 }
 
-static const struct base_source_ops page_source_ops = {page_partition, page_next, page_close};
+static const struct base_source_ops page_source_ops = {page_next_partition, page_next, page_close};
 
-int base_page_source(struct base_slice page, bool reversed, const struct base_page_end *upto,
-                     struct base_source **out, struct base_err *err)
+int base_page_open_source(struct base_slice page, bool reversed, const struct base_page_end *upto,
+                          struct base_source **out, struct base_err *err)
 {
     bool bounded = upto && upto->more;
     size_t key_size = bounded ? upto->pkey.len + upto->ckey.len : 0;
@@ -359,7 +360,7 @@ int base_page_source(struct base_slice page, bool reversed, const struct base_pa
         memcpy(s->key, upto->pkey.data, upto->pkey.len);
         s->upto_pkey = base_slice(s->key, upto->pkey.len);
         if (upto->ckey.len)
-            s->closing = closing_key(upto->ckey, reversed, s->key + upto->pkey.len);
+            s->closing_ckey = make_closing_key(upto->ckey, reversed, s->key + upto->pkey.len);
     }
     *out = &s->source;
     return BASE_OK;
@@ -397,8 +398,8 @@ static int narrow_slices(const struct base_read *cmd, struct base_slice at,
 }
 
 /* Sets `*range` to the part of the range read `cmd` that follows the partition `pkey`. */
-static int rest_of_range(const struct base_read *cmd, struct base_slice pkey,
-                         struct base_arena *arena, struct base_read *range)
+static int narrow_token_range(const struct base_read *cmd, struct base_slice pkey,
+                              struct base_arena *arena, struct base_read *range)
 {
     struct base_buf next;
     base_buf_init_in_arena(&next, arena, BASE_PKEY_LEN_MAX);
@@ -427,15 +428,15 @@ int base_page_continue(const struct base_read *cmd, struct base_slice pkey, stru
         *partition = *cmd;
         partition->start_pkey = (struct base_slice){0};
         partition->pkey = pkey;
-        int rc =
-            narrow_slices(cmd, closing_key(ckey, cmd->reversed, key), arena, &partition->slices);
+        int rc = narrow_slices(cmd, make_closing_key(ckey, cmd->reversed, key), arena,
+                               &partition->slices);
         if (rc != BASE_OK)
             return rc;
         *has_partition = partition->slices.count > 0;
     }
     if (cmd->pkey.len)
         return BASE_OK;
-    int rc = rest_of_range(cmd, pkey, arena, range);
+    int rc = narrow_token_range(cmd, pkey, arena, range);
     *has_range = rc == BASE_OK && range->token_after < range->token_upto;
     return rc;
 }

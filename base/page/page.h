@@ -61,7 +61,7 @@ struct base_page_writer {
     bool reversed;
     size_t start;        /* offset of the page in `out` */
     bool ended;          /* a limit was reached; nothing more is accepted */
-    bool any;            /* the page is not empty */
+    bool has_content;    /* the page is not empty */
     bool static_counted; /* the last partition was counted for its static row only */
     /* live rows in the page, and in the current partition including earlier pages */
     uint64_t rows, partition_rows;
@@ -72,8 +72,8 @@ struct base_page_writer {
     /* The last position, as offsets into `out`. A `ckey_len` of 0 means the end of the
      * partition. */
     size_t pkey_at, pkey_len, ckey_at, ckey_len;
-    size_t marker_at;          /* offset in `out` of the last item if it is a marker, else 0 */
-    struct base_deletion near; /* the range tombstone that this marker closes */
+    size_t marker_at; /* offset in `out` of the last item if it is a marker, else 0 */
+    struct base_deletion marker_closes; /* the range tombstone that this marker closes */
     struct base_deletion open; /* the range tombstone open at the last position, as written */
 };
 /* Starts a page at the end of `out`. It must be ended with base_page_finish() or
@@ -127,9 +127,9 @@ void base_page_digest(struct base_slice page, uint8_t digest[BASE_PAGE_DIGEST_LE
 /* Opens a page as a source. `page` must have passed base_page_check() and stay valid until the
  * source is closed. If `upto` is not NULL, the source stops after that position; the coordinator
  * uses this to merge only the part that all replicas have returned. Returns NOMEM on failure. */
-BASE_MUST int base_page_source(struct base_slice page, bool reversed,
-                               const struct base_page_end *upto, struct base_source **out,
-                               struct base_err *err);
+BASE_MUST int base_page_open_source(struct base_slice page, bool reversed,
+                                    const struct base_page_end *upto, struct base_source **out,
+                                    struct base_err *err);
 /* Compares two page ends in the direction of the read. Returns a negative value, zero or a positive
  * value if `a` is before, at or after `b`. An end without `more` sorts after every position. */
 int base_page_end_compare(const struct base_page_end *a, const struct base_page_end *b,

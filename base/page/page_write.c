@@ -28,7 +28,7 @@ void base_page_begin(struct base_page_writer *w, bool reversed, int64_t now_s, i
         .reversed = reversed,
         .start = out->len,
         .open = BASE_DELETION_NONE,
-        .near = BASE_DELETION_NONE,
+        .marker_closes = BASE_DELETION_NONE,
     };
     base_buf_init(&w->scratch, ROW_LEN_MAX);
 }
@@ -44,7 +44,7 @@ bool base_page_counts_static_only(const struct base_read *cmd)
 
 /* Reserves space for an item of `bytes` bytes plus its tag, lengths and deletions. Returns LIMIT if
  * the item and an end record with keys of the given lengths would not both fit. */
-static int reserve(struct base_page_writer *w, size_t bytes, size_t pkey_len, size_t ckey_len)
+static int reserve_item(struct base_page_writer *w, size_t bytes, size_t pkey_len, size_t ckey_len)
 {
     size_t need = bytes + 8 * BASE_VARINT_LEN_MAX,
            end = pkey_len + 2 * ckey_len + END_RESERVE_BYTES;
@@ -76,7 +76,7 @@ static struct base_slice last_ckey(const struct base_page_writer *w)
 
 /* Closes the range tombstone that is open at the last position, if any. Space for this is
  * guaranteed (END_RESERVE_BYTES). */
-static int close_open(struct base_page_writer *w)
+static int close_open_tombstone(struct base_page_writer *w)
 {
     if (base_deletion_is_none(w->open))
         return BASE_OK;
@@ -91,8 +91,8 @@ static int close_open(struct base_page_writer *w)
     struct base_deletion ending = w->open;
     /* Rewrite the last marker so that it only closes. It does close a tombstone, by invariant 2. */
     if (w->marker_at) {
-        BASE_ASSERT(!base_deletion_is_none(w->near));
-        ending = w->near;
+        BASE_ASSERT(!base_deletion_is_none(w->marker_closes));
+        ending = w->marker_closes;
         w->out->len = w->marker_at;
     } else {
         key->data[key->len - 1] = w->reversed ? BASE_KEY_BEFORE : BASE_KEY_AFTER;
@@ -107,14 +107,14 @@ static int close_open(struct base_page_writer *w)
 
 static bool is_full(const struct base_page_writer *w)
 {
-    return w->any &&
+    return w->has_content &&
            (w->rows >= w->limits.rows_max || w->out->len - w->start >= w->limits.bytes_max);
 }
 
 /* Returns whether the page may end at the last position (invariant 2). */
-static bool may_end(const struct base_page_writer *w)
+static bool can_end_page(const struct base_page_writer *w)
 {
-    return w->any && (!w->marker_at || !base_deletion_is_none(w->near));
+    return w->has_content && (!w->marker_at || !base_deletion_is_none(w->marker_closes));
 }
 
 /* Rows. */
@@ -180,7 +180,7 @@ static void put_partition(struct base_page_writer *w, struct partition *partitio
     w->out->len = (size_t)(p - w->out->data);
     w->ckey_len = 0;
     w->marker_at = 0;
-    partition->written = w->any = true;
+    partition->written = w->has_content = true;
 }
 
 /* Writes a row or a marker and makes it the last position. The caller must have reserved the
@@ -192,7 +192,7 @@ static void put_item(struct base_page_writer *w, const struct base_item *item,
     if (item->kind == BASE_ITEM_MARKER) {
         put_marker(w, item->ckey, item->before, item->after);
         w->marker_at = at;
-        w->near = w->reversed ? item->after : item->before;
+        w->marker_closes = w->reversed ? item->after : item->before;
         w->open = w->reversed ? item->before : item->after;
     } else {
         uint8_t *p = w->out->data + at;
@@ -211,12 +211,12 @@ static void put_item(struct base_page_writer *w, const struct base_item *item,
 }
 
 /* Sets `err` for a failure to reserve space for a row of `bytes` bytes, and returns `rc`. */
-static int too_large(int rc, size_t bytes, struct base_err *err)
+static int report_reserve_error(int rc, size_t bytes, struct base_err *err)
 {
     return rc == BASE_E_LIMIT
                ? base_err_set(err, rc, "a row of %zu bytes does not fit in an internode message",
                               bytes)
-               : base_err_set(err, rc, "encode page: %s", base_err_words(rc));
+               : base_err_set(err, rc, "encode page: %s", base_err_describe(rc));
 }
 
 /* Reserves space for an item, and for its partition record if that is not written yet. Sets
@@ -225,20 +225,20 @@ static int reserve_or_end_page(struct base_page_writer *w, const struct partitio
                                size_t ckey_len, size_t row_len, struct base_err *err)
 {
     /* the page must not end before a partition's first item */
-    bool begun = partition->written && !w->ckey_len;
-    bool can_end = !begun && may_end(w);
+    bool awaits_first_item = partition->written && !w->ckey_len;
+    bool can_end = !awaits_first_item && can_end_page(w);
     w->ended = can_end && is_full(w);
     if (w->ended)
         return BASE_OK;
     const size_t bytes = ckey_len + row_len;
-    int rc = reserve(
+    int rc = reserve_item(
         w, bytes + (partition->written ? 0 : partition->pkey.len + partition->static_row.len),
         partition->pkey.len, ckey_len);
     if (rc == BASE_E_LIMIT && can_end) {
         w->ended = true;
         return BASE_OK;
     }
-    return rc == BASE_OK ? rc : too_large(rc, bytes, err);
+    return rc == BASE_OK ? rc : report_reserve_error(rc, bytes, err);
 }
 
 static int add_item(struct base_page_writer *w, struct partition *partition,
@@ -287,7 +287,7 @@ static int add_items(struct base_page_writer *w, struct base_source *source,
         w->partition_rows += live;
         if (live &&
             w->partition_rows >= w->limits.partition_rows_max) /* skip the rest of the partition */
-            return close_open(w);
+            return close_open_tombstone(w);
     }
 }
 
@@ -309,7 +309,7 @@ static int begin_partition(struct base_page_writer *w, const struct base_partiti
         partition->static_row = base_buf_view(static_row);
     }
     if (rc != BASE_OK)
-        return base_err_set(err, rc, "encode page: static row: %s", base_err_words(rc));
+        return base_err_set(err, rc, "encode page: static row: %s", base_err_describe(rc));
     /* Every page of a partition includes its deletion, because another replica may have rows that
      * it covers. It also includes the static row while more rows are wanted, because each page may
      * come from different replicas, and the one with the newest static row may have none of the
@@ -373,7 +373,8 @@ int base_page_add(struct base_page_writer *w, struct base_source *source,
 /* Building pages without a writer. */
 
 /* Appends a record that consists of a tag, a key and, unless it is empty, a row. */
-static int put_two(struct base_buf *out, uint8_t tag, struct base_slice key, struct base_slice row)
+static int put_keyed_record(struct base_buf *out, uint8_t tag, struct base_slice key,
+                            struct base_slice row)
 {
     int rc = base_buf_reserve(out, 1 + 2 * BASE_VARINT_LEN_MAX + key.len + row.len);
     if (rc != BASE_OK)
@@ -390,13 +391,13 @@ static int put_two(struct base_buf *out, uint8_t tag, struct base_slice key, str
 int base_page_put_partition(struct base_buf *out, struct base_slice pkey,
                             struct base_slice static_row)
 {
-    return put_two(out, BASE_PAGE_PARTITION | (static_row.len ? BASE_PAGE_STATIC : 0), pkey,
-                   static_row);
+    return put_keyed_record(out, BASE_PAGE_PARTITION | (static_row.len ? BASE_PAGE_STATIC : 0),
+                            pkey, static_row);
 }
 
 int base_page_put_row(struct base_buf *out, struct base_slice ckey, struct base_slice row)
 {
-    return put_two(out, BASE_PAGE_ROW, ckey, row);
+    return put_keyed_record(out, BASE_PAGE_ROW, ckey, row);
 }
 
 /* The end record. */
@@ -428,7 +429,7 @@ int base_page_finish(struct base_page_writer *w, const struct base_page_end *end
         position.more = end->more;
         position.pkey = end->pkey;
         position.ckey = end->ckey;
-        if (w->any && end->ckey.len &&
+        if (w->has_content && end->ckey.len &&
             base_slice_equal(position.pkey, base_slice(w->out->data + w->pkey_at, w->pkey_len))) {
             position.partition_rows = w->partition_rows;
             /* The partition continues and may yet have a live row, so do not count its static
@@ -439,7 +440,7 @@ int base_page_finish(struct base_page_writer *w, const struct base_page_end *end
         }
     } else if (w->ended) {
         if (w->ckey_len)
-            rc = close_open(w);
+            rc = close_open_tombstone(w);
         size_t end_size = 5 * BASE_VARINT_LEN_MAX + w->pkey_len + w->ckey_len;
         if (rc == BASE_OK)
             rc = base_buf_reserve(w->out,
@@ -454,7 +455,7 @@ int base_page_finish(struct base_page_writer *w, const struct base_page_end *end
     if (rc == BASE_OK)
         return rc;
     w->out->len = w->start;
-    return base_err_set(err, rc, "encode page: %s", base_err_words(rc));
+    return base_err_set(err, rc, "encode page: %s", base_err_describe(rc));
 }
 
 void base_page_abandon(struct base_page_writer *w)

@@ -60,12 +60,12 @@ int base_condition_put_column(struct base_buf *out, struct base_slice ckey, uint
 
 static bool next_operand(struct base_reader *in, struct base_condition_operand *out)
 {
-    uint8_t there;
+    uint8_t is_present;
     *out = (struct base_condition_operand){.is_null = true};
-    if (!base_get_u8(in, &there) || there > 1)
+    if (!base_get_u8(in, &is_present) || is_present > 1)
         return base_reader_fail(in);
-    out->is_null = !there;
-    return !there || base_get_bytes(in, &out->value);
+    out->is_null = !is_present;
+    return !is_present || base_get_bytes(in, &out->value);
 }
 
 static bool decode_column(struct base_reader *in, struct base_condition *out)
@@ -154,7 +154,7 @@ static const struct base_type *operand_type(const struct base_condition *c,
     }
 }
 
-static bool takes_null(enum base_condition_op op)
+static bool accepts_null(enum base_condition_op op)
 {
     return op == BASE_CONDITION_EQ || op == BASE_CONDITION_NE || op == BASE_CONDITION_IN;
 }
@@ -188,7 +188,7 @@ static int check_column(const struct base_condition *c, const struct base_table 
     struct base_reader operands = c->operands;
     for (uint64_t i = 0; i < c->operand_count; i++) {
         struct base_condition_operand operand;
-        if (!next_operand(&operands, &operand) || (operand.is_null && !takes_null(c->op)))
+        if (!next_operand(&operands, &operand) || (operand.is_null && !accepts_null(c->op)))
             return base_err_set(err, BASE_E_INVALID,
                                 "invalid comparison with null in condition on %.*s",
                                 BASE_SLICE_ARG(column->name));
@@ -219,7 +219,7 @@ int base_conditions_check(struct base_slice conditions, const struct base_table 
                : BASE_OK;
 }
 
-bool base_conditions_current_check(struct base_slice current)
+bool base_conditions_check_current_rows(struct base_slice current)
 {
     struct base_reader in = base_reader(current);
     struct base_slice ckey, row, last = {0};
@@ -238,15 +238,15 @@ bool base_conditions_current_check(struct base_slice current)
 
 /* Slices to read. */
 
-static int by_lo(const void *a, const void *b)
+static int compare_lower_bounds(const void *a, const void *b)
 {
     return base_slice_compare(((const struct base_range *)a)->lo,
                               ((const struct base_range *)b)->lo);
 }
 
-int base_conditions_slices(struct base_arena *arena, struct base_slice conditions,
-                           struct base_slice mutation, struct base_slices *out,
-                           struct base_err *err)
+int base_conditions_compute_slices(struct base_arena *arena, struct base_slice conditions,
+                                   struct base_slice mutation, struct base_slices *out,
+                                   struct base_err *err)
 {
     struct base_reader in = base_reader(conditions), bytes = base_reader(mutation);
     struct base_mutation m = {0};
@@ -269,12 +269,12 @@ int base_conditions_slices(struct base_arena *arena, struct base_slice condition
             ranges[n++] = (struct base_range){c.ckey, c.ckey};
     }
     while (m.row_count-- > 0) {
-        if (!base_mutation_row(&m.rows, &ckey, &row))
+        if (!base_mutation_next_row(&m.rows, &ckey, &row))
             return base_err_set(err, BASE_E_CORRUPT, "malformed mutation");
         ranges[n++] = (struct base_range){ckey, ckey};
     }
     if (n)
-        qsort(ranges, n, sizeof *ranges, by_lo);
+        qsort(ranges, n, sizeof *ranges, compare_lower_bounds);
     for (size_t i = 0; i < n; i++)
         if (kept == 0 || !base_slice_equal(ranges[kept - 1].lo, ranges[i].lo))
             ranges[kept++] = ranges[i];
@@ -290,14 +290,14 @@ struct evaluator {
     struct base_err *err;
 };
 
-static int corrupt_row(struct evaluator *j)
+static int report_corrupt_row(struct evaluator *eval)
 {
-    return base_err_set(j->err, BASE_E_CORRUPT, "cannot evaluate condition: corrupt row");
+    return base_err_set(eval->err, BASE_E_CORRUPT, "cannot evaluate condition: corrupt row");
 }
 
 /* Looks up the element that the condition names in a multi-cell column. */
-static int find_cell(struct evaluator *j, const struct base_condition *c, struct base_slice encoded,
-                     struct base_slice *value, bool *is_null)
+static int find_cell(struct evaluator *eval, const struct base_condition *c,
+                     struct base_slice encoded, struct base_slice *value, bool *is_null)
 {
     struct base_row row;
     struct base_cell cell;
@@ -306,7 +306,7 @@ static int find_cell(struct evaluator *j, const struct base_condition *c, struct
     if (encoded.len == 0)
         return BASE_OK;
     if (!base_row_decode(encoded, &row))
-        return corrupt_row(j);
+        return report_corrupt_row(eval);
     struct base_cells it = base_cells_begin(&row);
     while ((n = base_cells_next(&it, &cell)) > 0 && cell.column <= c->column) {
         if (cell.column < c->column || (cell.flags & (BASE_CELL_DEAD | BASE_CELL_COMPLEX_DELETION)))
@@ -318,40 +318,41 @@ static int find_cell(struct evaluator *j, const struct base_condition *c, struct
             return BASE_OK;
         }
     }
-    return n < 0 ? corrupt_row(j) : BASE_OK;
+    return n < 0 ? report_corrupt_row(eval) : BASE_OK;
 }
 
 /* Looks up the element or field that the condition names in a frozen value. */
-static int find_part(struct evaluator *j, const struct base_condition *c,
-                     const struct base_type *type, struct base_slice whole,
-                     struct base_slice *value, bool *is_null)
+static int find_frozen_element(struct evaluator *eval, const struct base_condition *c,
+                               const struct base_type *type, struct base_slice frozen_value,
+                               struct base_slice *value, bool *is_null)
 {
     struct base_elements it;
-    struct base_slice element, second, key = {0};
-    bool null, second_null = false;
+    struct base_slice element, map_value, key = {0};
+    bool null, map_value_is_null = false;
     uint16_t field = 0;
-    size_t start = j->scratch.len;
+    size_t start = eval->scratch.len;
     if (type->kind == BASE_TYPE_MAP) {
-        int rc =
-            base_path_get(type, &(struct base_cell){.path = c->path}, &j->scratch, &key, j->err);
+        int rc = base_path_get(type, &(struct base_cell){.path = c->path}, &eval->scratch, &key,
+                               eval->err);
         if (rc != BASE_OK)
             return rc;
     } else if (type->kind == BASE_TYPE_UDT && !base_path_get_field(c->path, &field)) {
-        return corrupt_row(j);
+        return report_corrupt_row(eval);
     }
-    j->scratch.len = start; /* nothing else is appended while `key` is in use */
-    if (!base_elements_begin(&it, type, whole))
-        return corrupt_row(j);
+    eval->scratch.len = start; /* nothing else is appended while `key` is in use */
+    if (!base_elements_begin(&it, type, frozen_value))
+        return report_corrupt_row(eval);
     for (uint32_t i = 0; it.left > 0; i++) {
         if (!base_elements_next(&it, &element, &null) ||
-            (type->kind == BASE_TYPE_MAP && !base_elements_next(&it, &second, &second_null)))
-            return corrupt_row(j);
+            (type->kind == BASE_TYPE_MAP &&
+             !base_elements_next(&it, &map_value, &map_value_is_null)))
+            return report_corrupt_row(eval);
         bool found = type->kind == BASE_TYPE_MAP
                          ? base_value_compare(type->params[0], element, key) == 0
                          : i == (type->kind == BASE_TYPE_UDT ? field : c->index);
         if (found) {
-            *value = type->kind == BASE_TYPE_MAP ? second : element;
-            *is_null = type->kind == BASE_TYPE_MAP ? second_null : null;
+            *value = type->kind == BASE_TYPE_MAP ? map_value : element;
+            *is_null = type->kind == BASE_TYPE_MAP ? map_value_is_null : null;
             return BASE_OK;
         }
     }
@@ -360,38 +361,38 @@ static int find_part(struct evaluator *j, const struct base_condition *c,
 
 /* Looks up the column, element or field of `row` that the condition compares. `*value` may point
  * into the evaluator's scratch buffer. */
-static int find_value(struct evaluator *j, const struct base_condition *c,
+static int find_value(struct evaluator *eval, const struct base_condition *c,
                       const struct base_type *type, struct base_slice row, struct base_slice *value,
                       bool *is_null)
 {
-    bool many = base_type_is_multicell(type);
+    bool is_multicell = base_type_is_multicell(type);
     *value = (struct base_slice){0};
     *is_null = true;
-    if (many && c->element != BASE_CONDITION_WHOLE)
-        return find_cell(j, c, row, value, is_null);
-    int rc = base_row_column(row, c->column, type, &j->scratch, value, is_null, j->err);
+    if (is_multicell && c->element != BASE_CONDITION_WHOLE)
+        return find_cell(eval, c, row, value, is_null);
+    int rc = base_row_get_column(row, c->column, type, &eval->scratch, value, is_null, eval->err);
     if (rc != BASE_OK || c->element == BASE_CONDITION_WHOLE || *is_null)
         return rc;
-    struct base_slice whole = *value;
+    struct base_slice frozen_value = *value;
     *is_null = true;
-    return find_part(j, c, type, whole, value, is_null);
+    return find_frozen_element(eval, c, type, frozen_value, value, is_null);
 }
 
 /* Evaluates CONTAINS or CONTAINS KEY on the serialized collection `value`. `*holds` must be false
  * on entry. */
-static int contains(struct evaluator *j, const struct base_condition *c,
-                    const struct base_type *type, struct base_slice value,
-                    struct base_slice operand, bool *holds)
+static int evaluate_contains(struct evaluator *eval, const struct base_condition *c,
+                             const struct base_type *type, struct base_slice value,
+                             struct base_slice operand, bool *holds)
 {
     struct base_elements it;
     struct base_slice element;
     bool is_null, map = type->kind == BASE_TYPE_MAP;
     bool values = map && c->op == BASE_CONDITION_CONTAINS;
     if (!base_elements_begin(&it, type, value))
-        return corrupt_row(j);
+        return report_corrupt_row(eval);
     for (uint32_t i = 0; !*holds && it.left > 0; i++) {
         if (!base_elements_next(&it, &element, &is_null))
-            return corrupt_row(j);
+            return report_corrupt_row(eval);
         if (!is_null && (!map || (i & 1) == values))
             *holds = base_value_compare(operand_type(c, type), element, operand) == 0;
     }
@@ -421,41 +422,41 @@ static bool order_satisfies(enum base_condition_op op, int order)
     return false;
 }
 
-static int evaluate_operand(struct evaluator *j, const struct base_condition *c,
+static int evaluate_operand(struct evaluator *eval, const struct base_condition *c,
                             const struct base_type *type, struct base_slice value, bool is_null,
                             const struct base_condition_operand *operand, bool *holds)
 {
     *holds = false;
     if (operand->is_null || is_null) {
         bool both = operand->is_null && is_null;
-        *holds = c->op == BASE_CONDITION_NE ? !both : both && takes_null(c->op);
+        *holds = c->op == BASE_CONDITION_NE ? !both : both && accepts_null(c->op);
         return BASE_OK;
     }
     if (c->op == BASE_CONDITION_CONTAINS || c->op == BASE_CONDITION_CONTAINS_KEY)
-        return contains(j, c, type, value, operand->value, holds);
+        return evaluate_contains(eval, c, type, value, operand->value, holds);
     *holds = order_satisfies(c->op, base_value_compare(type, value, operand->value));
     return BASE_OK;
 }
 
 /* Evaluates a condition on a column of `row`, which is empty if the row does not exist. The
  * condition holds if any of its operands matches. */
-static int evaluate_column(struct evaluator *j, const struct base_condition *c,
+static int evaluate_column(struct evaluator *eval, const struct base_condition *c,
                            struct base_slice row, bool *holds)
 {
-    const struct base_column *column = base_table_column_by_id(j->table, c->column);
+    const struct base_column *column = base_table_column_by_id(eval->table, c->column);
     struct base_reader operands = c->operands;
     struct base_slice value;
     bool is_null;
     BASE_ASSERT(column);
     const struct base_type *type = compared_type(c, column->type);
-    base_buf_reset(&j->scratch);
-    int rc = find_value(j, c, column->type, row, &value, &is_null);
+    base_buf_reset(&eval->scratch);
+    int rc = find_value(eval, c, column->type, row, &value, &is_null);
     *holds = false;
     for (uint64_t i = 0; rc == BASE_OK && !*holds && i < c->operand_count; i++) {
         struct base_condition_operand operand;
         bool decoded = next_operand(&operands, &operand);
         BASE_ASSERT(decoded);
-        rc = evaluate_operand(j, c, type, value, is_null, &operand, holds);
+        rc = evaluate_operand(eval, c, type, value, is_null, &operand, holds);
     }
     return rc;
 }
@@ -494,8 +495,8 @@ static bool is_referenced(struct base_slice conditions, struct base_slice ckey)
 }
 
 /* Appends the existing rows to which the conditions refer, as the result of a failed LWT. */
-static int put_current(struct base_slice conditions, const struct base_condition_row *rows,
-                       size_t row_count, struct base_buf *out)
+static int put_current_rows(struct base_slice conditions, const struct base_condition_row *rows,
+                            size_t row_count, struct base_buf *out)
 {
     size_t count = 0;
     for (size_t i = 0; i < row_count; i++)
@@ -516,29 +517,29 @@ int base_conditions_evaluate(struct base_slice conditions, const struct base_tab
                              struct base_buf *current, struct base_err *err)
 {
     struct base_reader in = base_reader(conditions);
-    struct evaluator j = {.table = table, .err = err};
+    struct evaluator eval = {.table = table, .err = err};
     uint64_t count;
     size_t start = current->len;
     int rc = BASE_OK;
     *hold = base_get_varint(&in, &count);
     BASE_ASSERT(*hold && count > 0);
-    base_buf_init(&j.scratch, SIZE_MAX / 2);
+    base_buf_init(&eval.scratch, SIZE_MAX / 2);
     while (rc == BASE_OK && *hold && count-- > 0) {
         struct base_condition c;
         bool decoded = base_condition_decode(&in, &c);
         BASE_ASSERT(decoded);
         struct base_slice row = find_row(rows, row_count, c.ckey);
         if (c.kind == BASE_CONDITION_COLUMN)
-            rc = evaluate_column(&j, &c, row, hold);
+            rc = evaluate_column(&eval, &c, row, hold);
         else if (c.kind != BASE_CONDITION_FETCH)
             *hold = (row.len > 0) == (c.kind == BASE_CONDITION_EXISTS);
     }
-    base_buf_fini(&j.scratch);
+    base_buf_fini(&eval.scratch);
     if (rc == BASE_OK && !*hold) {
-        rc = put_current(conditions, rows, row_count, current);
+        rc = put_current_rows(conditions, rows, row_count, current);
         if (rc != BASE_OK)
             rc = base_err_set(err, rc, "return the current values of a failed condition: %s",
-                              base_err_words(rc));
+                              base_err_describe(rc));
     }
     if (rc != BASE_OK) {
         *hold = false;

@@ -83,13 +83,13 @@ BASE_MUST bool base_condition_decode(struct base_reader *in, struct base_conditi
 BASE_MUST int base_conditions_check(struct base_slice conditions, const struct base_table *table,
                                     struct base_err *err);
 /* Returns whether `current`, an evaluation result from a peer, is well formed. */
-BASE_MUST bool base_conditions_current_check(struct base_slice current);
+BASE_MUST bool base_conditions_check_current_rows(struct base_slice current);
 /* Computes the slices that select the rows named by `conditions` and by `mutation`, which is for
  * the same partition and may be empty. The result is allocated in `arena` and borrows the ckeys.
  * Fails with CORRUPT or NOMEM. */
-BASE_MUST int base_conditions_slices(struct base_arena *arena, struct base_slice conditions,
-                                     struct base_slice mutation, struct base_slices *out,
-                                     struct base_err *err);
+BASE_MUST int base_conditions_compute_slices(struct base_arena *arena, struct base_slice conditions,
+                                             struct base_slice mutation, struct base_slices *out,
+                                             struct base_err *err);
 /* A live row without tombstones. An empty `ckey` denotes the static row. */
 struct base_condition_row {
     struct base_slice ckey, row;

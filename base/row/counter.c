@@ -70,8 +70,8 @@ int base_counter_put(const uint8_t host[16], int64_t clock, int64_t count, struc
     return rc;
 }
 
-bool base_counter_shard(struct base_slice context, const uint8_t host[16], int64_t *clock,
-                        int64_t *count)
+bool base_counter_get_shard(struct base_slice context, const uint8_t host[16], int64_t *clock,
+                            int64_t *count)
 {
     struct base_reader in = base_reader(context);
     struct shard shard = {0};

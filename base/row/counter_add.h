@@ -17,15 +17,15 @@ struct base_arena;
 /* Returns whether the mutation contains only increments. Such mutations of one partition may be
  * applied as one (base_mutation_put_merged()). A mutation that deletes must be applied
  * separately. */
-BASE_MUST bool base_counters_only_add(const struct base_mutation *m);
+BASE_MUST bool base_counters_has_only_increments(const struct base_mutation *m);
 
 /* Computes, in `arena`, the slices that select the rows that `m` updates. There are none if it
  * updates only the static row. Fails with CORRUPT or NOMEM. */
-BASE_MUST int base_counters_slices(struct base_arena *arena, const struct base_mutation *m,
-                                   struct base_slices *out, struct base_err *err);
+BASE_MUST int base_counters_compute_slices(struct base_arena *arena, const struct base_mutation *m,
+                                           struct base_slices *out, struct base_err *err);
 
 /* Appends to `out` a copy of `m` in which each delta is replaced by the resulting shard of `host`.
- * `source` must yield the stored rows for base_counters_slices(), including deletions; the caller
+ * `source` must yield the stored rows for base_counters_compute_slices(), including deletions; the caller
  * keeps ownership of it. `now` is a clock value greater than any that this host has issued. `arena`
  * is needed only during the call. Fails with CORRUPT, NOMEM, LIMIT or an error from `source`. */
 BASE_MUST int base_counters_add(const struct base_mutation *m, struct base_source *source,

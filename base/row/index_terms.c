@@ -14,7 +14,7 @@
 #define SCRATCH_LEN_MAX ((size_t)1 << 30)
 
 /* One index and the column that it covers. */
-struct entry {
+struct index_def {
     uint32_t id, column;
     enum base_column_kind kind;
     uint32_t position; /* of a key column, within the partition key or the clustering key */
@@ -29,13 +29,14 @@ struct component {
 struct base_indexer {
     atomic_int refs;
     struct base_arena arena;
-    struct entry *entries; /* ascending by id */
+    struct index_def *entries; /* ascending by id */
     size_t count;
     size_t partition_key_count;
     struct component *clustering;
     size_t clustering_count;
     size_t clustering_used; /* number of components up to the last indexed one */
-    bool of_key, of_static, of_regular, of_clustering; /* which kinds of column have an index */
+    bool has_key_index, has_static_index, has_regular_index,
+        has_clustering_index; /* which kinds of column have an index */
 };
 
 /* Construction. */
@@ -46,32 +47,32 @@ static bool add_index(struct base_indexer *ix, const struct base_table *table,
 {
     const struct base_column *column = base_table_column_by_id(table, index->column);
     BASE_ASSERT(column);
-    struct entry entry = {.id = index->id,
-                          .column = column->id,
-                          .kind = column->kind,
-                          .position = column->position,
-                          .target = index->target,
-                          .type = base_type_copy(&ix->arena, column->type)};
-    if (!entry.type)
+    struct index_def index_def = {.id = index->id,
+                                  .column = column->id,
+                                  .kind = column->kind,
+                                  .position = column->position,
+                                  .target = index->target,
+                                  .type = base_type_copy(&ix->arena, column->type)};
+    if (!index_def.type)
         return false;
     size_t at = ix->count++;
-    for (; at > 0 && ix->entries[at - 1].id > entry.id; at--)
+    for (; at > 0 && ix->entries[at - 1].id > index_def.id; at--)
         ix->entries[at] = ix->entries[at - 1];
-    ix->entries[at] = entry;
+    ix->entries[at] = index_def;
     switch (column->kind) {
     case BASE_COLUMN_PARTITION_KEY:
-        ix->of_key = true;
+        ix->has_key_index = true;
         break;
     case BASE_COLUMN_CLUSTERING:
-        ix->of_clustering = true;
+        ix->has_clustering_index = true;
         if (column->position >= ix->clustering_used)
             ix->clustering_used = column->position + 1;
         break;
     case BASE_COLUMN_STATIC:
-        ix->of_static = true;
+        ix->has_static_index = true;
         break;
     case BASE_COLUMN_REGULAR:
-        ix->of_regular = true;
+        ix->has_regular_index = true;
         break;
     }
     return true;
@@ -136,7 +137,7 @@ uint32_t base_indexer_id(const struct base_indexer *ix, size_t index)
     return ix->entries[index].id;
 }
 
-bool base_indexer_of_partition(const struct base_indexer *ix, size_t index)
+bool base_indexer_is_partition_level(const struct base_indexer *ix, size_t index)
 {
     BASE_ASSERT(index < ix->count);
     return ix->entries[index].kind == BASE_COLUMN_PARTITION_KEY ||
@@ -145,14 +146,14 @@ bool base_indexer_of_partition(const struct base_indexer *ix, size_t index)
 
 bool base_indexer_has_key_terms(const struct base_indexer *ix)
 {
-    return ix->of_key;
+    return ix->has_key_index;
 }
 
 /* Size limits. */
 
 /* Returns true for a legacy index. Cassandra stores those as tables keyed by the indexed value, so
  * the key size limit applies. */
-static bool is_limited(const struct base_index *index)
+static bool is_legacy_index(const struct base_index *index)
 {
     return index->index_class.len == 0;
 }
@@ -163,10 +164,10 @@ static int indexed_len(const struct base_type *type, enum base_index_target targ
                        const struct base_cell *cell, struct base_buf *scratch, size_t *len)
 {
     struct base_slice element;
-    bool of_path = target == BASE_INDEX_KEYS || target == BASE_INDEX_ENTRIES ||
-                   (target == BASE_INDEX_VALUES && type->kind == BASE_TYPE_SET);
+    bool indexes_path = target == BASE_INDEX_KEYS || target == BASE_INDEX_ENTRIES ||
+                        (target == BASE_INDEX_VALUES && type->kind == BASE_TYPE_SET);
     *len = cell->value.len;
-    if (!of_path)
+    if (!indexes_path)
         return BASE_OK;
     base_buf_reset(scratch);
     int rc = base_path_get(type, cell, scratch, &element, NULL);
@@ -182,12 +183,12 @@ static int check_cell(const struct base_table *table, const struct base_cell *ce
         const struct base_index *index = &table->indexes[i];
         const struct base_column *column = base_table_column_by_id(table, cell->column);
         size_t len;
-        if (index->column != cell->column || !is_limited(index) || !column)
+        if (index->column != cell->column || !is_legacy_index(index) || !column)
             continue;
         int rc = indexed_len(column->type, index->target, cell, scratch, &len);
         if (rc != BASE_OK)
             return base_err_set(err, rc, "index %.*s: %s", BASE_SLICE_ARG(index->name),
-                                base_err_words(rc));
+                                base_err_describe(rc));
         if (len >= BASE_KEY_LEN_MAX)
             return base_err_set(err, BASE_E_INVALID,
                                 "Cannot index value of size %zu for index %.*s on %.*s.%.*s(%.*s) "
@@ -223,7 +224,7 @@ int base_index_check_operand(const struct base_table *table, uint32_t column,
                              struct base_slice operand, struct base_err *err)
 {
     for (size_t i = 0; operand.len > BASE_KEY_LEN_MAX && i < table->index_count; i++)
-        if (table->indexes[i].column == column && is_limited(&table->indexes[i]))
+        if (table->indexes[i].column == column && is_legacy_index(&table->indexes[i]))
             return base_err_set(err, BASE_E_INVALID,
                                 "Index expression values may not be larger than 64K");
     return BASE_OK;
@@ -232,7 +233,7 @@ int base_index_check_operand(const struct base_table *table, uint32_t column,
 /* Terms. */
 
 /* Appends `value` as a clustering component, truncating a long string to the term limit. */
-static int component_put(const struct base_type *type, struct base_slice value,
+static int put_component(const struct base_type *type, struct base_slice value,
                          struct base_buf *out)
 {
     /* An empty tuple or UDT means that every field is null. */
@@ -253,7 +254,7 @@ static struct base_slice truncate_term(struct base_slice term)
     return term;
 }
 
-static bool out_of_memory(int rc)
+static bool is_out_of_memory(int rc)
 {
     return rc == BASE_E_NOMEM;
 }
@@ -262,14 +263,14 @@ static int emit_value(const struct base_index_emit *emit, size_t index,
                       const struct base_type *type, struct base_slice value)
 {
     base_buf_reset(emit->scratch);
-    int rc = component_put(type, value, emit->scratch);
+    int rc = put_component(type, value, emit->scratch);
     if (rc != BASE_OK) /* the value is corrupt or too long, so no filter can match it */
-        return out_of_memory(rc) ? rc : BASE_OK;
+        return is_out_of_memory(rc) ? rc : BASE_OK;
     return emit->fn(emit->ctx, index, truncate_term(base_buf_view(emit->scratch)));
 }
 
 /* Emits the term of a live cell of the indexed column. */
-static int emit_cell(const struct base_index_emit *emit, size_t index, const struct entry *e,
+static int emit_cell(const struct base_index_emit *emit, size_t index, const struct index_def *e,
                      const struct base_cell *cell)
 {
     const struct base_type *type = e->type;
@@ -288,9 +289,9 @@ static int emit_cell(const struct base_index_emit *emit, size_t index, const str
         base_buf_reset(emit->scratch);
         int rc = base_buf_put_slice(emit->scratch, cell->path);
         if (rc == BASE_OK)
-            rc = component_put(type->params[1], cell->value, emit->scratch);
+            rc = put_component(type->params[1], cell->value, emit->scratch);
         if (rc != BASE_OK)
-            return out_of_memory(rc) ? rc : BASE_OK;
+            return is_out_of_memory(rc) ? rc : BASE_OK;
         return emit->fn(emit->ctx, index, truncate_term(base_buf_view(emit->scratch)));
     }
     }
@@ -319,41 +320,41 @@ static int emit_cells(const struct base_indexer *ix, enum base_column_kind kind,
     return rc;
 }
 
-int base_indexer_static_terms(const struct base_indexer *ix, struct base_slice encoded,
-                              const struct base_index_emit *emit)
+int base_indexer_emit_static_terms(const struct base_indexer *ix, struct base_slice encoded,
+                                   const struct base_index_emit *emit)
 {
     struct base_row row;
     bool live;
-    if (!ix->of_static || encoded.len == 0)
+    if (!ix->has_static_index || encoded.len == 0)
         return BASE_OK;
     return base_row_decode(encoded, &row) ? emit_cells(ix, BASE_COLUMN_STATIC, &row, &live, emit)
                                           : BASE_E_CORRUPT;
 }
 
-int base_indexer_key_terms(const struct base_indexer *ix, struct base_slice pkey,
-                           const struct base_index_emit *emit)
+int base_indexer_emit_key_terms(const struct base_indexer *ix, struct base_slice pkey,
+                                const struct base_index_emit *emit)
 {
-    if (!ix->of_key)
+    if (!ix->has_key_index)
         return BASE_OK;
-    struct base_slice few[8], *values = few;
+    struct base_slice inline_values[8], *values = inline_values;
     struct base_buf pk;
-    int emitted = BASE_OK;
+    int emit_rc = BASE_OK;
     base_buf_init(&pk, SCRATCH_LEN_MAX);
-    if (ix->partition_key_count > BASE_COUNT(few) &&
+    if (ix->partition_key_count > BASE_COUNT(inline_values) &&
         !(values = calloc(ix->partition_key_count, sizeof *values)))
         return BASE_E_NOMEM;
     int rc = base_pkey_decode(pkey, &pk, NULL);
     if (rc == BASE_OK)
         rc = base_pk_split(base_buf_view(&pk), values, ix->partition_key_count, NULL);
-    for (size_t i = 0; i < ix->count && rc == BASE_OK && emitted == BASE_OK; i++)
+    for (size_t i = 0; i < ix->count && rc == BASE_OK && emit_rc == BASE_OK; i++)
         if (ix->entries[i].kind == BASE_COLUMN_PARTITION_KEY)
-            emitted = emit_value(emit, i, ix->entries[i].type, values[ix->entries[i].position]);
+            emit_rc = emit_value(emit, i, ix->entries[i].type, values[ix->entries[i].position]);
     base_buf_fini(&pk);
-    if (values != few)
+    if (values != inline_values)
         free(values);
-    if (out_of_memory(rc)) /* a key that is invalid for this table has no terms */
+    if (is_out_of_memory(rc)) /* a key that is invalid for this table has no terms */
         return rc;
-    return emitted;
+    return emit_rc;
 }
 
 /* Emits the terms of the indexed clustering columns, decoding only up to the last of them. */
@@ -372,7 +373,7 @@ static int emit_clustering(const struct base_indexer *ix, struct base_slice ckey
                            &empty, &position, NULL);
         if (rc != BASE_OK ||
             position != 0) { /* not a valid row key for this table, so no filter matches */
-            rc = out_of_memory(rc) ? rc : BASE_OK;
+            rc = is_out_of_memory(rc) ? rc : BASE_OK;
             break;
         }
         for (size_t i = 0; i < ix->count && rc == BASE_OK; i++)
@@ -383,17 +384,17 @@ static int emit_clustering(const struct base_indexer *ix, struct base_slice ckey
     return rc;
 }
 
-int base_indexer_row_terms(const struct base_indexer *ix, struct base_slice ckey,
-                           struct base_slice encoded, const struct base_index_emit *emit)
+int base_indexer_emit_row_terms(const struct base_indexer *ix, struct base_slice ckey,
+                                struct base_slice encoded, const struct base_index_emit *emit)
 {
     struct base_row row;
     bool live;
-    if (!ix->of_regular && !ix->of_clustering)
+    if (!ix->has_regular_index && !ix->has_clustering_index)
         return BASE_OK;
     if (!base_row_decode(encoded, &row))
         return BASE_E_CORRUPT;
     int rc = emit_cells(ix, BASE_COLUMN_REGULAR, &row, &live, emit);
-    if (rc == BASE_OK && ix->of_clustering && live)
+    if (rc == BASE_OK && ix->has_clustering_index && live)
         rc = emit_clustering(ix, ckey, emit);
     return rc;
 }
@@ -417,8 +418,8 @@ bool base_index_serves(enum base_index_target target, enum base_filter_op op)
 }
 
 /* Appends the term that rows matching `filter` have in the index `e`. */
-static int lookup_put(const struct entry *e, const struct base_filter *filter,
-                      struct base_buf *term)
+static int put_lookup_term(const struct index_def *e, const struct base_filter *filter,
+                           struct base_buf *term)
 {
     const struct base_type *type = e->type;
     switch (e->target) {
@@ -432,14 +433,14 @@ static int lookup_put(const struct entry *e, const struct base_filter *filter,
         type = type->params[0];
         break;
     case BASE_INDEX_ENTRIES: {
-        int rc = component_put(type->params[0], filter->element, term);
+        int rc = put_component(type->params[0], filter->element, term);
         if (rc != BASE_OK)
             return rc;
         type = type->params[1];
         break;
     }
     }
-    return component_put(type, filter->operand, term);
+    return put_component(type, filter->operand, term);
 }
 
 bool base_indexer_lookup(const struct base_indexer *ix, const struct base_filter *filter,
@@ -447,10 +448,10 @@ bool base_indexer_lookup(const struct base_indexer *ix, const struct base_filter
 {
     size_t start = term->len;
     for (size_t i = 0; i < ix->count; i++) {
-        const struct entry *e = &ix->entries[i];
+        const struct index_def *e = &ix->entries[i];
         if (e->column != filter->column || !base_index_serves(e->target, filter->op))
             continue;
-        if (lookup_put(e, filter, term) != BASE_OK) {
+        if (put_lookup_term(e, filter, term) != BASE_OK) {
             term->len = start;
             return false;
         }
@@ -482,17 +483,17 @@ bool base_index_can_narrow(const struct base_table *table, const struct base_rea
     return false;
 }
 
-const struct base_filter *base_index_filter(const struct base_table *table,
-                                            const struct base_read *cmd)
+const struct base_filter *base_index_choose_filter(const struct base_table *table,
+                                                   const struct base_read *cmd)
 {
-    const struct base_filter *of_partition = NULL;
+    const struct base_filter *partition_filter = NULL;
     for (size_t i = 0; i < cmd->filter_count && !cmd->no_index; i++) {
         if (!base_index_can_narrow(table, cmd, &cmd->filters[i]))
             continue;
         if (is_row_level(base_table_column_by_id(table, cmd->filters[i].column)))
             return &cmd->filters[i];
-        if (!of_partition)
-            of_partition = &cmd->filters[i];
+        if (!partition_filter)
+            partition_filter = &cmd->filters[i];
     }
-    return of_partition;
+    return partition_filter;
 }

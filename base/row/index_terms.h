@@ -38,7 +38,7 @@ size_t base_indexer_count(const struct base_indexer *ix);
 uint32_t base_indexer_id(const struct base_indexer *ix, size_t index);
 /* Returns whether the index finds whole partitions rather than rows, that is, whether it is on a
  * partition key component or a static column. */
-bool base_indexer_of_partition(const struct base_indexer *ix, size_t index);
+bool base_indexer_is_partition_level(const struct base_indexer *ix, size_t index);
 
 /* Callback that receives each term at least once. `term` is valid only during the call. A result
  * other than BASE_OK ends the iteration. */
@@ -51,12 +51,13 @@ struct base_index_emit {
 /* These three functions emit the terms of a partition key, a static row and a row. Dead cells and
  * values that are invalid for their type have no terms. Expiry is ignored. They fail with NOMEM,
  * CORRUPT (the row does not decode) or the result of `fn`. */
-BASE_MUST int base_indexer_key_terms(const struct base_indexer *ix, struct base_slice pkey,
-                                     const struct base_index_emit *emit);
-BASE_MUST int base_indexer_static_terms(const struct base_indexer *ix, struct base_slice row,
-                                        const struct base_index_emit *emit);
-BASE_MUST int base_indexer_row_terms(const struct base_indexer *ix, struct base_slice ckey,
-                                     struct base_slice row, const struct base_index_emit *emit);
+BASE_MUST int base_indexer_emit_key_terms(const struct base_indexer *ix, struct base_slice pkey,
+                                          const struct base_index_emit *emit);
+BASE_MUST int base_indexer_emit_static_terms(const struct base_indexer *ix, struct base_slice row,
+                                             const struct base_index_emit *emit);
+BASE_MUST int base_indexer_emit_row_terms(const struct base_indexer *ix, struct base_slice ckey,
+                                          struct base_slice row,
+                                          const struct base_index_emit *emit);
 /* Returns whether any index is on a partition key component. */
 bool base_indexer_has_key_terms(const struct base_indexer *ix);
 
@@ -69,8 +70,8 @@ bool base_index_can_narrow(const struct base_table *table, const struct base_rea
 /* Chooses the filter for an index read when no match counts are available. Returns the first filter
  * that an index serves, preferring indexes of rows to those of partitions. Returns NULL if there is
  * none or `no_index` is set. */
-const struct base_filter *base_index_filter(const struct base_table *table,
-                                            const struct base_read *cmd);
+const struct base_filter *base_index_choose_filter(const struct base_table *table,
+                                                   const struct base_read *cmd);
 /* Finds an index that serves `filter`, sets `*index`, and appends the term that all matching rows
  * have. Returns false if there is no such index or memory is exhausted. */
 BASE_MUST bool base_indexer_lookup(const struct base_indexer *ix, const struct base_filter *filter,

@@ -28,7 +28,7 @@ static int compare_bound(const void *a, const void *b)
 }
 
 /* Returns whether the deletion of `a` takes precedence over that of `b`. */
-static bool stronger(const struct base_range_deletion *a, const struct base_range_deletion *b)
+static bool supersedes(const struct base_range_deletion *a, const struct base_range_deletion *b)
 {
     return a->deletion.ts > b->deletion.ts ||
            (a->deletion.ts == b->deletion.ts && a->deletion.local_s > b->deletion.local_s);
@@ -37,7 +37,7 @@ static bool stronger(const struct base_range_deletion *a, const struct base_rang
 static void heap_push(struct sweep *s, const struct base_range_deletion *range)
 {
     size_t i = s->heap_count++;
-    while (i > 0 && stronger(range, s->heap[(i - 1) / 2])) {
+    while (i > 0 && supersedes(range, s->heap[(i - 1) / 2])) {
         s->heap[i] = s->heap[(i - 1) / 2];
         i = (i - 1) / 2;
     }
@@ -50,9 +50,9 @@ static void heap_pop(struct sweep *s)
     const struct base_range_deletion *last = s->heap[--s->heap_count];
     size_t i = 0, child;
     while ((child = 2 * i + 1) < s->heap_count) {
-        if (child + 1 < s->heap_count && stronger(s->heap[child + 1], s->heap[child]))
+        if (child + 1 < s->heap_count && supersedes(s->heap[child + 1], s->heap[child]))
             child++;
-        if (!stronger(s->heap[child], last))
+        if (!supersedes(s->heap[child], last))
             break;
         s->heap[i] = s->heap[child];
         i = child;

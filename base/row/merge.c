@@ -20,7 +20,7 @@
 #include "base/row/merge.h"
 
 #define ROW_LEN_MAX ((size_t)1 << 30)
-#define ROW_SPECIAL (BASE_ROW_MORTAL | BASE_ROW_DELETION | BASE_ROW_LIVENESS_TTL)
+#define ROW_NEEDS_PURGE (BASE_ROW_MORTAL | BASE_ROW_DELETION | BASE_ROW_LIVENESS_TTL)
 
 const struct base_slices base_slices_all = {.ranges = &(const struct base_range){{0}, {0}},
                                             .count = 1};
@@ -157,9 +157,9 @@ static bool merge_can_purge(struct merge *m, struct base_deletion deletion)
 
 /* Reconciles `n` versions of a row, applies `covering` and purges the result. `*out` is empty if
  * nothing remains. */
-static int resolve_slow(struct merge *m, const struct base_slice *versions, size_t n,
-                        struct base_deletion covering, struct scratch *scratch,
-                        struct base_slice *out)
+static int resolve_row_slow(struct merge *m, const struct base_slice *versions, size_t n,
+                            struct base_deletion covering, struct scratch *scratch,
+                            struct base_slice *out)
 {
     struct base_slice row = versions[0];
     *out = (struct base_slice){0};
@@ -170,7 +170,7 @@ static int resolve_slow(struct merge *m, const struct base_slice *versions, size
             return rc;
         row = base_buf_view(&scratch->merged);
     }
-    if ((row.data[0] & ROW_SPECIAL) || m->options.purge.gone_count) {
+    if ((row.data[0] & ROW_NEEDS_PURGE) || m->options.purge.drop_filter_count) {
         struct base_purge purge = m->options.purge;
         purge.live_only = !m->options.keep_tombstones;
         if (!purge.live_only && m->options.purgeable_ts && purge.gc_before_s > 0)
@@ -189,20 +189,22 @@ static int resolve_slow(struct merge *m, const struct base_slice *versions, size
 
 /* Returns whether a single version of a row is unaffected by deletions, expiry and dropped columns,
  * so that it can be passed through. */
-static inline bool row_untouched(const struct merge *m, struct base_slice row,
-                                 struct base_deletion covering)
+static inline bool can_pass_through(const struct merge *m, struct base_slice row,
+                                    struct base_deletion covering)
 {
-    if (row.len < BASE_ROW_HEAD_LEN || (row.data[0] & ROW_SPECIAL) || m->options.purge.gone_count)
+    if (row.len < BASE_ROW_HEAD_LEN || (row.data[0] & ROW_NEEDS_PURGE) ||
+        m->options.purge.drop_filter_count)
         return false;
     return base_deletion_is_none(covering) ||
            (!(row.data[0] & BASE_ROW_OWN_TS) && (int64_t)base_get_le64(row.data + 1) > covering.ts);
 }
 
-/* Like resolve_slow(), but passes a single unaffected version through without copying it. */
-static int resolve(struct merge *m, const struct base_slice *versions, size_t n,
-                   struct base_deletion covering, struct scratch *scratch, struct base_slice *out)
+/* Like resolve_row_slow(), but passes a single unaffected version through without copying it. */
+static int resolve_row(struct merge *m, const struct base_slice *versions, size_t n,
+                       struct base_deletion covering, struct scratch *scratch,
+                       struct base_slice *out)
 {
-    if (BASE_LIKELY(n == 1 && row_untouched(m, versions[0], covering))) {
+    if (BASE_LIKELY(n == 1 && can_pass_through(m, versions[0], covering))) {
         *out = versions[0];
         return BASE_OK;
     }
@@ -212,7 +214,7 @@ static int resolve(struct merge *m, const struct base_slice *versions, size_t n,
             return BASE_E_CORRUPT;
         }
     }
-    return resolve_slow(m, versions, n, covering, scratch, out);
+    return resolve_row_slow(m, versions, n, covering, scratch, out);
 }
 
 /* Items of a partition. */
@@ -235,7 +237,7 @@ static int merge_error(struct merge *m, struct base_item *out, struct base_err *
 
 /* Updates the open deletions for a group of markers. Returns false if a marker is inconsistent with
  * its input's open deletion. */
-static bool cross_markers(struct merge *m, struct input *const *group, size_t n)
+static bool apply_markers(struct merge *m, struct input *const *group, size_t n)
 {
     bool reversed = m->options.reversed;
     for (size_t i = 0; i < n; i++) {
@@ -253,28 +255,31 @@ static bool cross_markers(struct merge *m, struct input *const *group, size_t n)
 }
 
 /* Returns the range deletion, or none if the partition deletion covers it or it can be purged. */
-static struct base_deletion range_visible(struct merge *m, struct base_deletion open)
+static struct base_deletion get_visible_deletion(struct merge *m, struct base_deletion open)
 {
-    struct base_deletion over = m->partition_deletion;
-    bool beyond = open.ts > over.ts || (open.ts == over.ts && open.local_s > over.local_s);
-    return !beyond || merge_can_purge(m, open) ? BASE_DELETION_NONE : open;
+    struct base_deletion partition_tombstone = m->partition_deletion;
+    bool supersedes =
+        open.ts > partition_tombstone.ts ||
+        (open.ts == partition_tombstone.ts && open.local_s > partition_tombstone.local_s);
+    return !supersedes || merge_can_purge(m, open) ? BASE_DELETION_NONE : open;
 }
 
-/* Builds the output marker at `ckey`, where the open deletion changes from `entered` to m->open.
+/* Builds the output marker at `ckey`, where the open deletion changes from `previous_open` to m->open.
  * Returns false if no marker is needed there. */
-static bool marker_visible(struct merge *m, struct base_deletion entered, struct base_slice ckey,
-                           struct base_item *out)
+static bool build_marker(struct merge *m, struct base_deletion previous_open,
+                         struct base_slice ckey, struct base_item *out)
 {
     if (!m->options.keep_tombstones)
         return false;
-    struct base_deletion entering = range_visible(m, entered), leaving = range_visible(m, m->open);
-    if (base_deletion_equal(entering, leaving))
+    struct base_deletion old_deletion = get_visible_deletion(m, previous_open),
+                         new_deletion = get_visible_deletion(m, m->open);
+    if (base_deletion_equal(old_deletion, new_deletion))
         return false;
     bool reversed = m->options.reversed;
     *out = (struct base_item){.kind = BASE_ITEM_MARKER,
                               .ckey = ckey,
-                              .before = reversed ? leaving : entering,
-                              .after = reversed ? entering : leaving};
+                              .before = reversed ? new_deletion : old_deletion,
+                              .after = reversed ? old_deletion : new_deletion};
     return true;
 }
 
@@ -287,21 +292,21 @@ static int next_single(struct merge *m, struct base_item *out, struct base_err *
         if (BASE_UNLIKELY(rc != BASE_OK))
             return merge_fail(m, rc, out);
         if (BASE_LIKELY(out->kind == BASE_ITEM_ROW)) {
-            if (BASE_LIKELY(row_untouched(m, out->row, m->covering)))
+            if (BASE_LIKELY(can_pass_through(m, out->row, m->covering)))
                 return BASE_OK;
             struct base_slice row = out->row;
-            rc = resolve(m, &row, 1, m->covering, &m->rows_scratch, &out->row);
+            rc = resolve_row(m, &row, 1, m->covering, &m->rows_scratch, &out->row);
             if (rc != BASE_OK)
                 return merge_error(m, out, err, rc, "cannot read row");
             if (out->row.len)
                 return BASE_OK;
         } else if (out->kind == BASE_ITEM_MARKER) {
-            struct base_deletion entered = m->open;
+            struct base_deletion previous_open = m->open;
             input->item = *out;
-            if (!cross_markers(m, &input, 1))
+            if (!apply_markers(m, &input, 1))
                 return merge_error(m, out, err, BASE_E_CORRUPT,
                                    "mismatched range tombstone markers");
-            if (marker_visible(m, entered, input->item.ckey, out))
+            if (build_marker(m, previous_open, input->item.ckey, out))
                 return BASE_OK;
         } else {
             if (!base_deletion_is_none(input->open))
@@ -344,11 +349,11 @@ static int next_merged(struct merge *m, struct base_item *out, struct base_err *
         }
         const struct base_item *item = &m->group[0]->item;
         if (BASE_UNLIKELY(item->kind == BASE_ITEM_MARKER)) {
-            struct base_deletion entered = m->open;
-            if (!cross_markers(m, m->group, n))
+            struct base_deletion previous_open = m->open;
+            if (!apply_markers(m, m->group, n))
                 return merge_error(m, out, err, BASE_E_CORRUPT,
                                    "mismatched range tombstone markers");
-            if (marker_visible(m, entered, item->ckey, out))
+            if (build_marker(m, previous_open, item->ckey, out))
                 return BASE_OK;
             continue;
         }
@@ -359,7 +364,7 @@ static int next_merged(struct merge *m, struct base_item *out, struct base_err *
             m->versions[i] = m->group[i]->item.row;
         }
         *out = (struct base_item){.kind = BASE_ITEM_ROW, .ckey = item->ckey};
-        rc = resolve(m, m->versions, n, m->covering, &m->rows_scratch, &out->row);
+        rc = resolve_row(m, m->versions, n, m->covering, &m->rows_scratch, &out->row);
         if (BASE_UNLIKELY(rc != BASE_OK))
             return merge_error(m, out, err, rc, "a row cannot be read");
         if (out->row.len)
@@ -390,7 +395,7 @@ static int merge_next(struct base_source *src, struct base_item *out, struct bas
 
 /* Advances the active inputs to their next partitions, then activates the inputs that have the
  * smallest pkey. */
-static int next_active(struct merge *m, struct base_err *err)
+static int activate_next_partition(struct merge *m, struct base_err *err)
 {
     for (size_t i = 0; i < m->active_count; i++) {
         struct input *input = m->active[i];
@@ -407,7 +412,7 @@ static int next_active(struct merge *m, struct base_err *err)
     return BASE_OK;
 }
 
-static int merge_static(struct merge *m, struct base_partition *out, struct base_err *err)
+static int merge_static_rows(struct merge *m, struct base_partition *out, struct base_err *err)
 {
     size_t n = 0;
     for (size_t i = 0; i < m->active_count; i++) {
@@ -417,7 +422,7 @@ static int merge_static(struct merge *m, struct base_partition *out, struct base
     if (BASE_LIKELY(n == 0))
         return BASE_OK;
     int rc =
-        resolve(m, m->versions, n, m->partition_deletion, &m->static_scratch, &out->static_row);
+        resolve_row(m, m->versions, n, m->partition_deletion, &m->static_scratch, &out->static_row);
     if (rc != BASE_OK)
         return base_err_set(err, rc, "merge of %zu sources: cannot read static row", n);
     return BASE_OK;
@@ -443,7 +448,7 @@ static int enter_partition(struct merge *m, struct base_partition *out, struct b
     m->covering = m->partition_deletion;
     if (m->options.keep_tombstones && !merge_can_purge(m, m->partition_deletion))
         out->deletion = m->partition_deletion;
-    return merge_static(m, out, err);
+    return merge_static_rows(m, out, err);
 }
 
 static int merge_partition(struct base_source *src, struct base_partition *out,
@@ -454,7 +459,7 @@ static int merge_partition(struct base_source *src, struct base_partition *out,
     if (m->failed)
         return base_err_set(err, m->failed, "cannot continue reading after an earlier error");
     for (;;) {
-        int rc = next_active(m, err);
+        int rc = activate_next_partition(m, err);
         if (rc == BASE_OK && m->active_count == 0) {
             m->at_end = true;
             m->has_first = false;

@@ -1,7 +1,7 @@
 /* Conversion between multi-cell values and cells (base/row/multicell.h).
  *
  * Invariant: the elements of a value have ascending paths, because the order-preserving encoding
- * agrees with base_value_compare(). base_explode_next() checks this, so that a row's cells stay
+ * agrees with base_value_compare(). base_cell_splitter_next() checks this, so that a row's cells stay
  * sorted. */
 #include "base/row/multicell.h"
 
@@ -14,9 +14,9 @@ static int fail(const struct base_type *type, int rc, struct base_err *err)
     char name[200];
     if (rc == BASE_E_CORRUPT)
         return base_err_set(err, rc, "corrupt cell of type %s",
-                            basei_type_text(type, name, sizeof name));
+                            basei_format_type(type, name, sizeof name));
     return base_err_set(err, rc, "%s value: %s", base_type_traits[type->kind]->name,
-                        base_err_words(rc));
+                        base_err_describe(rc));
 }
 
 #define UUID_EPOCH_TICKS INT64_C(0x01B21DD213814000) /* 1582-10-15 to 1970, in 100 ns units */
@@ -33,47 +33,48 @@ struct base_uuid base_list_position(int64_t ticks, const uint8_t node[8])
     return id;
 }
 
-int64_t base_list_position_ticks(struct base_uuid place)
+int64_t base_list_position_ticks(struct base_uuid position)
 {
-    uint64_t since = (uint64_t)base_get_be32(place.b) | (uint64_t)base_get_be16(place.b + 4) << 32 |
-                     (uint64_t)(base_get_be16(place.b + 6) & 0x0FFF) << 48;
+    uint64_t since = (uint64_t)base_get_be32(position.b) |
+                     (uint64_t)base_get_be16(position.b + 4) << 32 |
+                     (uint64_t)(base_get_be16(position.b + 6) & 0x0FFF) << 48;
     return (int64_t)(since - (uint64_t)UUID_EPOCH_TICKS);
 }
 
 /* Value to cells. */
 
-int base_explode_begin(struct base_explode *it, const struct base_type *type,
-                       struct base_slice value, struct base_err *err)
+int base_cell_splitter_begin(struct base_cell_splitter *it, const struct base_type *type,
+                             struct base_slice value, struct base_err *err)
 {
     BASE_ASSERT(base_type_is_multicell(type));
-    *it = (struct base_explode){.type = type};
+    *it = (struct base_cell_splitter){.type = type};
     base_buf_init(&it->path, BASE_PATH_LEN_MAX);
-    base_buf_init(&it->path_before, BASE_PATH_LEN_MAX);
+    base_buf_init(&it->previous_path, BASE_PATH_LEN_MAX);
     return base_elements_begin(&it->elements, type, value) ? BASE_OK
                                                            : fail(type, BASE_E_CORRUPT, err);
 }
 
-void base_explode_fini(struct base_explode *it)
+void base_cell_splitter_fini(struct base_cell_splitter *it)
 {
     base_buf_fini(&it->path);
-    base_buf_fini(&it->path_before);
+    base_buf_fini(&it->previous_path);
 }
 
 /* Sets the cell's path from a set element, map key or list timeuuid, and checks that it is greater
  * than the previous path. */
-static int next_path(struct base_explode *it, struct base_slice key, struct base_cell *cell,
+static int next_path(struct base_cell_splitter *it, struct base_slice key, struct base_cell *cell,
                      struct base_err *err)
 {
     struct base_buf swap = it->path;
     bool exact = true;
-    it->path = it->path_before;
-    it->path_before = swap;
+    it->path = it->previous_path;
+    it->previous_path = swap;
     it->path.len = 0;
     int rc = base_path_put(it->type, key, &it->path, &exact, err);
     if (rc != BASE_OK)
         return rc;
     cell->path = base_buf_view(&it->path);
-    if (it->index && base_slice_compare(base_buf_view(&it->path_before), cell->path) >= 0)
+    if (it->index && base_slice_compare(base_buf_view(&it->previous_path), cell->path) >= 0)
         return base_err_set(err, BASE_E_INVALID, "the elements of a %s must be sorted and unique",
                             base_type_traits[it->type->kind]->name);
     if (!exact)
@@ -83,7 +84,7 @@ static int next_path(struct base_explode *it, struct base_slice key, struct base
 
 /* Sets the cell's path and value from `element`. For a map, `element` is the key, and the value is
  * read from the iterator. */
-static int next_cell(struct base_explode *it, struct base_slice element,
+static int next_cell(struct base_cell_splitter *it, struct base_slice element,
                      const struct base_uuid *list_item, struct base_cell *cell,
                      struct base_err *err)
 {
@@ -114,8 +115,8 @@ static int next_cell(struct base_explode *it, struct base_slice element,
     }
 }
 
-int base_explode_next(struct base_explode *it, const struct base_uuid *list_item,
-                      struct base_cell *cell, bool *end, struct base_err *err)
+int base_cell_splitter_next(struct base_cell_splitter *it, const struct base_uuid *list_item,
+                            struct base_cell *cell, bool *end, struct base_err *err)
 {
     struct base_slice element;
     bool is_null;
@@ -139,17 +140,17 @@ int base_explode_next(struct base_explode *it, const struct base_uuid *list_item
 
 /* Cells to value. */
 
-int base_implode_begin(struct base_implode *im, const struct base_type *type, struct base_buf *out,
-                       struct base_err *err)
+int base_cell_assembler_begin(struct base_cell_assembler *im, const struct base_type *type,
+                              struct base_buf *out, struct base_err *err)
 {
     BASE_ASSERT(base_type_is_multicell(type));
-    *im = (struct base_implode){.type = type, .out = out, .start = out->len};
+    *im = (struct base_cell_assembler){.type = type, .out = out, .start = out->len};
     int rc = type->kind == BASE_TYPE_UDT ? BASE_OK : base_buf_put(out, "\0\0\0\0", 4);
     return rc == BASE_OK ? rc : fail(type, rc, err);
 }
 
 /* Appends `value` with a 4-byte big-endian length, as in CQL's serialization of collections. */
-static int put_sized(struct base_buf *out, struct base_slice value)
+static int put_length_prefixed(struct base_buf *out, struct base_slice value)
 {
     int rc = base_buf_reserve(out, 4 + value.len);
     if (rc == BASE_OK) {
@@ -162,7 +163,8 @@ static int put_sized(struct base_buf *out, struct base_slice value)
 
 /* Appends the length-prefixed element or key of the cell's path. It is decoded directly into the
  * output, or copied from `path_original`. */
-static int add_key(struct base_implode *im, const struct base_cell *cell, struct base_err *err)
+static int add_key(struct base_cell_assembler *im, const struct base_cell *cell,
+                   struct base_err *err)
 {
     size_t at = im->out->len;
     struct base_slice key;
@@ -181,7 +183,7 @@ static int add_key(struct base_implode *im, const struct base_cell *cell, struct
 }
 
 /* Appends null for each missing field before `field`. */
-static int add_nulls(struct base_implode *im, uint32_t field)
+static int add_nulls(struct base_cell_assembler *im, uint32_t field)
 {
     int rc = BASE_OK;
     for (; rc == BASE_OK && im->count < field; im->count++)
@@ -189,7 +191,8 @@ static int add_nulls(struct base_implode *im, uint32_t field)
     return rc;
 }
 
-int base_implode_add(struct base_implode *im, const struct base_cell *cell, struct base_err *err)
+int base_cell_assembler_add(struct base_cell_assembler *im, const struct base_cell *cell,
+                            struct base_err *err)
 {
     int rc = BASE_OK;
     if (cell->flags & (BASE_CELL_DEAD | BASE_CELL_COMPLEX_DELETION))
@@ -201,10 +204,10 @@ int base_implode_add(struct base_implode *im, const struct base_cell *cell, stru
         if (rc != BASE_OK)
             return rc;
         if (im->type->kind == BASE_TYPE_MAP)
-            rc = put_sized(im->out, cell->value);
+            rc = put_length_prefixed(im->out, cell->value);
         break;
     case BASE_TYPE_LIST:
-        rc = cell->path.len ? put_sized(im->out, cell->value) : BASE_E_CORRUPT;
+        rc = cell->path.len ? put_length_prefixed(im->out, cell->value) : BASE_E_CORRUPT;
         break;
     default: { /* UDT */
         uint16_t field;
@@ -214,21 +217,21 @@ int base_implode_add(struct base_implode *im, const struct base_cell *cell, stru
             return BASE_OK; /* ignore a field that a newer schema added */
         rc = field < im->count ? BASE_E_CORRUPT : add_nulls(im, field);
         if (rc == BASE_OK)
-            rc = put_sized(im->out, cell->value);
+            rc = put_length_prefixed(im->out, cell->value);
         break;
     }
     }
     if (rc != BASE_OK)
         return fail(im->type, rc, err);
     im->count++;
-    im->any = true;
+    im->has_live_cell = true;
     return BASE_OK;
 }
 
-int base_implode_end(struct base_implode *im, bool *is_null, struct base_err *err)
+int base_cell_assembler_end(struct base_cell_assembler *im, bool *is_null, struct base_err *err)
 {
-    *is_null = !im->any;
-    if (!im->any) {
+    *is_null = !im->has_live_cell;
+    if (!im->has_live_cell) {
         im->out->len = im->start;
         return BASE_OK;
     }
@@ -253,19 +256,19 @@ static int put_total(struct base_slice context, struct base_buf *scratch, struct
     base_put_be64(bytes, (uint64_t)total);
     int rc = base_buf_put(scratch, bytes, sizeof bytes);
     if (rc != BASE_OK)
-        return base_err_set(err, rc, "counter value: %s", base_err_words(rc));
+        return base_err_set(err, rc, "counter value: %s", base_err_describe(rc));
     *value = base_slice(scratch->data + scratch->len - sizeof bytes, sizeof bytes);
     return BASE_OK;
 }
 
-int base_row_column(struct base_slice encoded, uint32_t column, const struct base_type *type,
-                    struct base_buf *scratch, struct base_slice *value, bool *is_null,
-                    struct base_err *err)
+int base_row_get_column(struct base_slice encoded, uint32_t column, const struct base_type *type,
+                        struct base_buf *scratch, struct base_slice *value, bool *is_null,
+                        struct base_err *err)
 {
     struct base_row row;
-    struct base_implode implode;
+    struct base_cell_assembler assembler;
     struct base_cell cell;
-    bool many = base_type_is_multicell(type);
+    bool is_multicell = base_type_is_multicell(type);
     int n = 0, rc = BASE_OK;
     *value = (struct base_slice){0};
     *is_null = true;
@@ -274,13 +277,13 @@ int base_row_column(struct base_slice encoded, uint32_t column, const struct bas
     if (!base_row_decode(encoded, &row))
         return base_err_set(err, BASE_E_CORRUPT, "corrupt row");
     struct base_cells it = base_cells_begin(&row);
-    if (many)
-        rc = base_implode_begin(&implode, type, scratch, err);
+    if (is_multicell)
+        rc = base_cell_assembler_begin(&assembler, type, scratch, err);
     while (rc == BASE_OK && (n = base_cells_next(&it, &cell)) > 0 && cell.column <= column) {
         if (cell.column < column || (cell.flags & (BASE_CELL_DEAD | BASE_CELL_COMPLEX_DELETION)))
             continue;
-        if (many) {
-            rc = base_implode_add(&implode, &cell, err);
+        if (is_multicell) {
+            rc = base_cell_assembler_add(&assembler, &cell, err);
         } else if (cell.flags & BASE_CELL_COUNTER) {
             rc = put_total(cell.value, scratch, value, err);
             *is_null = rc != BASE_OK;
@@ -291,10 +294,10 @@ int base_row_column(struct base_slice encoded, uint32_t column, const struct bas
     }
     if (rc == BASE_OK && n < 0)
         rc = base_err_set(err, BASE_E_CORRUPT, "corrupt cells");
-    if (rc != BASE_OK || !many)
+    if (rc != BASE_OK || !is_multicell)
         return rc;
-    rc = base_implode_end(&implode, is_null, err);
+    rc = base_cell_assembler_end(&assembler, is_null, err);
     if (rc == BASE_OK && !*is_null)
-        *value = base_slice(scratch->data + implode.start, scratch->len - implode.start);
+        *value = base_slice(scratch->data + assembler.start, scratch->len - assembler.start);
     return rc;
 }

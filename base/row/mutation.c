@@ -12,7 +12,7 @@
     (BASE_MUTATION_PARTITION_DELETION | BASE_MUTATION_STATIC | BASE_MUTATION_RANGES |              \
      BASE_MUTATION_ROWS | BASE_MUTATION_EPOCH)
 
-bool base_mutation_range(struct base_reader *ranges, struct base_range_deletion *out)
+bool base_mutation_next_range(struct base_reader *ranges, struct base_range_deletion *out)
 {
     struct base_range_deletion range;
     *out = (struct base_range_deletion){.deletion = BASE_DELETION_NONE};
@@ -23,7 +23,8 @@ bool base_mutation_range(struct base_reader *ranges, struct base_range_deletion 
     return true;
 }
 
-bool base_mutation_row(struct base_reader *rows, struct base_slice *ckey, struct base_slice *row)
+bool base_mutation_next_row(struct base_reader *rows, struct base_slice *ckey,
+                            struct base_slice *row)
 {
     if (base_get_bytes(rows, ckey) && base_get_bytes(rows, row))
         return true;
@@ -54,7 +55,7 @@ bool base_mutation_decode(struct base_reader *in, struct base_mutation *out)
         m.ranges.p = in->p;
         struct base_range_deletion range;
         for (uint64_t i = 0; i < m.range_count; i++) {
-            if (!base_mutation_range(in, &range))
+            if (!base_mutation_next_range(in, &range))
                 return base_reader_fail(in);
         }
         m.ranges.end = in->p;
@@ -65,7 +66,7 @@ bool base_mutation_decode(struct base_reader *in, struct base_mutation *out)
         m.rows.p = in->p;
         struct base_slice ckey, row;
         for (uint64_t i = 0; i < m.row_count; i++) {
-            if (!base_mutation_row(in, &ckey, &row))
+            if (!base_mutation_next_row(in, &ckey, &row))
                 return base_reader_fail(in);
         }
         m.rows.end = in->p;
@@ -74,19 +75,20 @@ bool base_mutation_decode(struct base_reader *in, struct base_mutation *out)
     return true;
 }
 
-/* Returns whether `ckey` has a valid length and the position of a row (`at`) or of a bound. Its
+/* Returns whether `ckey` has a valid length and the position of a row (`is_row`) or of a bound. Its
  * components are not decoded, because that requires the schema. */
-static bool ckey_check(struct base_slice ckey, bool at)
+static bool is_valid_ckey(struct base_slice ckey, bool is_row)
 {
     if (ckey.len == 0 || ckey.len > BASE_CKEY_LEN_MAX)
         return false;
     uint8_t position = ckey.data[ckey.len - 1];
-    return at ? position == BASE_KEY_AT : position == BASE_KEY_BEFORE || position == BASE_KEY_AFTER;
+    return is_row ? position == BASE_KEY_AT
+                  : position == BASE_KEY_BEFORE || position == BASE_KEY_AFTER;
 }
 
 /* Validates a static row. As in Cassandra, it has only cells, without liveness or a row deletion.
  * It has no clustering key, so it cannot have original clustering values either. */
-static bool static_row_check(struct base_slice row)
+static bool is_valid_static_row(struct base_slice row)
 {
     return base_row_check(row) &&
            !(row.data[0] & (BASE_ROW_LIVENESS | BASE_ROW_DELETION | BASE_ROW_ORIGINALS));
@@ -97,20 +99,20 @@ bool base_mutation_check(const struct base_mutation *m)
     size_t end = m->pkey.len;
     if (end < 8 + 2 || m->pkey.data[end - 2] != 0x00 || m->pkey.data[end - 1] != 0x01)
         return false;
-    if (m->static_row.len && !static_row_check(m->static_row))
+    if (m->static_row.len && !is_valid_static_row(m->static_row))
         return false;
     struct base_reader in = m->ranges;
     for (uint64_t i = 0; i < m->range_count; i++) {
         struct base_range_deletion range;
-        if (!base_mutation_range(&in, &range) || !ckey_check(range.lo, false) ||
-            !ckey_check(range.hi, false) || base_slice_compare(range.lo, range.hi) >= 0)
+        if (!base_mutation_next_range(&in, &range) || !is_valid_ckey(range.lo, false) ||
+            !is_valid_ckey(range.hi, false) || base_slice_compare(range.lo, range.hi) >= 0)
             return false;
     }
     in = m->rows;
     struct base_slice last = {0};
     for (uint64_t i = 0; i < m->row_count; i++) {
         struct base_slice ckey, row;
-        if (!base_mutation_row(&in, &ckey, &row) || !ckey_check(ckey, true) ||
+        if (!base_mutation_next_row(&in, &ckey, &row) || !is_valid_ckey(ckey, true) ||
             !base_row_check(row) || base_slice_compare(last, ckey) >= 0)
             return false;
         last = ckey;
@@ -191,7 +193,7 @@ int base_mutation_put(struct base_buf *out, struct base_uuid table_id, struct ba
     return BASE_OK;
 }
 
-int base_mutations_put_stamped(struct base_buf *out, struct base_slice mutations, uint64_t epoch)
+int base_mutations_put_with_epoch(struct base_buf *out, struct base_slice mutations, uint64_t epoch)
 {
     struct base_reader in = base_reader(mutations);
     if (epoch == 0) /* a peer may send 0, but no table exists at that epoch */
@@ -218,35 +220,36 @@ int base_mutations_put_stamped(struct base_buf *out, struct base_slice mutations
     return BASE_OK;
 }
 
-bool base_mutation_times(const struct base_mutation *m, int64_t *oldest, int64_t *newest)
+bool base_mutation_get_timestamp_range(const struct base_mutation *m, int64_t *oldest,
+                                       int64_t *newest)
 {
     struct base_row_stats stats = BASE_ROW_STATS_INIT;
     struct base_reader ranges = m->ranges, rows = m->rows;
     struct base_range_deletion range = {.deletion = m->deletion};
-    bool read = !m->static_row.len || base_row_stats(m->static_row, &stats);
+    bool ok = !m->static_row.len || base_row_stats(m->static_row, &stats);
     *oldest = INT64_MAX;
     *newest = BASE_TS_NONE;
-    for (uint64_t i = 0; read; i++) { /* the partition deletion first, then the ranges */
+    for (uint64_t i = 0; ok; i++) { /* the partition deletion first, then the ranges */
         if (!base_deletion_is_none(range.deletion)) {
             *oldest = range.deletion.ts < *oldest ? range.deletion.ts : *oldest;
             *newest = range.deletion.ts > *newest ? range.deletion.ts : *newest;
         }
         if (i == m->range_count)
             break;
-        read = base_mutation_range(&ranges, &range);
+        ok = base_mutation_next_range(&ranges, &range);
     }
-    for (uint64_t i = 0; i < m->row_count && read; i++) {
+    for (uint64_t i = 0; i < m->row_count && ok; i++) {
         struct base_slice ckey, row;
-        read = base_mutation_row(&rows, &ckey, &row) && base_row_stats(row, &stats);
+        ok = base_mutation_next_row(&rows, &ckey, &row) && base_row_stats(row, &stats);
     }
     *oldest = stats.ts_min < *oldest ? stats.ts_min : *oldest;
     *newest = stats.ts_max > *newest ? stats.ts_max : *newest;
-    return read;
+    return ok;
 }
 
 /* Merging mutations. */
 
-static int by_ckey(const void *a, const void *b)
+static int compare_ckeys(const void *a, const void *b)
 {
     const struct base_mutation_row_part *x = a, *y = b;
     return base_slice_compare(x->ckey, y->ckey);
@@ -259,7 +262,7 @@ static int merge_rows(struct base_mutation_row_part *rows, size_t *count, struct
     size_t kept = 0;
     int rc = versions ? BASE_OK : BASE_E_NOMEM;
     if (*count)
-        qsort(rows, *count, sizeof *rows, by_ckey);
+        qsort(rows, *count, sizeof *rows, compare_ckeys);
     for (size_t i = 0, n; rc == BASE_OK && i < *count; i += n) {
         struct base_buf merged;
         for (n = 0; i + n < *count && base_slice_equal(rows[i].ckey, rows[i + n].ckey); n++)
@@ -300,10 +303,10 @@ int base_mutation_put_merged(struct base_buf *out, const struct base_mutation *a
         if (all[i].static_row.len)
             static_rows[static_count++].row = all[i].static_row;
         for (uint64_t k = 0; k < all[i].range_count; k++)
-            if (!base_mutation_range(&in_ranges, &ranges[r++]))
+            if (!base_mutation_next_range(&in_ranges, &ranges[r++]))
                 return BASE_E_CORRUPT;
         for (uint64_t k = 0; k < all[i].row_count; k++, n++)
-            if (!base_mutation_row(&in_rows, &rows[n].ckey, &rows[n].row))
+            if (!base_mutation_next_row(&in_rows, &rows[n].ckey, &rows[n].row))
                 return BASE_E_CORRUPT;
     }
     for (size_t i = 0; i < static_count; i++)

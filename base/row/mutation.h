@@ -33,20 +33,21 @@ enum base_mutation_flag {
 struct base_mutation {
     struct base_uuid table_id;
     struct base_slice pkey;
-    uint64_t epoch; /* see base_mutations_put_stamped(); 0 if the mutation has no epoch */
+    uint64_t epoch; /* see base_mutations_put_with_epoch(); 0 if the mutation has no epoch */
     struct base_deletion deletion;
     struct base_slice static_row;
     uint64_t range_count;
     uint64_t row_count;
-    struct base_reader ranges; /* read with base_mutation_range(), `range_count` times */
-    struct base_reader rows;   /* read with base_mutation_row(), `row_count` times */
+    struct base_reader ranges; /* read with base_mutation_next_range(), `range_count` times */
+    struct base_reader rows;   /* read with base_mutation_next_row(), `row_count` times */
 };
 /* Decodes one mutation and advances the reader past it. Returns false if its structure is
  * malformed. base_mutation_check() also validates the rows. */
 BASE_MUST bool base_mutation_decode(struct base_reader *in, struct base_mutation *m);
-BASE_MUST bool base_mutation_range(struct base_reader *ranges, struct base_range_deletion *out);
-BASE_MUST bool base_mutation_row(struct base_reader *rows, struct base_slice *ckey,
-                                 struct base_slice *row);
+BASE_MUST bool base_mutation_next_range(struct base_reader *ranges,
+                                        struct base_range_deletion *out);
+BASE_MUST bool base_mutation_next_row(struct base_reader *rows, struct base_slice *ckey,
+                                      struct base_slice *row);
 /* Returns whether all keys and rows are valid. Use it on input from a peer or a corrupt log. */
 BASE_MUST bool base_mutation_check(const struct base_mutation *m);
 
@@ -78,8 +79,8 @@ BASE_MUST int base_mutation_put(struct base_buf *out, struct base_uuid table_id,
  * metadata epoch (not 0) under which the write was accepted. A mutation that is applied later than
  * it was accepted needs it so that a TRUNCATE in between removes the mutation. Functions that build
  * a new mutation from others do not copy the epoch. Returns CORRUPT, NOMEM or LIMIT. */
-BASE_MUST int base_mutations_put_stamped(struct base_buf *out, struct base_slice mutations,
-                                         uint64_t epoch);
+BASE_MUST int base_mutations_put_with_epoch(struct base_buf *out, struct base_slice mutations,
+                                            uint64_t epoch);
 /* Returns whether the mutation has an epoch from before a TRUNCATE at `truncated_epoch`. */
 static inline bool base_mutation_is_truncated(const struct base_mutation *m,
                                               uint64_t truncated_epoch)
@@ -89,7 +90,8 @@ static inline bool base_mutation_is_truncated(const struct base_mutation *m,
 
 /* Computes the smallest and greatest timestamps in the mutation, or INT64_MAX and BASE_TS_NONE if
  * it has none. Returns false if it is corrupt. */
-bool base_mutation_times(const struct base_mutation *m, int64_t *oldest, int64_t *newest);
+bool base_mutation_get_timestamp_range(const struct base_mutation *m, int64_t *oldest,
+                                       int64_t *newest);
 
 /* Merges `count` mutations of the same partition and appends the result. `arena` is needed only
  * during the call. Fails with CORRUPT, NOMEM or LIMIT. */

@@ -27,14 +27,14 @@ struct base_rows_filter {
 
 /* Returns whether the operator looks for a set element or a map key, which a cell stores as its
  * path. */
-static bool wants_path(enum base_filter_op op, const struct base_type *type)
+static bool needs_path(enum base_filter_op op, const struct base_type *type)
 {
     return (op == BASE_FILTER_CONTAINS && type->kind == BASE_TYPE_SET) ||
            ((op == BASE_FILTER_CONTAINS_KEY || op == BASE_FILTER_ENTRY) &&
             type->kind == BASE_TYPE_MAP);
 }
 
-static bool op_fits(enum base_filter_op op, const struct base_type *type)
+static bool is_op_valid_for_type(enum base_filter_op op, const struct base_type *type)
 {
     switch (op) {
     case BASE_FILTER_CONTAINS:
@@ -67,11 +67,11 @@ static int prepare_filter(const struct base_rows *rows, const struct base_filter
                             "filter refers to column %u, which does not exist in table %.*s",
                             filter->column, BASE_SLICE_ARG(table->name));
     const struct base_type *type = out->column->type;
-    if (!op_fits(filter->op, type))
+    if (!is_op_valid_for_type(filter->op, type))
         return base_err_set(err, BASE_E_INVALID,
                             "filter operator %d is not valid for the type of column %.*s",
                             (int)filter->op, BASE_SLICE_ARG(out->column->name));
-    if (base_type_is_multicell(type) && wants_path(filter->op, type)) {
+    if (base_type_is_multicell(type) && needs_path(filter->op, type)) {
         struct base_slice element =
             filter->op == BASE_FILTER_ENTRY ? filter->element : filter->operand;
         int rc = base_path_put(type, element, &out->path_buf, NULL, err);
@@ -111,7 +111,7 @@ static int prepare_filters(struct base_rows *rows, struct base_err *err)
 
 /* Filter evaluation. */
 
-static bool compare_holds(enum base_filter_op op, int c)
+static bool order_satisfies(enum base_filter_op op, int c)
 {
     switch (op) {
     case BASE_FILTER_EQ:
@@ -142,7 +142,8 @@ static bool is_containment(const struct base_rows_filter *f)
 
 /* Evaluates CONTAINS or CONTAINS KEY on a frozen collection. In a map, the even elements are
  * keys. */
-static int frozen_contains(const struct base_rows_filter *f, struct base_slice value, bool *holds)
+static int evaluate_frozen_contains(const struct base_rows_filter *f, struct base_slice value,
+                                    bool *holds)
 {
     const struct base_type *type = f->column->type;
     bool map = type->kind == BASE_TYPE_MAP, keys = f->filter->op == BASE_FILTER_CONTAINS_KEY;
@@ -164,7 +165,7 @@ static int frozen_contains(const struct base_rows_filter *f, struct base_slice v
 }
 
 /* Evaluates IN, whose operand is a sequence of length-prefixed values. */
-static int is_in(const struct base_rows_filter *f, struct base_slice value, bool *holds)
+static int evaluate_in(const struct base_rows_filter *f, struct base_slice value, bool *holds)
 {
     struct base_reader in = base_reader(f->filter->operand);
     struct base_slice one;
@@ -178,30 +179,31 @@ static int is_in(const struct base_rows_filter *f, struct base_slice value, bool
 }
 
 /* Evaluates the filter on a whole serialized value. */
-static int value_holds(const struct base_rows_filter *f, struct base_slice value, bool *holds)
+static int evaluate_value(const struct base_rows_filter *f, struct base_slice value, bool *holds)
 {
     if (f->filter->op == BASE_FILTER_IN)
-        return is_in(f, value, holds);
+        return evaluate_in(f, value, holds);
     if (is_containment(f))
-        return frozen_contains(f, value, holds);
-    *holds = compare_holds(f->filter->op,
-                           base_value_compare(f->column->type, value, f->filter->operand));
+        return evaluate_frozen_contains(f, value, holds);
+    *holds = order_satisfies(f->filter->op,
+                             base_value_compare(f->column->type, value, f->filter->operand));
     return BASE_OK;
 }
 
 /* Evaluates the filter on a counter's total, as CQL does. */
-static int counter_holds(const struct base_rows_filter *f, struct base_slice context, bool *holds)
+static int evaluate_counter(const struct base_rows_filter *f, struct base_slice context,
+                            bool *holds)
 {
     uint8_t value[8];
     int64_t total;
     if (!base_counter_total(context, &total))
         return BASE_E_CORRUPT;
     base_put_be64(value, (uint64_t)total);
-    return value_holds(f, base_slice(value, sizeof value), holds);
+    return evaluate_value(f, base_slice(value, sizeof value), holds);
 }
 
 /* Returns whether one cell of a non-frozen collection matches the filter. */
-static bool element_holds(const struct base_rows_filter *f, const struct base_cell *cell)
+static bool element_matches(const struct base_rows_filter *f, const struct base_cell *cell)
 {
     const struct base_type *type = f->column->type;
     if (f->path.len &&
@@ -212,7 +214,7 @@ static bool element_holds(const struct base_rows_filter *f, const struct base_ce
 }
 
 /* Evaluates a filter on a regular or static column of the encoded row, which may be empty. */
-static int cells_hold(const struct base_rows_filter *f, struct base_slice encoded, bool *holds)
+static int evaluate_cells(const struct base_rows_filter *f, struct base_slice encoded, bool *holds)
 {
     struct base_row row;
     struct base_cell cell;
@@ -229,17 +231,17 @@ static int cells_hold(const struct base_rows_filter *f, struct base_slice encode
             (cell.flags & (BASE_CELL_DEAD | BASE_CELL_COMPLEX_DELETION)))
             continue;
         if (cell.flags & BASE_CELL_COUNTER)
-            return counter_holds(f, cell.value, holds);
+            return evaluate_counter(f, cell.value, holds);
         if (!multicell)
-            return value_holds(f, cell.value, holds);
-        if ((*holds = element_holds(f, &cell)))
+            return evaluate_value(f, cell.value, holds);
+        if ((*holds = element_matches(f, &cell)))
             return BASE_OK;
     }
     return more < 0 ? BASE_E_CORRUPT : BASE_OK;
 }
 
-static int clustering_holds(struct base_rows *rows, const struct base_rows_filter *f,
-                            struct base_slice ckey, bool *holds, struct base_err *err)
+static int evaluate_clustering(struct base_rows *rows, const struct base_rows_filter *f,
+                               struct base_slice ckey, bool *holds, struct base_err *err)
 {
     const struct base_table *table = rows->table;
     struct base_reader in = base_reader(ckey);
@@ -259,25 +261,25 @@ static int clustering_holds(struct base_rows *rows, const struct base_rows_filte
                 "corrupt clustering key in table %.*s: found %zu components, expected %zu",
                 BASE_SLICE_ARG(table->name), i, table->clustering_count);
     }
-    return value_holds(f, base_buf_view(&rows->scratch), holds);
+    return evaluate_value(f, base_buf_view(&rows->scratch), holds);
 }
 
-static int partition_key_holds(struct base_rows *rows, const struct base_rows_filter *f,
-                               bool *holds, struct base_err *err)
+static int evaluate_partition_key(struct base_rows *rows, const struct base_rows_filter *f,
+                                  bool *holds, struct base_err *err)
 {
     const struct base_table *table = rows->table;
-    struct base_slice few[8], *values = few;
+    struct base_slice inline_values[8], *values = inline_values;
     *holds = false;
     size_t count = table->partition_key_count;
-    if (count > BASE_COUNT(few) && !(values = calloc(count, sizeof *values)))
+    if (count > BASE_COUNT(inline_values) && !(values = calloc(count, sizeof *values)))
         return base_err_set(err, BASE_E_NOMEM, "split partition key: out of memory");
     base_buf_reset(&rows->scratch);
     int rc = base_pkey_decode(rows->partition.pkey, &rows->scratch, err);
     if (rc == BASE_OK)
         rc = base_pk_split(base_buf_view(&rows->scratch), values, count, err);
     if (rc == BASE_OK)
-        rc = value_holds(f, values[f->column->position], holds);
-    if (values != few)
+        rc = evaluate_value(f, values[f->column->position], holds);
+    if (values != inline_values)
         free(values);
     return rc;
 }
@@ -288,22 +290,22 @@ static bool is_partition_level(const struct base_column *column)
 }
 
 /* Evaluates the partition-level filters if `row` is NULL, and otherwise the row-level filters. */
-static int filters_hold(struct base_rows *rows, const struct base_item *row, bool *hold,
-                        struct base_err *err)
+static int evaluate_filters(struct base_rows *rows, const struct base_item *row, bool *all_match,
+                            struct base_err *err)
 {
-    *hold = true;
-    for (size_t i = 0; i < rows->cmd->filter_count && *hold; i++) {
+    *all_match = true;
+    for (size_t i = 0; i < rows->cmd->filter_count && *all_match; i++) {
         const struct base_rows_filter *f = &rows->filters[i];
         int rc = BASE_OK;
         base_err_clear(err);
         if (is_partition_level(f->column) != !row)
             continue;
         if (f->column->kind == BASE_COLUMN_PARTITION_KEY)
-            rc = partition_key_holds(rows, f, hold, err);
+            rc = evaluate_partition_key(rows, f, all_match, err);
         else if (f->column->kind == BASE_COLUMN_CLUSTERING)
-            rc = clustering_holds(rows, f, row->ckey, hold, err);
+            rc = evaluate_clustering(rows, f, row->ckey, all_match, err);
         else
-            rc = cells_hold(f, row ? row->row : rows->partition.static_row, hold);
+            rc = evaluate_cells(f, row ? row->row : rows->partition.static_row, all_match);
         if (rc != BASE_OK)
             return base_err_wrap(err, rc, "filter on column %.*s", BASE_SLICE_ARG(f->column->name));
     }
@@ -337,7 +339,7 @@ void base_rows_open(struct base_rows *rows, const struct base_read *cmd,
     base_buf_init(&rows->last_static, SCRATCH_LEN_MAX);
 }
 
-void base_rows_page(struct base_rows *rows, struct base_source *merged, bool more)
+void base_rows_feed_page(struct base_rows *rows, struct base_source *merged, bool more)
 {
     BASE_ASSERT(!rows->in_partition && !rows->stopped);
     rows->source = merged;
@@ -346,7 +348,7 @@ void base_rows_page(struct base_rows *rows, struct base_source *merged, bool mor
 
 /* Saves the current partition's key, because the next page may continue it. If `holds` is set, also
  * holds back its static row. */
-static int keep_last(struct base_rows *rows, bool holds, struct base_err *err)
+static int save_last_partition(struct base_rows *rows, bool holds, struct base_err *err)
 {
     base_buf_reset(&rows->last);
     base_buf_reset(&rows->last_static);
@@ -355,7 +357,7 @@ static int keep_last(struct base_rows *rows, bool holds, struct base_err *err)
         rc = base_buf_put_slice(&rows->last_static, rows->partition.static_row);
     rows->holds = holds && rc == BASE_OK;
     return rc == BASE_OK ? BASE_OK
-                         : base_err_set(err, rc, "copy partition key: %s", base_err_words(rc));
+                         : base_err_set(err, rc, "copy partition key: %s", base_err_describe(rc));
 }
 
 /* Returns the held-back static row, after the next page turned out not to continue its
@@ -389,20 +391,20 @@ static int emit_row(struct base_rows *rows, struct base_slice ckey, struct base_
  * the end. */
 static int next_partition(struct base_rows *rows, struct base_err *err)
 {
-    bool hold = true;
+    bool all_match = true;
     rows->in_partition = false;
     do {
         int rc = BASE_OK;
         if (BASE_UNLIKELY(rows->more && !rows->holds && rows->partition.pkey.len &&
                           !base_slice_equal(rows->partition.pkey, base_buf_view(&rows->last))))
-            rc = keep_last(rows, false, err);
+            rc = save_last_partition(rows, false, err);
         if (rc == BASE_OK)
             rc = rows->source->ops->partition(rows->source, &rows->partition, err);
         if (rc != BASE_OK || rows->partition.pkey.len == 0)
             return rc;
-        if (rows->filters && (rc = filters_hold(rows, NULL, &hold, err)) != BASE_OK)
+        if (rows->filters && (rc = evaluate_filters(rows, NULL, &all_match, err)) != BASE_OK)
             return rc;
-    } while (!hold);
+    } while (!all_match);
     rows->in_partition = true;
     if (BASE_UNLIKELY(rows->last.len &&
                       base_slice_equal(rows->partition.pkey, base_buf_view(&rows->last)))) {
@@ -441,10 +443,10 @@ int base_rows_next(struct base_rows *rows, struct base_live_row *out, struct bas
         if ((rc = rows->source->ops->next(rows->source, &item, err)) != BASE_OK)
             return rc;
         if (BASE_LIKELY(item.kind == BASE_ITEM_ROW)) {
-            bool hold = true;
-            if (rows->filters && (rc = filters_hold(rows, &item, &hold, err)) != BASE_OK)
+            bool all_match = true;
+            if (rows->filters && (rc = evaluate_filters(rows, &item, &all_match, err)) != BASE_OK)
                 return rc;
-            if (hold)
+            if (all_match)
                 return emit_row(rows, item.ckey, item.row, out);
         } else if (item.kind == BASE_ITEM_END) {
             bool is_static_only = rows->partition_rows_seen == 0 &&
@@ -452,7 +454,7 @@ int base_rows_next(struct base_rows *rows, struct base_live_row *out, struct bas
             rows->in_partition = false;
             if (is_static_only && !rows->more)
                 return emit_row(rows, (struct base_slice){0}, (struct base_slice){0}, out);
-            if (is_static_only && (rc = keep_last(rows, true, err)) != BASE_OK)
+            if (is_static_only && (rc = save_last_partition(rows, true, err)) != BASE_OK)
                 return rc;
         }
     }
@@ -488,9 +490,10 @@ static bool charge_budget(struct base_filtered *f, struct base_slice pkey, struc
 }
 
 /* Sets `err` if charge_budget() could not record the position. Returns `rc`. */
-static int out_of_budget(int rc, struct base_err *err)
+static int report_position_error(int rc, struct base_err *err)
 {
-    return rc == BASE_OK ? rc : base_err_set(err, rc, "evaluate filters: %s", base_err_words(rc));
+    return rc == BASE_OK ? rc
+                         : base_err_set(err, rc, "evaluate filters: %s", base_err_describe(rc));
 }
 
 /* Finds the partition's next matching row. Yields END at the partition's end or when the budget is
@@ -499,19 +502,19 @@ static int find_row(struct base_filtered *f, struct base_item *out, struct base_
 {
     int rc = BASE_OK;
     while (rc == BASE_OK && !f->stopped) {
-        bool hold;
+        bool all_match;
         rc = f->rows.source->ops->next(f->rows.source, out, err);
         if (rc != BASE_OK || out->kind == BASE_ITEM_END)
             return rc;
         if (out->kind != BASE_ITEM_ROW)
             continue;
-        rc = filters_hold(&f->rows, out, &hold, err);
-        if (rc == BASE_OK && hold) {
+        rc = evaluate_filters(&f->rows, out, &all_match, err);
+        if (rc == BASE_OK && all_match) {
             f->left = f->budget;
             return BASE_OK;
         }
         if (rc == BASE_OK && charge_budget(f, f->rows.partition.pkey, out->ckey, &rc))
-            rc = out_of_budget(rc, err);
+            rc = report_position_error(rc, err);
     }
     *out = (struct base_item){.kind = BASE_ITEM_END};
     return rc;
@@ -525,22 +528,22 @@ static int filtered_partition(struct base_source *source, struct base_partition 
     *out = (struct base_partition){.deletion = BASE_DELETION_NONE};
     f->ahead = (struct base_item){.kind = BASE_ITEM_END};
     while (rc == BASE_OK && !f->stopped) {
-        bool hold;
+        bool all_match;
         rc = f->rows.source->ops->partition(f->rows.source, &f->rows.partition, err);
         if (rc != BASE_OK || f->rows.partition.pkey.len == 0)
             return rc;
-        rc = filters_hold(&f->rows, NULL, &hold, err);
-        if (rc == BASE_OK && hold && f->of_rows) {
+        rc = evaluate_filters(&f->rows, NULL, &all_match, err);
+        if (rc == BASE_OK && all_match && f->has_row_filter) {
             rc = find_row(f, &f->ahead, err);
-            hold = f->ahead.kind == BASE_ITEM_ROW;
+            all_match = f->ahead.kind == BASE_ITEM_ROW;
         }
-        if (rc == BASE_OK && hold) {
+        if (rc == BASE_OK && all_match) {
             *out = f->rows.partition;
             return BASE_OK;
         }
         if (rc == BASE_OK && !f->stopped &&
             charge_budget(f, f->rows.partition.pkey, (struct base_slice){0}, &rc))
-            rc = out_of_budget(rc, err);
+            rc = report_position_error(rc, err);
     }
     return rc;
 }
@@ -574,7 +577,7 @@ int base_filtered_init(struct base_filtered *f, const struct base_read *cmd,
     base_rows_open(&f->rows, cmd, table, live);
     int rc = prepare_filters(&f->rows, err);
     for (size_t i = 0; rc == BASE_OK && i < cmd->filter_count; i++)
-        f->of_rows |= !is_partition_level(f->rows.filters[i].column);
+        f->has_row_filter |= !is_partition_level(f->rows.filters[i].column);
     return rc;
 }
 
@@ -628,7 +631,7 @@ int base_filter_check(const struct base_filter *filter, const struct base_table 
         return base_err_set(err, BASE_E_NOTFOUND,
                             "filter refers to column %u, which does not exist in table %.*s",
                             filter->column, BASE_SLICE_ARG(table->name));
-    if (!op_fits(filter->op, column->type))
+    if (!is_op_valid_for_type(filter->op, column->type))
         return base_err_set(err, BASE_E_INVALID,
                             "filter operator %d is not valid for the type of column %.*s",
                             (int)filter->op, BASE_SLICE_ARG(column->name));

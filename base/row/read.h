@@ -118,7 +118,7 @@ void base_rows_open(struct base_rows *rows, const struct base_read *cmd,
 /* Supplies a page of input as a merged source; `more` says whether another follows. Call it for the
  * first page, and after each page ends unless `stopped` is set. A partition that continues across
  * pages starts again in the new page. The caller must close the previous page. */
-void base_rows_page(struct base_rows *rows, struct base_source *merged, bool more);
+void base_rows_feed_page(struct base_rows *rows, struct base_source *merged, bool more);
 /* Returns the next row. `out->pkey` is empty at the end, and also at the end of each page. */
 BASE_MUST int base_rows_next(struct base_rows *rows, struct base_live_row *out,
                              struct base_err *err);
@@ -137,7 +137,8 @@ struct base_filtered {
     struct base_item ahead; /* the partition's first matching row, read ahead */
     /* the rejections allowed between matching rows, and how many of them remain */
     uint64_t budget, left;
-    bool of_rows, stopped; /* `of_rows`: some filter is on a clustering or regular column */
+    bool has_row_filter,
+        stopped; /* `has_row_filter`: some filter is on a clustering or regular column */
     struct base_buf pkey, ckey;
 };
 /* Initializes the source. `table`, `cmd` and `live` must outlive it, and the caller keeps ownership

@@ -98,7 +98,7 @@ struct emitter {
     bool begun;
 };
 
-static int emit_head(struct emitter *e, int64_t row_ts)
+static int emit_header(struct emitter *e, int64_t row_ts)
 {
     bool live = e->liveness.ts != BASE_TS_NONE;
     int rc = base_row_begin(&e->builder, e->out, live ? e->liveness.ts : row_ts);
@@ -115,7 +115,7 @@ static int emit_head(struct emitter *e, int64_t row_ts)
 static int emit_cell(struct emitter *e, const struct base_cell *cell)
 {
     if (BASE_UNLIKELY(!e->begun)) {
-        int rc = emit_head(e, cell->ts);
+        int rc = emit_header(e, cell->ts);
         if (rc != BASE_OK)
             return rc;
     }
@@ -131,7 +131,7 @@ static int emit_end(struct emitter *e)
     if (!e->begun) {
         if (e->liveness.ts == BASE_TS_NONE && base_deletion_is_none(e->deletion))
             return BASE_OK;
-        int rc = emit_head(e, e->deletion.ts);
+        int rc = emit_header(e, e->deletion.ts);
         if (rc != BASE_OK)
             return rc;
     }
@@ -150,12 +150,12 @@ struct version {
     bool started;          /* a previous cell has been read */
 };
 
-struct merging {
+struct row_merger {
     struct version versions[VERSIONS_MAX];
     size_t count;
     bool is_view_row; /* a version has the hidden cell that keeps a materialized view's row alive */
-    struct base_deletion active;        /* greater of covering and the row deletion */
-    struct base_deletion column_active; /* `active`, or the column's complex deletion */
+    struct base_deletion row_deletion;    /* greater of covering and the row deletion */
+    struct base_deletion column_deletion; /* `row_deletion`, or the column's complex deletion */
     uint32_t column;
     struct emitter emitter;
     struct base_buf counter; /* partial result of a counter merge */
@@ -195,7 +195,7 @@ static int version_advance(struct version *v)
 
 /* Finds the newest content of a version, which is the last that a deletion would shadow. Cells and
  * liveness are ranked as deletions at their timestamps that lose ties to real deletions. */
-static int strongest_in(const struct base_row *row, struct base_deletion *strongest)
+static int find_newest_content(const struct base_row *row, struct base_deletion *strongest)
 {
     *strongest =
         base_deletion_max(row->deletion, (struct base_deletion){base_row_liveness_ts(row), -1});
@@ -212,13 +212,13 @@ static int strongest_in(const struct base_row *row, struct base_deletion *strong
 /* Keeps the original clustering values (the client's bytes, where the clustering key does not
  * preserve them) of the version with the newest content. That version survives as long as any
  * content does, so the choice does not depend on the order in which deletions arrive. */
-static int merge_originals(struct merging *m)
+static int merge_originals(struct row_merger *m)
 {
     struct base_deletion best = BASE_DELETION_NONE;
     for (size_t i = 0; i < m->count; i++) {
         const struct base_row *row = &m->versions[i].row;
         struct base_deletion strongest;
-        int rc = strongest_in(row, &strongest);
+        int rc = find_newest_content(row, &strongest);
         if (rc != BASE_OK)
             return rc;
         if (i == 0 || deletion_supersedes(strongest, best) ||
@@ -233,8 +233,8 @@ static int merge_originals(struct merging *m)
 
 /* Decodes the versions, positions each at its first cell, and merges their liveness and row
  * deletions into the emitter. `covering` is the partition or range deletion over the row. */
-static int merge_heads(struct merging *m, const struct base_slice *encoded,
-                       struct base_deletion covering)
+static int merge_headers(struct row_merger *m, const struct base_slice *encoded,
+                         struct base_deletion covering)
 {
     struct emitter *e = &m->emitter;
     e->liveness = (struct liveness){.ts = BASE_TS_NONE};
@@ -259,14 +259,14 @@ static int merge_heads(struct merging *m, const struct base_slice *encoded,
         e->deletion = base_deletion_max(e->deletion, v->row.deletion);
         flags |= v->row.flags;
     }
-    m->active = covering;
+    m->row_deletion = covering;
     if (deletion_supersedes(e->deletion, covering))
-        m->active = e->deletion;
+        m->row_deletion = e->deletion;
     else
         e->deletion = BASE_DELETION_NONE;
-    if (e->liveness.ts <= m->active.ts)
+    if (e->liveness.ts <= m->row_deletion.ts)
         e->liveness = (struct liveness){.ts = BASE_TS_NONE};
-    m->column_active = m->active;
+    m->column_deletion = m->row_deletion;
     return flags & BASE_ROW_ORIGINALS ? merge_originals(m) : BASE_OK;
 }
 
@@ -277,28 +277,28 @@ static int view_liveness_rank(const struct base_cell *a, const struct base_cell 
 }
 
 /* Keeps only the versions with the latest view liveness cell, or none if `covering` shadows it. */
-static int merge_view_rows(struct merging *m, const struct base_slice *encoded,
+static int merge_view_rows(struct row_merger *m, const struct base_slice *encoded,
                            struct base_deletion covering)
 {
     struct base_slice latest[VERSIONS_MAX];
-    struct base_cell place = {0};
+    struct base_cell liveness_cell = {0};
     size_t n = 0;
     for (size_t i = 0; i < m->count; i++) {
         const struct version *v = &m->versions[i];
         if (v->more <= 0 || v->cell.column != BASE_COLUMN_VIEW_LIVENESS)
             continue;
-        int rank = n ? view_liveness_rank(&v->cell, &place) : 1;
+        int rank = n ? view_liveness_rank(&v->cell, &liveness_cell) : 1;
         if (rank > 0) {
-            place = v->cell;
+            liveness_cell = v->cell;
             n = 0;
         }
         if (rank >= 0)
             latest[n++] = encoded[i];
     }
     m->count = n;
-    int rc = merge_heads(m, latest, covering);
-    m->column_active = BASE_DELETION_NONE; /* the row deletion applies only to the other cells */
-    if (rc == BASE_OK && place.ts <= covering.ts) {
+    int rc = merge_headers(m, latest, covering);
+    m->column_deletion = BASE_DELETION_NONE; /* the row deletion applies only to the other cells */
+    if (rc == BASE_OK && liveness_cell.ts <= covering.ts) {
         m->count = 0;
         m->emitter.liveness = (struct liveness){.ts = BASE_TS_NONE};
         m->emitter.deletion = BASE_DELETION_NONE;
@@ -307,7 +307,8 @@ static int merge_view_rows(struct merging *m, const struct base_slice *encoded,
 }
 
 /* Merges the shards of two live counter cells and keeps the greater timestamp. */
-static int merge_counter(struct merging *m, struct base_cell *into, const struct base_cell *other)
+static int merge_counter(struct row_merger *m, struct base_cell *into,
+                         const struct base_cell *other)
 {
     struct base_buf merged;
     base_buf_init(&merged, m->emitter.out->len_max);
@@ -326,16 +327,16 @@ static int merge_counter(struct merging *m, struct base_cell *into, const struct
 
 /* Applies the group's greatest complex deletion to the column, and emits it, if it supersedes the
  * deletion that covers the row. */
-static int merge_complex_deletion(struct merging *m, struct version *const *group, size_t n)
+static int merge_complex_deletion(struct row_merger *m, struct version *const *group, size_t n)
 {
     struct base_deletion strongest = BASE_DELETION_NONE;
     for (size_t i = 0; i < n; i++) {
         const struct base_cell *cell = &group[i]->cell;
         strongest = base_deletion_max(strongest, (struct base_deletion){cell->ts, cell->local_s});
     }
-    if (!deletion_supersedes(strongest, m->active))
+    if (!deletion_supersedes(strongest, m->row_deletion))
         return BASE_OK;
-    m->column_active = strongest;
+    m->column_deletion = strongest;
     struct base_cell cell = {.column = m->column,
                              .flags = BASE_CELL_COMPLEX_DELETION,
                              .ts = strongest.ts,
@@ -345,12 +346,12 @@ static int merge_complex_deletion(struct merging *m, struct version *const *grou
 
 /* Reconciles `n` cells with the same column and path, and emits the winner unless a deletion
  * shadows it. */
-static int merge_group(struct merging *m, struct version *const *group, size_t n)
+static int merge_group(struct row_merger *m, struct version *const *group, size_t n)
 {
     const struct base_cell *first = &group[0]->cell;
     if (first->column != m->column) {
         m->column = first->column;
-        m->column_active = m->active;
+        m->column_deletion = m->row_deletion;
     }
     if (BASE_UNLIKELY(first->flags & BASE_CELL_COMPLEX_DELETION))
         return merge_complex_deletion(m, group, n);
@@ -358,7 +359,7 @@ static int merge_group(struct merging *m, struct version *const *group, size_t n
     struct base_cell counter;
     for (size_t i = 0; i < n; i++) {
         const struct base_cell *cell = &group[i]->cell;
-        if (cell->ts <= m->column_active.ts)
+        if (cell->ts <= m->column_deletion.ts)
             continue;
         if (!winner) {
             winner = cell;
@@ -377,7 +378,7 @@ static int merge_group(struct merging *m, struct version *const *group, size_t n
 }
 
 /* Merges the cells of all versions in order, grouping those with the same column and path. */
-static int merge_cells(struct merging *m)
+static int merge_cells(struct row_merger *m)
 {
     struct version *live[VERSIONS_MAX], *group[VERSIONS_MAX];
     size_t live_count = 0;
@@ -413,8 +414,8 @@ static int merge_cells(struct merging *m)
 /* Returns whether merging the two rows yields exactly `newer`. This is the fast path for a row that
  * was overwritten completely. It requires no deletions, no dead or expiring cells, one timestamp
  * per row, and every column of `older` to be present in `newer`. */
-static bool replaces(struct base_slice newer, struct base_slice older,
-                     struct base_deletion covering)
+static bool fully_overwrites(struct base_slice newer, struct base_slice older,
+                             struct base_deletion covering)
 {
     struct base_row n, o;
     if (!base_row_decode(newer, &n) || !base_row_decode(older, &o) || base_row_is_empty(&n) ||
@@ -437,10 +438,10 @@ static bool replaces(struct base_slice newer, struct base_slice older,
 }
 
 /* Merges at most VERSIONS_MAX versions and appends the result to `out`. */
-static int merge_some(const struct base_slice *encoded, size_t n, struct base_deletion covering,
-                      struct base_buf *out)
+static int merge_versions(const struct base_slice *encoded, size_t n, struct base_deletion covering,
+                          struct base_buf *out)
 {
-    struct merging m;
+    struct row_merger m;
     m.count = n;
     m.is_view_row = false;
     m.column = 0;
@@ -449,7 +450,7 @@ static int merge_some(const struct base_slice *encoded, size_t n, struct base_de
     m.emitter.originals = (struct base_slice){0};
     base_buf_init(&m.counter, out->len_max);
     size_t start = out->len;
-    int rc = merge_heads(&m, encoded, covering);
+    int rc = merge_headers(&m, encoded, covering);
     if (rc == BASE_OK && BASE_UNLIKELY(m.is_view_row))
         rc = merge_view_rows(&m, encoded, covering);
     if (rc == BASE_OK)
@@ -464,8 +465,8 @@ static int merge_some(const struct base_slice *encoded, size_t n, struct base_de
 
 /* Merges more than VERSIONS_MAX versions, one group at a time. This needs 17 sources with the same
  * row, which is rare enough to allow heap allocation. */
-static int merge_many(const struct base_slice *encoded, size_t n, struct base_deletion covering,
-                      struct base_buf *out)
+static int merge_in_groups(const struct base_slice *encoded, size_t n,
+                           struct base_deletion covering, struct base_buf *out)
 {
     struct base_buf so_far, next;
     base_buf_init(&so_far, out->len_max);
@@ -480,7 +481,7 @@ static int merge_many(const struct base_slice *encoded, size_t n, struct base_de
         while (count < VERSIONS_MAX)
             some[count++] = encoded[at++];
         base_buf_reset(&next);
-        rc = merge_some(some, count, BASE_DELETION_NONE, &next);
+        rc = merge_versions(some, count, BASE_DELETION_NONE, &next);
         struct base_buf swap = so_far;
         so_far = next;
         next = swap;
@@ -492,7 +493,7 @@ static int merge_many(const struct base_slice *encoded, size_t n, struct base_de
             rest[count++] = base_buf_view(&so_far);
         while (at < n)
             rest[count++] = encoded[at++];
-        rc = merge_some(rest, count, covering, out);
+        rc = merge_versions(rest, count, covering, out);
     }
     base_buf_fini(&so_far);
     base_buf_fini(&next);
@@ -504,26 +505,26 @@ int base_row_merge(const struct base_slice *versions, size_t n, struct base_dele
 {
     BASE_ASSERT(n >= 1);
     if (n == 2) {
-        if (replaces(versions[0], versions[1], covering))
+        if (fully_overwrites(versions[0], versions[1], covering))
             return base_buf_put_slice(out, versions[0]);
-        if (replaces(versions[1], versions[0], covering))
+        if (fully_overwrites(versions[1], versions[0], covering))
             return base_buf_put_slice(out, versions[1]);
     }
-    return n <= VERSIONS_MAX ? merge_some(versions, n, covering, out)
-                             : merge_many(versions, n, covering, out);
+    return n <= VERSIONS_MAX ? merge_versions(versions, n, covering, out)
+                             : merge_in_groups(versions, n, covering, out);
 }
 
 /* Expiry and purging. */
 
-struct purging {
+struct row_purger {
     const struct base_purge *purge;
     struct base_row row;
     struct liveness liveness; /* the row's liveness after purging */
     struct base_deletion deletion;
-    struct base_deletion column_active; /* shadows the current column's cells */
+    struct base_deletion column_deletion; /* shadows the current column's cells */
     uint32_t column;
-    size_t gone_at;     /* cursor in purge->gone; earlier entries have smaller ids */
-    bool view_row_dead; /* the view liveness cell is dead, so drop all other cells */
+    size_t drop_filter_at; /* cursor in purge->gone; earlier entries have smaller ids */
+    bool view_row_dead;    /* the view liveness cell is dead, so drop all other cells */
     bool changed, live;
 };
 
@@ -533,13 +534,13 @@ static bool can_purge(const struct base_purge *purge, int64_t ts, int64_t local_
 }
 
 /* Resets the per-row state, and applies expiry and purging to the row's liveness and deletion. */
-static void purge_head(struct purging *p)
+static void purge_header(struct row_purger *p)
 {
     const struct base_row *row = &p->row;
     p->deletion = row->deletion;
-    p->column_active = row->deletion;
+    p->column_deletion = row->deletion;
     p->column = 0;
-    p->gone_at = 0;
+    p->drop_filter_at = 0;
     p->view_row_dead = false;
     p->liveness = liveness_of(row);
     bool expired = p->liveness.ttl != 0 && p->liveness.expires_s <= p->purge->now_s;
@@ -560,43 +561,44 @@ static void purge_head(struct purging *p)
 
 /* Returns whether the cell must be removed because its column was dropped. Cells must be passed in
  * column order. */
-static bool is_gone(struct purging *p, const struct base_cell *cell)
+static bool is_dropped(struct row_purger *p, const struct base_cell *cell)
 {
     const struct base_purge *purge = p->purge;
-    while (p->gone_at < purge->gone_count && purge->gone[p->gone_at].id < cell->column)
-        p->gone_at++;
-    const struct base_gone_column *gone = &purge->gone[p->gone_at];
-    return p->gone_at < purge->gone_count && gone->id == cell->column &&
-           (cell->ts <= gone->ts_max || !(gone->is_back || purge->keep_newer));
+    while (p->drop_filter_at < purge->drop_filter_count &&
+           purge->drop_filters[p->drop_filter_at].id < cell->column)
+        p->drop_filter_at++;
+    const struct base_drop_filter *drop_filters = &purge->drop_filters[p->drop_filter_at];
+    return p->drop_filter_at < purge->drop_filter_count && drop_filters->id == cell->column &&
+           (cell->ts <= drop_filters->ts_max || !(drop_filters->is_readded || purge->keep_newer));
 }
 
 /* Returns whether to keep the cell, and converts it to a tombstone if it has expired. */
-static bool purge_plain_cell(struct purging *p, struct base_cell *cell)
+static bool purge_plain_cell(struct row_purger *p, struct base_cell *cell)
 {
-    if (BASE_UNLIKELY(p->purge->gone_count) && is_gone(p, cell)) {
+    if (BASE_UNLIKELY(p->purge->drop_filter_count) && is_dropped(p, cell)) {
         p->changed = true;
         return false;
     }
     if (cell->column != p->column) {
         p->column = cell->column;
-        p->column_active = p->row.deletion;
+        p->column_deletion = p->row.deletion;
     }
     struct base_deletion complex = {cell->ts, cell->local_s};
     bool shadowed = cell->flags & BASE_CELL_COMPLEX_DELETION
-                        ? !deletion_supersedes(complex, p->column_active) /* as in the merge */
-                        : cell->ts <= p->column_active.ts;
+                        ? !deletion_supersedes(complex, p->column_deletion) /* as in the merge */
+                        : cell->ts <= p->column_deletion.ts;
     if (shadowed) {
         p->changed = true;
         return false;
     }
     if (cell->flags & BASE_CELL_COMPLEX_DELETION)
-        p->column_active = complex;
+        p->column_deletion = complex;
     if ((cell->flags & BASE_CELL_EXPIRING) && cell->local_s <= p->purge->now_s) {
-        int64_t made_s = cell->local_s - cell->ttl;
+        int64_t written_s = cell->local_s - cell->ttl;
         *cell = (struct base_cell){.column = cell->column,
                                    .flags = BASE_CELL_DEAD,
                                    .ts = cell->ts,
-                                   .local_s = made_s > 0 ? made_s : 0,
+                                   .local_s = written_s > 0 ? written_s : 0,
                                    .path = cell->path,
                                    .path_original = cell->path_original};
         p->changed = true;
@@ -613,13 +615,13 @@ static bool purge_plain_cell(struct purging *p, struct base_cell *cell)
 
 /* Like purge_plain_cell(), but drops every cell that follows a dead or removed view liveness
  * cell. */
-static bool purge_cell(struct purging *p, struct base_cell *cell)
+static bool purge_cell(struct row_purger *p, struct base_cell *cell)
 {
     if (BASE_LIKELY(cell->column != BASE_COLUMN_VIEW_LIVENESS && !p->view_row_dead))
         return purge_plain_cell(p, cell);
     bool stays = cell->column == BASE_COLUMN_VIEW_LIVENESS;
     if (stays) {
-        p->column_active = BASE_DELETION_NONE; /* as in merge_view_rows() */
+        p->column_deletion = BASE_DELETION_NONE; /* as in merge_view_rows() */
         stays = purge_plain_cell(p, cell);
     }
     p->changed |= !stays;
@@ -629,11 +631,11 @@ static bool purge_cell(struct purging *p, struct base_cell *cell)
 
 /* First pass, which determines whether the row would change and whether it is live. Writes
  * nothing. */
-static int purge_scan(struct purging *p)
+static int purge_scan(struct row_purger *p)
 {
     p->changed = p->live = false;
-    purge_head(p);
-    if (!(p->row.flags & (BASE_ROW_MORTAL | BASE_ROW_DELETION)) && !p->purge->gone_count) {
+    purge_header(p);
+    if (!(p->row.flags & (BASE_ROW_MORTAL | BASE_ROW_DELETION)) && !p->purge->drop_filter_count) {
         p->live = p->live || p->row.cells.len > 0;
         return BASE_OK;
     }
@@ -646,9 +648,9 @@ static int purge_scan(struct purging *p)
 }
 
 /* Second pass, which appends what remains of the row to `out`. */
-static int purge_write(struct purging *p, struct base_buf *out)
+static int purge_write(struct row_purger *p, struct base_buf *out)
 {
-    purge_head(p);
+    purge_header(p);
     struct emitter e = {.out = out,
                         .liveness = p->liveness,
                         .deletion = p->deletion,
@@ -664,7 +666,7 @@ static int purge_write(struct purging *p, struct base_buf *out)
 int base_row_purge(struct base_slice encoded, const struct base_purge *purge, struct base_buf *out,
                    bool *changed, bool *live)
 {
-    struct purging p = {.purge = purge};
+    struct row_purger p = {.purge = purge};
     size_t start = out->len;
     if (!base_row_decode(encoded, &p.row))
         return BASE_E_CORRUPT;

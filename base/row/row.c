@@ -72,7 +72,7 @@ bool base_row_decode_slow(struct base_slice encoded, struct base_row *row)
 
 /* Returns whether the flags are a valid combination. A cell is at most one of dead, expiring and
  * counter. A complex deletion has only its times. */
-static bool cell_flags_possible(uint8_t flags)
+static bool are_cell_flags_valid(uint8_t flags)
 {
     if (flags & BASE_CELL_COMPLEX_DELETION)
         return !(flags & ~(BASE_CELL_COMPLEX_DELETION | BASE_CELL_OWN_TS));
@@ -93,7 +93,7 @@ int base_cells_next_slow(struct base_cells *it, struct base_cell *cell)
     struct base_cell c = {.ts = it->row_ts};
     uint64_t delta;
     if (!base_get_varint(in, &delta) || delta > UINT32_MAX - it->column ||
-        !base_get_u8(in, &c.flags) || !cell_flags_possible(c.flags))
+        !base_get_u8(in, &c.flags) || !are_cell_flags_valid(c.flags))
         goto corrupt;
     it->column += (uint32_t)delta;
     c.column = it->column;
@@ -143,9 +143,9 @@ bool base_row_check(struct base_slice encoded)
     for (bool first = true; (more = base_cells_next(&it, &cell)) > 0; first = false) {
         if (!first && !cell_follows(&last, &cell))
             return false;
-        bool valued =
+        bool has_value =
             !(cell.flags & (BASE_CELL_DEAD | BASE_CELL_COMPLEX_DELETION | BASE_CELL_EMPTY));
-        if (valued && cell.value.len == 0 && !(cell.flags & BASE_CELL_COUNTER))
+        if (has_value && cell.value.len == 0 && !(cell.flags & BASE_CELL_COUNTER))
             return false; /* the canonical encoding of an empty value is the EMPTY flag */
         int64_t total;
         if ((cell.flags & BASE_CELL_COUNTER) && !base_counter_total(cell.value, &total))
@@ -159,7 +159,7 @@ bool base_row_check(struct base_slice encoded)
     return more == 0 && flags == (row.flags & (BASE_ROW_MORTAL | BASE_ROW_OWN_TS));
 }
 
-static void stats_ts(struct base_row_stats *stats, int64_t ts)
+static void record_timestamp(struct base_row_stats *stats, int64_t ts)
 {
     if (ts < stats->ts_min)
         stats->ts_min = ts;
@@ -167,7 +167,7 @@ static void stats_ts(struct base_row_stats *stats, int64_t ts)
         stats->ts_max = ts;
 }
 
-static void stats_local(struct base_row_stats *stats, int64_t local_s)
+static void record_local_time(struct base_row_stats *stats, int64_t local_s)
 {
     if (local_s < stats->local_s_min)
         stats->local_s_min = local_s;
@@ -175,11 +175,11 @@ static void stats_local(struct base_row_stats *stats, int64_t local_s)
         stats->local_s_max = local_s;
 }
 
-static void stats_ttl(struct base_row_stats *stats, int32_t ttl, int64_t expires_s)
+static void record_ttl(struct base_row_stats *stats, int32_t ttl, int64_t expires_s)
 {
     if (ttl > stats->ttl_max)
         stats->ttl_max = ttl;
-    stats_local(stats, expires_s);
+    record_local_time(stats, expires_s);
 }
 
 bool base_row_stats(struct base_slice encoded, struct base_row_stats *stats)
@@ -188,23 +188,23 @@ bool base_row_stats(struct base_slice encoded, struct base_row_stats *stats)
     if (!base_row_decode(encoded, &row))
         return false;
     if (row.flags & BASE_ROW_LIVENESS)
-        stats_ts(stats, row.row_ts);
+        record_timestamp(stats, row.row_ts);
     if (row.flags & BASE_ROW_LIVENESS_TTL)
-        stats_ttl(stats, row.ttl, row.expires_s);
+        record_ttl(stats, row.ttl, row.expires_s);
     if (row.flags & BASE_ROW_DELETION) {
-        stats_ts(stats, row.deletion.ts);
-        stats_local(stats, row.deletion.local_s);
+        record_timestamp(stats, row.deletion.ts);
+        record_local_time(stats, row.deletion.local_s);
         stats->tombstone_count++;
     }
     struct base_cells it = base_cells_begin(&row);
     struct base_cell cell;
     int more;
     while ((more = base_cells_next(&it, &cell)) > 0) {
-        stats_ts(stats, cell.ts);
+        record_timestamp(stats, cell.ts);
         if (cell.flags & BASE_CELL_EXPIRING)
-            stats_ttl(stats, cell.ttl, cell.local_s);
+            record_ttl(stats, cell.ttl, cell.local_s);
         if (cell.flags & (BASE_CELL_DEAD | BASE_CELL_COMPLEX_DELETION)) {
-            stats_local(stats, cell.local_s);
+            record_local_time(stats, cell.local_s);
             stats->tombstone_count++;
         }
         if (!(cell.flags & BASE_CELL_COMPLEX_DELETION))

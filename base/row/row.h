@@ -246,8 +246,8 @@ BASE_MUST int base_counter_put(const uint8_t host[16], int64_t clock, int64_t co
 size_t base_counter_encode(const uint8_t host[16], int64_t clock, int64_t count,
                            uint8_t out[BASE_COUNTER_SHARD_LEN_MAX]);
 /* Reads the shard of `host`, or zeros if there is none. Returns false if the context is corrupt. */
-BASE_MUST bool base_counter_shard(struct base_slice context, const uint8_t host[16], int64_t *clock,
-                                  int64_t *count);
+BASE_MUST bool base_counter_get_shard(struct base_slice context, const uint8_t host[16],
+                                      int64_t *clock, int64_t *count);
 /* Computes the counter's value, which is the wrapping sum of the shards' counts. Returns false if
  * the context is corrupt. */
 BASE_MUST bool base_counter_total(struct base_slice context, int64_t *total);
@@ -271,8 +271,8 @@ struct base_purge {
     int64_t gc_before_s;  /* a tombstone is purgeable if local_s < gc_before_s ... */
     int64_t purgeable_ts; /* ... and ts < purgeable_ts (nothing older exists elsewhere) */
     bool live_only;       /* for reads: drop all tombstones and expired data */
-    const struct base_gone_column *gone; /* dropped columns, ascending by id */
-    size_t gone_count;
+    const struct base_drop_filter *drop_filters; /* dropped columns, ascending by id */
+    size_t drop_filter_count;
     bool keep_newer; /* for compaction: keep dropped columns' cells that may become visible again */
 };
 /* Appends the row as it is at purge->now_s, or nothing if no content remains. Fails with CORRUPT,

@@ -7,7 +7,7 @@
  *     cell. */
 #include "base/row/row.h"
 
-static int fail(struct base_row_builder *b, int rc)
+static int discard_row(struct base_row_builder *b, int rc)
 {
     b->out->len = b->start;
     return rc;
@@ -48,7 +48,7 @@ int base_row_put_liveness(struct base_row_builder *b, int32_t ttl, int64_t expir
         return BASE_OK;
     int rc = base_buf_reserve(b->out, 2 * BASE_VARINT_LEN_MAX);
     if (rc != BASE_OK)
-        return fail(b, rc);
+        return discard_row(b, rc);
     uint8_t *p = b->out->data + b->out->len;
     p = base_put_varint(p, (uint64_t)ttl);
     p = base_put_varint(p, (uint64_t)cap_seconds(expires_s));
@@ -65,7 +65,7 @@ int base_row_put_deletion(struct base_row_builder *b, struct base_deletion delet
         return BASE_OK;
     int rc = base_buf_reserve(b->out, 2 * BASE_VARINT_LEN_MAX);
     if (rc != BASE_OK)
-        return fail(b, rc);
+        return discard_row(b, rc);
     uint8_t *p = b->out->data + b->out->len;
     p = put_ts(p, b->row_ts, deletion.ts);
     p = base_put_varint(p, (uint64_t)cap_seconds(deletion.local_s));
@@ -82,7 +82,7 @@ int base_row_put_originals(struct base_row_builder *b, struct base_slice origina
         return BASE_OK;
     int rc = base_buf_put_bytes(b->out, originals);
     if (rc != BASE_OK)
-        return fail(b, rc);
+        return discard_row(b, rc);
     b->cells_at = b->out->len;
     b->flags |= BASE_ROW_ORIGINALS;
     return BASE_OK;
@@ -94,7 +94,7 @@ int base_row_put_cell(struct base_row_builder *b, const struct base_cell *cell)
     BASE_ASSERT(cell->ts != BASE_TS_NONE);
     BASE_ASSERT(!(cell->flags & BASE_CELL_EXPIRING) ||
                 (cell->ttl > 0 && cell->ttl <= BASE_TTL_MAX));
-    bool valued = !(cell->flags & (BASE_CELL_DEAD | BASE_CELL_COMPLEX_DELETION));
+    bool has_value = !(cell->flags & (BASE_CELL_DEAD | BASE_CELL_COMPLEX_DELETION));
     uint8_t flags = cell->flags & (BASE_CELL_DEAD | BASE_CELL_EXPIRING |
                                    BASE_CELL_COMPLEX_DELETION | BASE_CELL_COUNTER);
     if (cell->ts != b->row_ts)
@@ -103,13 +103,13 @@ int base_row_put_cell(struct base_row_builder *b, const struct base_cell *cell)
         flags |= BASE_CELL_PATH;
     if (cell->path_original.len)
         flags |= BASE_CELL_PATH_ORIGINAL;
-    if (valued && cell->value.len == 0 && !(flags & BASE_CELL_COUNTER))
+    if (has_value && cell->value.len == 0 && !(flags & BASE_CELL_COUNTER))
         flags |= BASE_CELL_EMPTY;
     size_t need =
         7 * BASE_VARINT_LEN_MAX + 1 + cell->path.len + cell->path_original.len + cell->value.len;
     int rc = base_buf_reserve(b->out, need);
     if (rc != BASE_OK)
-        return fail(b, rc);
+        return discard_row(b, rc);
     uint8_t *p = b->out->data + b->out->len;
     p = base_put_varint(p, cell->column - b->column);
     *p++ = flags;
@@ -123,7 +123,7 @@ int base_row_put_cell(struct base_row_builder *b, const struct base_cell *cell)
         p = base_put_bytes(p, cell->path);
     if (flags & BASE_CELL_PATH_ORIGINAL)
         p = base_put_bytes(p, cell->path_original);
-    if (valued && !(flags & BASE_CELL_EMPTY))
+    if (has_value && !(flags & BASE_CELL_EMPTY))
         p = base_put_bytes(p, cell->value);
     b->out->len = (size_t)(p - b->out->data);
     b->column = cell->column;
@@ -139,7 +139,7 @@ int base_row_put_value(struct base_row_builder *b, uint32_t column, struct base_
     BASE_ASSERT(column >= b->column);
     int rc = base_buf_reserve(b->out, 2 * BASE_VARINT_LEN_MAX + 1 + value.len);
     if (BASE_UNLIKELY(rc != BASE_OK))
-        return fail(b, rc);
+        return discard_row(b, rc);
     uint8_t *p = b->out->data + b->out->len;
     p = base_put_varint(p, column - b->column);
     if (value.len == 0) {

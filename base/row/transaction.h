@@ -51,8 +51,8 @@ struct base_transaction {
 /* Closes the `rows` sources that the transaction still owns. */
 void base_transaction_close_rows(struct base_transaction *t);
 /* Sorts partitions and removes duplicates, for use as `partitions`. Returns the new count. */
-size_t base_transaction_unique(struct base_transaction_partition *all, size_t count);
-/* Returns true if the result of base_transaction_unique contains the partition. */
+size_t base_transaction_sort_partitions(struct base_transaction_partition *all, size_t count);
+/* Returns true if the result of base_transaction_sort_partitions contains the partition. */
 bool base_transaction_contains(const struct base_transaction_partition *all, size_t count,
                                struct base_transaction_partition partition);
 

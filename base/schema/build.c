@@ -15,7 +15,7 @@
 
 /* The size of a fully expanded type. It is limited because user types share their components: a few
  * definitions could expand to billions of nodes, and a tree traversal would not finish. */
-struct shape {
+struct type_size {
     unsigned height; /* nesting depth */
     uint32_t nodes;
 };
@@ -23,8 +23,8 @@ enum { TYPE_NODES_MAX = 65536 };
 
 /* The state of one user type while its keyspace is copied. */
 struct udt {
-    bool in_progress;   /* the type is being copied, so another reference to it is a cycle */
-    struct shape shape; /* height is 0 until the type is copied */
+    bool in_progress; /* the type is being copied, so another reference to it is a cycle */
+    struct type_size type_size;      /* height is 0 until the type is copied */
     const struct base_type *view[2]; /* plain, frozen */
 };
 
@@ -83,9 +83,9 @@ struct type_mode {
 };
 
 static int copy_type(struct build *b, const struct base_type *from, struct type_mode mode,
-                     const struct base_type **out, struct shape *shape);
+                     const struct base_type **out, struct type_size *type_size);
 
-static int too_deep(struct build *b)
+static int report_too_deep(struct build *b)
 {
     return base_err_set(b->err, BASE_E_LIMIT, "types cannot be nested more than %d levels deep",
                         BASE_TYPE_DEPTH_MAX);
@@ -109,27 +109,27 @@ static int check_param(struct build *b, const struct base_type *outer,
 /* Copies the element or field types of `from` into `to`, and sets `*shape` to the size of the
  * result. */
 static int copy_params(struct build *b, const struct base_type *from, struct type_mode mode,
-                       struct base_type *to, struct shape *shape)
+                       struct base_type *to, struct type_size *type_size)
 {
     const struct base_type **params = alloc_array(b, from->param_count, sizeof *params);
     if (!params)
         return no_memory(b);
-    *shape = (struct shape){.nodes = 1};
+    *type_size = (struct type_size){.nodes = 1};
     mode.depth--;
     for (uint32_t i = 0; i < from->param_count; i++) {
-        struct shape inner;
+        struct type_size inner;
         int rc = copy_type(b, from->params[i], mode, &params[i], &inner);
         if (rc == BASE_OK)
             rc = check_param(b, to, params[i]);
         if (rc != BASE_OK)
             return rc;
-        shape->height = inner.height > shape->height ? inner.height : shape->height;
-        shape->nodes += inner.nodes;
-        if (shape->nodes > TYPE_NODES_MAX)
+        type_size->height = inner.height > type_size->height ? inner.height : type_size->height;
+        type_size->nodes += inner.nodes;
+        if (type_size->nodes > TYPE_NODES_MAX)
             return base_err_set(b->err, BASE_E_LIMIT, "type has too many components (limit %d)",
                                 TYPE_NODES_MAX);
     }
-    shape->height++;
+    type_size->height++;
     to->params = params;
     to->param_count = from->param_count;
     return BASE_OK;
@@ -138,13 +138,13 @@ static int copy_params(struct build *b, const struct base_type *from, struct typ
 /* Returns the plain or frozen copy of the keyspace's user type `index`, creating it on first
  * use. */
 static int copy_udt(struct build *b, size_t index, struct type_mode mode,
-                    const struct base_type **out, struct shape *shape)
+                    const struct base_type **out, struct type_size *type_size)
 {
     const struct base_user_type *user = &b->from->types[index];
     const struct base_type *from = user->type;
     struct udt *udt = &b->udts[index];
-    if (udt->shape.height > mode.depth)
-        return too_deep(b);
+    if (udt->type_size.height > mode.depth)
+        return report_too_deep(b);
     if (udt->in_progress)
         return base_err_set(b->err, BASE_E_INVALID, "type %.*s.%.*s would contain itself",
                             BASE_SLICE_ARG(user->keyspace), BASE_SLICE_ARG(user->name));
@@ -161,24 +161,24 @@ static int copy_udt(struct build *b, size_t index, struct type_mode mode,
         for (uint32_t i = 0; rc == BASE_OK && i < from->param_count; i++)
             rc = copy_slice(b, from->field_names[i], &names[i]);
         udt->in_progress = true;
-        struct shape whole = {0};
+        struct type_size udt_size = {0};
         if (rc == BASE_OK)
-            rc = copy_params(b, from, mode, to, &whole);
+            rc = copy_params(b, from, mode, to, &udt_size);
         udt->in_progress = false;
         if (rc != BASE_OK)
             return rc;
         udt->view[mode.frozen] = to;
-        udt->shape = whole;
+        udt->type_size = udt_size;
     }
     *out = udt->view[mode.frozen];
-    *shape = udt->shape;
+    *type_size = udt->type_size;
     return BASE_OK;
 }
 
 /* Converts a user type to a tuple of its field types. The recursion is bounded because user types
  * are copied, and their depth checked, before any table. */
 static int expand_udt(struct build *b, size_t index, struct type_mode mode,
-                      const struct base_type **out, struct shape *shape)
+                      const struct base_type **out, struct type_size *type_size)
 {
     struct base_type *to = base_arena_zalloc(b->arena, sizeof *to);
     if (!to)
@@ -186,50 +186,51 @@ static int expand_udt(struct build *b, size_t index, struct type_mode mode,
     *to = (struct base_type){.kind = BASE_TYPE_TUPLE, .frozen = true};
     mode.frozen = true;
     *out = to;
-    return copy_params(b, b->from->types[index].type, mode, to, shape);
+    return copy_params(b, b->from->types[index].type, mode, to, type_size);
 }
 
 /* Resolves a reference to a user type by name, within the keyspace being copied. */
-static int copy_named(struct build *b, const struct base_type *from, struct type_mode mode,
-                      const struct base_type **out, struct shape *shape)
+static int resolve_user_type(struct build *b, const struct base_type *from, struct type_mode mode,
+                             const struct base_type **out, struct type_size *type_size)
 {
     bool found = false;
     size_t i = 0;
     if (base_slice_equal(from->keyspace, b->from->name))
-        i = basei_type_index(b->from->types, b->from->type_count, from->name, &found);
+        i = basei_type_lower_bound(b->from->types, b->from->type_count, from->name, &found);
     if (!found)
         return base_err_set(b->err, BASE_E_INVALID, "unknown type %.*s.%.*s",
                             BASE_SLICE_ARG(from->keyspace), BASE_SLICE_ARG(from->name));
     mode.frozen = mode.frozen || from->frozen;
-    return mode.expand ? expand_udt(b, i, mode, out, shape) : copy_udt(b, i, mode, out, shape);
+    return mode.expand ? expand_udt(b, i, mode, out, type_size)
+                       : copy_udt(b, i, mode, out, type_size);
 }
 
 static int copy_type(struct build *b, const struct base_type *from, struct type_mode mode,
-                     const struct base_type **out, struct shape *shape)
+                     const struct base_type **out, struct type_size *type_size)
 {
     *out = NULL;
-    *shape = (struct shape){1, 1};
+    *type_size = (struct type_size){1, 1};
     if (mode.depth == 0)
-        return too_deep(b);
-    uint32_t want;
+        return report_too_deep(b);
+    uint32_t expected_params;
     bool always_frozen = false;
     switch (from->kind) {
     case BASE_TYPE_UDT:
-        return copy_named(b, from, mode, out, shape);
+        return resolve_user_type(b, from, mode, out, type_size);
     case BASE_TYPE_LIST:
     case BASE_TYPE_SET:
-        want = 1;
+        expected_params = 1;
         break;
     case BASE_TYPE_MAP:
-        want = 2;
+        expected_params = 2;
         break;
     case BASE_TYPE_VECTOR:
-        want =
+        expected_params =
             from->dimension >= 1 && from->dimension <= BASE_VECTOR_DIMENSION_MAX ? 1 : UINT32_MAX;
         always_frozen = true;
         break;
     case BASE_TYPE_TUPLE:
-        want = from->param_count ? from->param_count : UINT32_MAX;
+        expected_params = from->param_count ? from->param_count : UINT32_MAX;
         always_frozen = true;
         break;
     default:
@@ -238,7 +239,7 @@ static int copy_type(struct build *b, const struct base_type *from, struct type_
                     : base_err_set(b->err, BASE_E_INVALID, "unknown type kind 0x%02x",
                                    (unsigned)from->kind);
     }
-    if (from->param_count != want)
+    if (from->param_count != expected_params)
         return base_err_set(b->err, BASE_E_INVALID, "invalid parameters for type kind 0x%02x",
                             (unsigned)from->kind);
     struct base_type *to = base_arena_zalloc(b->arena, sizeof *to);
@@ -248,7 +249,7 @@ static int copy_type(struct build *b, const struct base_type *from, struct type_
     *to =
         (struct base_type){.kind = from->kind, .frozen = mode.frozen, .dimension = from->dimension};
     *out = to;
-    return copy_params(b, from, mode, to, shape);
+    return copy_params(b, from, mode, to, type_size);
 }
 
 static const struct type_mode mode_plain = {.depth = BASE_TYPE_DEPTH_MAX};
@@ -308,8 +309,8 @@ static int build_types(struct build *b, const struct base_keyspace *from, struct
             return base_err_wrap(b->err, rc, "type %.*s", BASE_SLICE_ARG(user->name));
     }
     for (size_t i = 0; i < from->type_count; i++) {
-        struct shape shape;
-        int rc = copy_udt(b, i, mode_plain, &types[i].type, &shape);
+        struct type_size type_size;
+        int rc = copy_udt(b, i, mode_plain, &types[i].type, &type_size);
         if (rc != BASE_OK)
             return base_err_wrap(b->err, rc, "type %.*s", BASE_SLICE_ARG(from->types[i].name));
         types[i].keyspace = types[i].type->keyspace;
@@ -380,7 +381,7 @@ static int build_columns(struct build *b, const struct base_table *from, struct 
         return no_memory(b);
     for (size_t i = 0; i < from->column_count; i++) {
         const struct base_column *column = &from->columns[i];
-        struct shape shape;
+        struct type_size type_size;
         columns[i] = *column;
         int rc = BASE_OK;
         if (column->name.len == 0 || column->name.len > BASE_COLUMN_NAME_LEN_MAX ||
@@ -389,7 +390,7 @@ static int build_columns(struct build *b, const struct base_table *from, struct 
         if (rc == BASE_OK)
             rc = copy_slice(b, column->name, &columns[i].name);
         if (rc == BASE_OK)
-            rc = copy_type(b, column->type, mode_plain, &columns[i].type, &shape);
+            rc = copy_type(b, column->type, mode_plain, &columns[i].type, &type_size);
         if (rc == BASE_OK)
             rc = check_column_type(b, &columns[i]);
         if (rc != BASE_OK)
@@ -399,19 +400,20 @@ static int build_columns(struct build *b, const struct base_table *from, struct 
     return BASE_OK;
 }
 
-static int build_dropped(struct build *b, const struct base_table *from, struct base_table *to)
+static int build_dropped_columns(struct build *b, const struct base_table *from,
+                                 struct base_table *to)
 {
     struct base_dropped_column *dropped = alloc_array(b, from->dropped_count, sizeof *dropped);
     if (!dropped)
         return no_memory(b);
     for (size_t i = 0; i < from->dropped_count; i++) {
         struct type_mode mode = mode_plain;
-        struct shape shape;
+        struct type_size type_size;
         mode.expand = true;
         dropped[i] = from->dropped[i];
         int rc = copy_slice(b, from->dropped[i].name, &dropped[i].name);
         if (rc == BASE_OK)
-            rc = copy_type(b, from->dropped[i].type, mode, &dropped[i].type, &shape);
+            rc = copy_type(b, from->dropped[i].type, mode, &dropped[i].type, &type_size);
         if (rc != BASE_OK)
             return base_err_wrap(b->err, rc, "dropped column %.*s",
                                  BASE_SLICE_ARG(from->dropped[i].name));
@@ -428,31 +430,32 @@ static int compare_u64(const void *a, const void *b)
 
 /* Builds table->gone, sorted by id. A live column may share the id of a dropped one only if it is
  * the same column added again. */
-static int build_gone(struct build *b, struct base_table *table)
+static int build_drop_filters(struct build *b, struct base_table *table)
 {
-    struct base_gone_column *gone = alloc_array(b, table->dropped_count, sizeof *gone);
-    if (!gone)
+    struct base_drop_filter *drop_filters =
+        alloc_array(b, table->dropped_count, sizeof *drop_filters);
+    if (!drop_filters)
         return no_memory(b);
     for (size_t i = 0; i < table->dropped_count; i++) {
         const struct base_dropped_column *d = &table->dropped[i];
-        const struct base_column *back = base_table_column_by_id(table, d->id);
+        const struct base_column *readded = base_table_column_by_id(table, d->id);
         size_t at = i;
-        if (back && (!base_slice_equal(back->name, d->name) ||
-                     (back->kind == BASE_COLUMN_STATIC) != d->is_static))
+        if (readded && (!base_slice_equal(readded->name, d->name) ||
+                        (readded->kind == BASE_COLUMN_STATIC) != d->is_static))
             return base_err_set(b->err, BASE_E_INVALID,
                                 "column id %u is used for both %.*s and %.*s", (unsigned)d->id,
-                                BASE_SLICE_ARG(back->name), BASE_SLICE_ARG(d->name));
-        for (; at > 0 && gone[at - 1].id > d->id; at--)
-            gone[at] = gone[at - 1];
-        gone[at] = (struct base_gone_column){d->id, back != NULL, d->dropped_us};
+                                BASE_SLICE_ARG(readded->name), BASE_SLICE_ARG(d->name));
+        for (; at > 0 && drop_filters[at - 1].id > d->id; at--)
+            drop_filters[at] = drop_filters[at - 1];
+        drop_filters[at] = (struct base_drop_filter){d->id, readded != NULL, d->dropped_us};
     }
-    table->gone = gone;
+    table->drop_filters = drop_filters;
     return BASE_OK;
 }
 
 /* Checks that ids are unique among the live columns and among the dropped ones, and builds
  * columns_by_id. */
-static int build_ids(struct build *b, struct base_table *table)
+static int build_column_ids(struct build *b, struct base_table *table)
 {
     size_t total = table->column_count + table->dropped_count, n = 0;
     uint64_t *ids = base_arena_alloc(&b->scratch, total * sizeof *ids);
@@ -466,9 +469,9 @@ static int build_ids(struct build *b, struct base_table *table)
     qsort(ids, total, sizeof *ids, compare_u64);
     for (size_t i = 0; i < total; i++) {
         uint32_t id = (uint32_t)(ids[i] >> 32), index = (uint32_t)ids[i];
-        bool twice = i && ids[i - 1] >> 32 == id &&
-                     (index != UINT32_MAX || (uint32_t)ids[i - 1] == UINT32_MAX);
-        if (id == 0 || id >= table->next_column_id || twice)
+        bool is_duplicate = i && ids[i - 1] >> 32 == id &&
+                            (index != UINT32_MAX || (uint32_t)ids[i - 1] == UINT32_MAX);
+        if (id == 0 || id >= table->next_column_id || is_duplicate)
             return base_err_set(b->err, BASE_E_INVALID,
                                 "column id %u is duplicated or out of range", (unsigned)id);
         if (index != UINT32_MAX)
@@ -476,7 +479,7 @@ static int build_ids(struct build *b, struct base_table *table)
     }
     BASE_ASSERT(n == table->column_count);
     table->columns_by_id = by_id;
-    return build_gone(b, table);
+    return build_drop_filters(b, table);
 }
 
 static int build_indexes(struct build *b, const struct base_table *from, struct base_table *to)
@@ -498,7 +501,7 @@ static int build_indexes(struct build *b, const struct base_table *from, struct 
     return basei_indexes_check(to, b->err);
 }
 
-static int check_names(struct build *b, const struct base_table *table)
+static int check_column_names(struct build *b, const struct base_table *table)
 {
     struct base_slice *names = base_arena_alloc(&b->scratch, table->column_count * sizeof *names);
     if (!names)
@@ -514,12 +517,12 @@ static int build_table_options(struct build *b, const struct base_table_options 
     int rc = BASE_OK;
     *to = *from;
     for (size_t i = 0; i < base_table_option_count && rc == BASE_OK; i++) {
-        const struct base_table_option *row = &base_table_option_list[i];
-        union base_table_option_place old = base_table_option_at(from, row),
-                                      at = base_table_option_at(to, row);
-        if (row->kind == BASE_OPTION_TEXT)
+        const struct base_table_option *option = &base_table_option_list[i];
+        union base_table_option_ref old = base_table_option_get_ref(from, option),
+                                    at = base_table_option_get_ref(to, option);
+        if (option->kind == BASE_OPTION_TEXT)
             rc = copy_slice(b, *old.text, at.text);
-        else if (row->kind == BASE_OPTION_MAP)
+        else if (option->kind == BASE_OPTION_MAP)
             rc = copy_options(b, old.map, at.map);
     }
     return rc;
@@ -533,7 +536,7 @@ static int build_table(struct build *b, const struct base_table *from,
         return no_memory(b);
     *to = *from;
     to->columns_by_id = NULL;
-    to->gone = NULL;
+    to->drop_filters = NULL;
     to->views = NULL;
     to->view_count = 0;
     static const struct base_uuid zero;
@@ -548,13 +551,13 @@ static int build_table(struct build *b, const struct base_table *from,
     if (rc == BASE_OK)
         rc = build_columns(b, from, to);
     if (rc == BASE_OK)
-        rc = build_dropped(b, from, to);
+        rc = build_dropped_columns(b, from, to);
     if (rc == BASE_OK)
-        rc = build_ids(b, to);
+        rc = build_column_ids(b, to);
     if (rc == BASE_OK)
         rc = build_indexes(b, from, to);
     if (rc == BASE_OK)
-        rc = check_names(b, to);
+        rc = check_column_names(b, to);
     if (rc == BASE_OK)
         rc = build_table_options(b, &from->options, &to->options);
     if (rc == BASE_OK && from->view)

@@ -71,7 +71,8 @@ static int apply_keyspace(struct apply *a)
                             BASE_SLICE_ARG(c->keyspace));
     if (c->kind == BASE_CHANGE_KEYSPACE_CREATE) {
         bool found;
-        size_t at = basei_keyspace_index(a->keyspaces, a->keyspace_count, c->keyspace, &found);
+        size_t at =
+            basei_keyspace_lower_bound(a->keyspaces, a->keyspace_count, c->keyspace, &found);
         BASE_ASSERT(!found);
         a->keyspaces =
             edit_array(a, a->keyspaces, a->keyspace_count, sizeof *a->keyspaces, at, EDIT_INSERT);
@@ -91,12 +92,12 @@ static int apply_keyspace(struct apply *a)
 
 /* Returns true if `type` refers to the user type `name`. Does not descend into other user types,
  * which the caller checks separately. */
-static bool type_uses(const struct base_type *type, struct base_slice name)
+static bool uses_user_type(const struct base_type *type, struct base_slice name)
 {
     if (type->kind == BASE_TYPE_UDT)
         return base_slice_equal(type->name, name);
     for (uint32_t i = 0; i < type->param_count; i++)
-        if (type_uses(type->params[i], name))
+        if (uses_user_type(type->params[i], name))
             return true;
     return false;
 }
@@ -109,7 +110,7 @@ static int check_type_unused(struct apply *a, size_t index)
     struct base_slice name = a->change->name;
     for (size_t i = 0; i < ks->table_count; i++)
         for (size_t k = 0; k < ks->tables[i]->column_count; k++)
-            if (type_uses(ks->tables[i]->columns[k].type, name))
+            if (uses_user_type(ks->tables[i]->columns[k].type, name))
                 return base_err_set(a->err, BASE_E_INVALID,
                                     "Cannot drop user type '" NAME_FMT
                                     "' as it is still used by table " NAME_FMT " (column %.*s)",
@@ -118,7 +119,7 @@ static int check_type_unused(struct apply *a, size_t index)
                                     BASE_SLICE_ARG(ks->tables[i]->columns[k].name));
     for (size_t i = 0; i < ks->type_count; i++)
         for (uint32_t k = 0; i != index && k < ks->types[i].type->param_count; k++)
-            if (type_uses(ks->types[i].type->params[k], name))
+            if (uses_user_type(ks->types[i].type->params[k], name))
                 return base_err_set(a->err, BASE_E_INVALID,
                                     "Cannot drop user type '" NAME_FMT
                                     "' as it is still used by user type %.*s",
@@ -128,7 +129,7 @@ static int check_type_unused(struct apply *a, size_t index)
 
 /* Returns true if two types are declared identically. User types are compared by name only, because
  * changes to their fields are validated separately. */
-static bool type_same(const struct base_type *a, const struct base_type *b)
+static bool is_same_type(const struct base_type *a, const struct base_type *b)
 {
     if (a->kind != b->kind || a->frozen != b->frozen)
         return false;
@@ -137,7 +138,7 @@ static bool type_same(const struct base_type *a, const struct base_type *b)
     if (a->param_count != b->param_count || a->dimension != b->dimension)
         return false;
     for (uint32_t i = 0; i < a->param_count; i++)
-        if (!type_same(a->params[i], b->params[i]))
+        if (!is_same_type(a->params[i], b->params[i]))
             return false;
     return true;
 }
@@ -146,10 +147,10 @@ static bool type_same(const struct base_type *a, const struct base_type *b)
 static int check_type_altered(struct apply *a, const struct base_type *from,
                               const struct base_type *to)
 {
-    bool kept = to->param_count >= from->param_count;
-    for (uint32_t i = 0; kept && i < from->param_count; i++)
-        kept = type_same(from->params[i], to->params[i]);
-    return kept
+    bool is_compatible = to->param_count >= from->param_count;
+    for (uint32_t i = 0; is_compatible && i < from->param_count; i++)
+        is_compatible = is_same_type(from->params[i], to->params[i]);
+    return is_compatible
                ? BASE_OK
                : base_err_set(a->err, BASE_E_INVALID,
                               "cannot alter type " NAME_FMT ": fields can only be added or renamed",
@@ -162,7 +163,7 @@ static int apply_type(struct apply *a)
     struct base_keyspace *ks = a->keyspace;
     bool found, create = c->kind == BASE_CHANGE_TYPE_CREATE,
                 drop = c->kind == BASE_CHANGE_TYPE_DROP;
-    size_t at = basei_type_index(ks->types, ks->type_count, c->name, &found);
+    size_t at = basei_type_lower_bound(ks->types, ks->type_count, c->name, &found);
     if (create && found)
         return base_err_set(a->err, BASE_E_EXISTS,
                             "A user type with name '" NAME_FMT "' already exists", NAME_ARG(a));
@@ -207,51 +208,51 @@ static const struct base_dropped_column *find_dropped(const struct base_table *t
  * id. */
 static bool is_readded_column(const struct base_table *from, const struct base_column *column)
 {
-    const struct base_dropped_column *was = find_dropped(from, column->id);
-    return was && base_slice_equal(was->name, column->name) &&
-           was->is_static == (column->kind == BASE_COLUMN_STATIC) &&
-           base_type_is_multicell(was->type) == base_type_is_multicell(column->type);
+    const struct base_dropped_column *dropped_column = find_dropped(from, column->id);
+    return dropped_column && base_slice_equal(dropped_column->name, column->name) &&
+           dropped_column->is_static == (column->kind == BASE_COLUMN_STATIC) &&
+           base_type_is_multicell(dropped_column->type) == base_type_is_multicell(column->type);
 }
 
 /* Enforces rule 2 of the file comment. */
 static int check_table_altered(struct apply *a, const struct base_table *from,
                                const struct base_table *to)
 {
-    const char *fault = NULL;
+    const char *message = NULL;
     if (!base_uuid_equal(from->id, to->id))
         return base_err_set(a->err, BASE_E_STALE,
                             "table " NAME_FMT " was dropped and recreated concurrently",
                             NAME_ARG(a));
     if (from->partition_key_count != to->partition_key_count ||
         from->clustering_count != to->clustering_count)
-        fault = "cannot change the primary key columns";
+        message = "cannot change the primary key columns";
     else if (to->next_column_id < from->next_column_id)
-        fault = "cannot reuse column ids";
-    for (size_t i = 0; !fault && i < from->dropped_count; i++)
+        message = "cannot reuse column ids";
+    for (size_t i = 0; !message && i < from->dropped_count; i++)
         if (!find_dropped(to, from->dropped[i].id))
-            fault = "cannot remove the record of a dropped column";
-    for (size_t i = 0; !fault && i < from->column_count; i++) {
+            message = "cannot remove the record of a dropped column";
+    for (size_t i = 0; !message && i < from->column_count; i++) {
         const struct base_column *x = &from->columns[i], *y = base_table_column_by_id(to, x->id);
         if (!y && from->view_count)
-            fault = "cannot drop a column from a table that has materialized views";
+            message = "cannot drop a column from a table that has materialized views";
         else if (!y && (x->kind == BASE_COLUMN_STATIC || x->kind == BASE_COLUMN_REGULAR))
-            fault = find_dropped(to, x->id)
-                        ? NULL
-                        : "a column was removed without being recorded as dropped";
+            message = find_dropped(to, x->id)
+                          ? NULL
+                          : "a column was removed without being recorded as dropped";
         else if (!y || y->kind != x->kind || y->position != x->position ||
-                 y->descending != x->descending || !type_same(x->type, y->type))
-            fault = "cannot change the position or type of a column";
+                 y->descending != x->descending || !is_same_type(x->type, y->type))
+            message = "cannot change the position or type of a column";
     }
-    for (size_t i = 0; !fault && i < to->column_count; i++)
+    for (size_t i = 0; !message && i < to->column_count; i++)
         if (to->columns[i].id < from->next_column_id &&
             !base_table_column_by_id(from, to->columns[i].id) &&
             !is_readded_column(from, &to->columns[i]))
-            fault = "a new column requires a new id";
-    if (!fault)
-        fault = basei_indexes_altered(from, to);
-    return fault
-               ? base_err_set(a->err, BASE_E_INVALID, "table " NAME_FMT ": %s", NAME_ARG(a), fault)
-               : BASE_OK;
+            message = "a new column requires a new id";
+    if (!message)
+        message = basei_indexes_validate_alter(from, to);
+    return message ? base_err_set(a->err, BASE_E_INVALID, "table " NAME_FMT ": %s", NAME_ARG(a),
+                                  message)
+                   : BASE_OK;
 }
 
 /* Sets *out to the table after a TRUNCATE or ALTER. The truncation time never decreases. */
@@ -277,7 +278,7 @@ static int make_updated_table(struct apply *a, const struct base_table *old,
 static int check_table_change(struct apply *a, const struct base_table *old)
 {
     const struct base_change *c = a->change;
-    bool whole = c->kind == BASE_CHANGE_TABLE_CREATE || c->kind == BASE_CHANGE_TABLE_ALTER;
+    bool has_definition = c->kind == BASE_CHANGE_TABLE_CREATE || c->kind == BASE_CHANGE_TABLE_ALTER;
     if (c->kind == BASE_CHANGE_TABLE_CREATE && old)
         return base_err_set(a->err, BASE_E_EXISTS,
                             "Cannot add already existing table \"%.*s\" to keyspace \"%.*s\"",
@@ -285,12 +286,13 @@ static int check_table_change(struct apply *a, const struct base_table *old)
     if (c->kind != BASE_CHANGE_TABLE_CREATE && !old)
         return base_err_set(a->err, BASE_E_NOTFOUND, "Table '" NAME_FMT "' doesn't exist",
                             NAME_ARG(a));
-    if (whole && (!c->table_new || !base_slice_equal(c->table_new->keyspace, c->keyspace) ||
-                  !base_slice_equal(c->table_new->name, c->name)))
+    if (has_definition &&
+        (!c->table_new || !base_slice_equal(c->table_new->keyspace, c->keyspace) ||
+         !base_slice_equal(c->table_new->name, c->name)))
         return base_err_set(a->err, BASE_E_INVALID,
                             "schema change contains no definition of table " NAME_FMT "",
                             NAME_ARG(a));
-    if (!whole && !base_uuid_equal(c->table_id, old->id))
+    if (!has_definition && !base_uuid_equal(c->table_id, old->id))
         return base_err_set(a->err, BASE_E_STALE,
                             "table " NAME_FMT " was dropped and recreated concurrently",
                             NAME_ARG(a));
@@ -303,21 +305,22 @@ static int check_table_change(struct apply *a, const struct base_table *old)
 }
 
 /* Propagates an ALTER or TRUNCATE of a base table to its views in `tables`. */
-static int update_views(struct apply *a, const struct base_table *old, const struct base_table *now,
-                        const struct base_table **tables, size_t count)
+static int update_views(struct apply *a, const struct base_table *old,
+                        const struct base_table *updated, const struct base_table **tables,
+                        size_t count)
 {
     int rc = BASE_OK;
     for (size_t i = 0; rc == BASE_OK && old->view_count && i < count; i++) {
         if (!tables[i]->view || !base_uuid_equal(tables[i]->view->table_id, old->id))
             continue;
         struct base_table *view;
-        rc = basei_view_update_from_base(&a->scratch, tables[i], now, &view);
+        rc = basei_view_update_from_base(&a->scratch, tables[i], updated, &view);
         if (rc != BASE_OK)
             return no_memory(a);
-        if (now->truncated_us > old->truncated_us)
-            view->truncated_us = now->truncated_us;
-        if (now->truncated_epoch > old->truncated_epoch)
-            view->truncated_epoch = now->truncated_epoch;
+        if (updated->truncated_us > old->truncated_us)
+            view->truncated_us = updated->truncated_us;
+        if (updated->truncated_epoch > old->truncated_epoch)
+            view->truncated_epoch = updated->truncated_epoch;
         tables[i] = view;
     }
     return rc;
@@ -329,7 +332,7 @@ static int apply_table(struct apply *a)
     struct base_keyspace *ks = a->keyspace;
     bool found, create = c->kind == BASE_CHANGE_TABLE_CREATE,
                 drop = c->kind == BASE_CHANGE_TABLE_DROP;
-    size_t at = basei_table_index(ks->tables, ks->table_count, c->name, &found);
+    size_t at = basei_table_lower_bound(ks->tables, ks->table_count, c->name, &found);
     const struct base_table *old = found ? ks->tables[at] : NULL;
     int rc = check_table_change(a, old);
     if (rc != BASE_OK)
@@ -412,7 +415,8 @@ int base_schema_apply(const struct base_schema *schema, const struct base_change
         rc = no_memory(&a);
     } else {
         bool found;
-        size_t at = basei_keyspace_index(a.keyspaces, a.keyspace_count, change->keyspace, &found);
+        size_t at =
+            basei_keyspace_lower_bound(a.keyspaces, a.keyspace_count, change->keyspace, &found);
         a.keyspace = found ? &a.keyspaces[at] : NULL;
         rc = apply_kind(&a);
     }

@@ -9,16 +9,16 @@
 #include "base/type/type.h"
 
 /* Table formats. The encoder uses the oldest format that can represent the data, so that older
- * versions can read it; for example, FORM_INDEXED is used only if a table has or had an index. A
+ * versions can read it; for example, FORMAT_INDEXED is used only if a table has or had an index. A
  * snapshot's version byte is its format. A change's is twice the format, minus one if it has no
  * proposal id. */
-enum form {
-    FORM_PLAIN = 1,
-    FORM_INDEXED = 2,
-    FORM_VIEWS = 3,
-    FORM_VIEW_CONDITIONS = 4, /* base_view_has_extended_conditions */
-    FORM_TRUNCATED_EPOCH = 5,
-    FORM_LATEST = FORM_TRUNCATED_EPOCH,
+enum format {
+    FORMAT_PLAIN = 1,
+    FORMAT_INDEXED = 2,
+    FORMAT_VIEWS = 3,
+    FORMAT_VIEW_CONDITIONS = 4, /* base_view_has_extended_conditions */
+    FORMAT_TRUNCATED_EPOCH = 5,
+    FORMAT_LATEST = FORMAT_TRUNCATED_EPOCH,
 };
 enum { TYPE_FROZEN = 0x01 };
 enum { KEYSPACE_DURABLE = 0x01, KEYSPACE_GROWS = 0x02 };
@@ -27,12 +27,12 @@ enum { COLUMN_DESCENDING = 0x01 };
  * STORAGE has a flag but is not a named option. */
 enum { OPTION_FLAGS_AFTER = 8, OPTION_COMPACT = 0x08 };
 
-/* Returns the option at 1-based position `place` of the encoding, or NULL past the last one. */
-static const struct base_table_option *stored_option(unsigned place)
+/* Returns the option at 1-based position `slot` of the encoding, or NULL past the last one. */
+static const struct base_table_option *find_option_at(unsigned slot)
 {
     for (size_t i = 0; i < base_table_option_count; i++)
         if (base_table_option_list[i].kind != BASE_OPTION_BOOL &&
-            base_table_option_list[i].stored == place)
+            base_table_option_list[i].stored == slot)
             return &base_table_option_list[i];
     return NULL;
 }
@@ -118,27 +118,27 @@ static void put_option_flags(struct writer *w, const struct base_table_options *
 {
     unsigned flags = o->compact ? OPTION_COMPACT : 0;
     for (size_t i = 0; i < base_table_option_count; i++) {
-        const struct base_table_option *row = &base_table_option_list[i];
-        if (row->kind == BASE_OPTION_BOOL && *base_table_option_at(o, row).flag)
-            flags |= row->stored;
+        const struct base_table_option *option = &base_table_option_list[i];
+        if (option->kind == BASE_OPTION_BOOL && *base_table_option_get_ref(o, option).flag)
+            flags |= option->stored;
     }
     put_u8(w, flags);
 }
 
 static void put_table_options(struct writer *w, const struct base_table_options *o)
 {
-    const struct base_table_option *row;
-    for (unsigned place = 1; (row = stored_option(place)); place++) {
-        union base_table_option_place at = base_table_option_at(o, row);
-        if (row->kind == BASE_OPTION_I32)
+    const struct base_table_option *option;
+    for (unsigned slot = 1; (option = find_option_at(slot)); slot++) {
+        union base_table_option_ref at = base_table_option_get_ref(o, option);
+        if (option->kind == BASE_OPTION_I32)
             put_varint(w, base_zigzag(*at.i32));
-        else if (row->kind == BASE_OPTION_DOUBLE)
+        else if (option->kind == BASE_OPTION_DOUBLE)
             put_double(w, *at.number);
-        else if (row->kind == BASE_OPTION_TEXT)
+        else if (option->kind == BASE_OPTION_TEXT)
             put_bytes(w, *at.text);
         else
             put_options(w, at.map);
-        if (place == OPTION_FLAGS_AFTER)
+        if (slot == OPTION_FLAGS_AFTER)
             put_option_flags(w, o);
     }
 }
@@ -162,17 +162,18 @@ static void put_indexes(struct writer *w, const struct base_table *table)
 }
 
 /* Returns the oldest format that can represent the table. */
-static enum form format_of_table(const struct base_table *table)
+static enum format format_of_table(const struct base_table *table)
 {
     if (table->truncated_epoch)
-        return FORM_TRUNCATED_EPOCH;
+        return FORMAT_TRUNCATED_EPOCH;
     if (table->view)
-        return base_view_has_extended_conditions(table->view) ? FORM_VIEW_CONDITIONS : FORM_VIEWS;
-    return had_index(table) ? FORM_INDEXED : FORM_PLAIN;
+        return base_view_has_extended_conditions(table->view) ? FORMAT_VIEW_CONDITIONS
+                                                              : FORMAT_VIEWS;
+    return had_index(table) ? FORMAT_INDEXED : FORMAT_PLAIN;
 }
 
 /* Encodes a view definition, or a single 0 byte if `view` is NULL. */
-static void put_view(struct writer *w, const struct base_view *view, enum form form)
+static void put_view(struct writer *w, const struct base_view *view, enum format format)
 {
     put_u8(w, view != NULL);
     if (!view)
@@ -182,14 +183,14 @@ static void put_view(struct writer *w, const struct base_view *view, enum form f
     put_varint(w, view->condition_count);
     for (size_t i = 0; i < view->condition_count; i++) {
         put_varint(w, view->conditions[i].column);
-        if (form >= FORM_VIEW_CONDITIONS)
-            put_varint(w, view->conditions[i].more_columns);
+        if (format >= FORMAT_VIEW_CONDITIONS)
+            put_varint(w, view->conditions[i].extra_column_count);
         put_u8(w, view->conditions[i].test);
         put_bytes(w, view->conditions[i].value);
     }
 }
 
-static void put_table(struct writer *w, const struct base_table *table, enum form form)
+static void put_table(struct writer *w, const struct base_table *table, enum format format)
 {
     put_uuid(w, table->id);
     put_bytes(w, table->keyspace);
@@ -215,11 +216,11 @@ static void put_table(struct writer *w, const struct base_table *table, enum for
         put_type(w, table->dropped[i].type);
     }
     put_table_options(w, &table->options);
-    if (form >= FORM_INDEXED)
+    if (format >= FORMAT_INDEXED)
         put_indexes(w, table);
-    if (form >= FORM_VIEWS)
-        put_view(w, table->view, form);
-    if (form >= FORM_TRUNCATED_EPOCH)
+    if (format >= FORMAT_VIEWS)
+        put_view(w, table->view, format);
+    if (format >= FORMAT_TRUNCATED_EPOCH)
         put_varint(w, table->truncated_epoch);
 }
 
@@ -229,7 +230,7 @@ static uint8_t keyspace_flags(const struct base_keyspace *ks)
                      (ks->grows ? KEYSPACE_GROWS : 0));
 }
 
-static void take_keyspace_flags(struct base_keyspace *ks, uint8_t flags)
+static void set_keyspace_flags(struct base_keyspace *ks, uint8_t flags)
 {
     ks->durable_writes = flags & KEYSPACE_DURABLE;
     ks->grows = flags & KEYSPACE_GROWS;
@@ -240,13 +241,13 @@ int base_change_encode(const struct base_change *change, struct base_buf *out)
     size_t start = out->len;
     struct writer w = {out, BASE_OK};
     static const struct base_uuid zero_id;
-    bool proposed = !base_uuid_equal(change->proposal, zero_id);
-    enum form form =
+    bool has_proposal_id = !base_uuid_equal(change->proposal, zero_id);
+    enum format format =
         change->kind == BASE_CHANGE_TABLE_CREATE || change->kind == BASE_CHANGE_TABLE_ALTER
             ? format_of_table(change->table_new)
-            : FORM_PLAIN;
-    put_u8(&w, 2 * (unsigned)form - !proposed);
-    if (proposed)
+            : FORMAT_PLAIN;
+    put_u8(&w, 2 * (unsigned)format - !has_proposal_id);
+    if (has_proposal_id)
         put_uuid(&w, change->proposal);
     put_u8(&w, change->kind);
     put_varint(&w, change->expected_epoch);
@@ -264,7 +265,7 @@ int base_change_encode(const struct base_change *change, struct base_buf *out)
         break;
     case BASE_CHANGE_TABLE_CREATE:
     case BASE_CHANGE_TABLE_ALTER:
-        put_table(&w, change->table_new, form);
+        put_table(&w, change->table_new, format);
         break;
     case BASE_CHANGE_TABLE_TRUNCATE:
         put_uuid(&w, change->table_id);
@@ -289,11 +290,11 @@ int base_schema_encode(const struct base_schema *schema, struct base_buf *out)
 {
     size_t start = out->len;
     struct writer w = {out, BASE_OK};
-    enum form form = FORM_PLAIN;
+    enum format format = FORMAT_PLAIN;
     for (size_t i = 0; i < schema->table_count; i++)
-        if (format_of_table(schema->tables_by_id[i]) > form)
-            form = format_of_table(schema->tables_by_id[i]);
-    put_u8(&w, form);
+        if (format_of_table(schema->tables_by_id[i]) > format)
+            format = format_of_table(schema->tables_by_id[i]);
+    put_u8(&w, format);
     put_varint(&w, schema->epoch);
     put_varint(&w, schema->keyspace_count);
     for (size_t i = 0; i < schema->keyspace_count; i++) {
@@ -308,7 +309,7 @@ int base_schema_encode(const struct base_schema *schema, struct base_buf *out)
         }
         put_varint(&w, ks->table_count);
         for (size_t k = 0; k < ks->table_count; k++)
-            put_table(&w, ks->tables[k], form);
+            put_table(&w, ks->tables[k], format);
     }
     if (w.rc != BASE_OK)
         out->len = start;
@@ -320,7 +321,7 @@ int base_schema_encode(const struct base_schema *schema, struct base_buf *out)
 struct decoder {
     struct base_reader in;
     struct base_arena *arena;
-    enum form form;
+    enum format format;
     int rc;
 };
 
@@ -428,18 +429,18 @@ static struct base_options get_options(struct decoder *d)
 /* Decodes a type. Never returns NULL: on failure it sets d->rc and returns a placeholder. */
 static const struct base_type *get_type(struct decoder *d, int depth)
 {
-    const struct base_type *none = base_type_scalar(BASE_TYPE_BLOB);
+    const struct base_type *placeholder = base_type_scalar(BASE_TYPE_BLOB);
     uint8_t kind = get_u8(d);
     const struct base_type *scalar = base_type_scalar((enum base_type_kind)kind);
     if (d->rc == BASE_OK && scalar)
         return scalar;
     uint8_t flags = get_u8(d);
     if (d->rc != BASE_OK)
-        return none;
+        return placeholder;
     struct base_type *type = base_arena_zalloc(d->arena, sizeof *type);
     if (!type || depth == 0 || flags > TYPE_FROZEN) {
         fail(d, type ? BASE_E_CORRUPT : BASE_E_NOMEM);
-        return none;
+        return placeholder;
     }
     *type = (struct base_type){.kind = (enum base_type_kind)kind, .frozen = flags & TYPE_FROZEN};
     size_t count = 0;
@@ -467,13 +468,13 @@ static const struct base_type *get_type(struct decoder *d, int depth)
     }
     if (d->rc != BASE_OK || count > base_reader_left(&d->in)) {
         fail(d, BASE_E_CORRUPT);
-        return none;
+        return placeholder;
     }
     const struct base_type **params =
         base_arena_zalloc(d->arena, (count ? count : 1) * sizeof *params);
     if (!params) {
         fail(d, BASE_E_NOMEM);
-        return none;
+        return placeholder;
     }
     for (size_t i = 0; i < count; i++)
         params[i] = get_type(d, depth - 1);
@@ -515,33 +516,33 @@ static void get_option_flags(struct decoder *d, struct base_table_options *o)
     uint8_t flags = get_u8(d);
     o->compact = flags & OPTION_COMPACT;
     for (size_t i = 0; i < base_table_option_count; i++) {
-        const struct base_table_option *row = &base_table_option_list[i];
-        if (row->kind == BASE_OPTION_BOOL)
-            *base_table_option_at(o, row).flag = flags & row->stored;
+        const struct base_table_option *option = &base_table_option_list[i];
+        if (option->kind == BASE_OPTION_BOOL)
+            *base_table_option_get_ref(o, option).flag = flags & option->stored;
     }
 }
 
 static void get_table_options(struct decoder *d, struct base_table_options *o)
 {
-    const struct base_table_option *row;
-    for (unsigned place = 1; (row = stored_option(place)); place++) {
-        union base_table_option_place at = base_table_option_at(o, row);
-        if (row->kind == BASE_OPTION_I32)
+    const struct base_table_option *option;
+    for (unsigned slot = 1; (option = find_option_at(slot)); slot++) {
+        union base_table_option_ref at = base_table_option_get_ref(o, option);
+        if (option->kind == BASE_OPTION_I32)
             *at.i32 = get_i32(d);
-        else if (row->kind == BASE_OPTION_DOUBLE)
+        else if (option->kind == BASE_OPTION_DOUBLE)
             *at.number = get_double(d);
-        else if (row->kind == BASE_OPTION_TEXT)
+        else if (option->kind == BASE_OPTION_TEXT)
             *at.text = get_bytes(d);
         else
             *at.map = get_options(d);
-        if (place == OPTION_FLAGS_AFTER)
+        if (slot == OPTION_FLAGS_AFTER)
             get_option_flags(d, o);
     }
 }
 
 /* Derives the kind and position of a column from its index `i`. basei_schema_build() validates the
  * counts. */
-static void place_column(const struct base_table *table, struct base_column *column, size_t i)
+static void set_column_kind(const struct base_table *table, struct base_column *column, size_t i)
 {
     size_t pk = table->partition_key_count, ck = table->clustering_count;
     if (i < pk) {
@@ -588,10 +589,10 @@ static const struct base_view *get_view(struct decoder *d)
     struct base_view_condition *conditions =
         get_array(d, 3, sizeof *conditions, &view->condition_count);
     for (size_t i = 0; i < view->condition_count && d->rc == BASE_OK; i++) {
-        bool extended = d->form >= FORM_VIEW_CONDITIONS;
+        bool extended = d->format >= FORMAT_VIEW_CONDITIONS;
         conditions[i].column = get_u32(d);
-        conditions[i].more_columns = extended ? get_u32(d) : 0;
-        conditions[i].test = (enum base_view_test)get_u8(d);
+        conditions[i].extra_column_count = extended ? get_u32(d) : 0;
+        conditions[i].test = (enum base_view_operator)get_u8(d);
         conditions[i].value = get_bytes(d);
         if (conditions[i].test > (extended ? BASE_VIEW_CONTAINS_KEY : BASE_VIEW_IN))
             fail(d, BASE_E_CORRUPT);
@@ -602,11 +603,11 @@ static const struct base_view *get_view(struct decoder *d)
 
 static const struct base_table *get_table(struct decoder *d)
 {
-    static const struct base_table none;
+    static const struct base_table placeholder;
     struct base_table *table = base_arena_zalloc(d->arena, sizeof *table);
     if (!table) {
         fail(d, BASE_E_NOMEM);
-        return &none;
+        return &placeholder;
     }
     table->id = get_uuid(d);
     table->keyspace = get_bytes(d);
@@ -622,7 +623,7 @@ static const struct base_table *get_table(struct decoder *d)
         columns[i].descending = get_u8(d) & COLUMN_DESCENDING;
         columns[i].name = get_bytes(d);
         columns[i].type = get_type(d, BASE_TYPE_DEPTH_MAX);
-        place_column(table, &columns[i], i);
+        set_column_kind(table, &columns[i], i);
     }
     table->columns = columns;
     struct base_dropped_column *dropped = get_array(d, 5, sizeof *dropped, &table->dropped_count);
@@ -636,11 +637,11 @@ static const struct base_table *get_table(struct decoder *d)
     table->dropped = dropped;
     get_table_options(d, &table->options);
     table->next_index_id = 1;
-    if (d->form >= FORM_INDEXED)
+    if (d->format >= FORMAT_INDEXED)
         get_indexes(d, table);
-    if (d->form >= FORM_VIEWS)
+    if (d->format >= FORMAT_VIEWS)
         table->view = get_view(d);
-    if (d->form >= FORM_TRUNCATED_EPOCH)
+    if (d->format >= FORMAT_TRUNCATED_EPOCH)
         table->truncated_epoch = get_varint(d);
     return table;
 }
@@ -655,7 +656,7 @@ static int end_decoding(struct decoder *d, const char *what, struct base_slice b
     if (d->rc == BASE_E_CORRUPT)
         return base_err_set(err, d->rc, "cannot decode %s of %zu bytes", what, bytes.len);
     if (d->rc != BASE_OK)
-        return base_err_set(err, d->rc, "%s: %s", what, base_err_words(d->rc));
+        return base_err_set(err, d->rc, "%s: %s", what, base_err_describe(d->rc));
     return BASE_OK;
 }
 
@@ -670,7 +671,7 @@ static void get_change_body(struct decoder *d, struct base_change *c)
             return;
         }
         ks->name = c->keyspace;
-        take_keyspace_flags(ks, get_u8(d));
+        set_keyspace_flags(ks, get_u8(d));
         ks->replication = get_options(d);
         c->keyspace_new = ks;
         return;
@@ -706,11 +707,11 @@ int base_change_decode(struct base_arena *arena, struct base_slice bytes, struct
     struct decoder d = {.in = base_reader(bytes), .arena = arena};
     *out = (struct base_change){0};
     uint8_t version = get_u8(&d);
-    if (d.rc == BASE_OK && (version == 0 || version > 2 * FORM_LATEST))
+    if (d.rc == BASE_OK && (version == 0 || version > 2 * FORMAT_LATEST))
         return base_err_set(err, BASE_E_VERSION,
                             "schema change: unsupported format version %u (supported: 1 to %d)",
-                            (unsigned)version, 2 * FORM_LATEST);
-    d.form = (enum form)((version + 1) / 2);
+                            (unsigned)version, 2 * FORMAT_LATEST);
+    d.format = (enum format)((version + 1) / 2);
     struct base_change c = {0};
     if (version && version % 2 == 0) {
         static const struct base_uuid zero_id;
@@ -724,7 +725,7 @@ int base_change_decode(struct base_arena *arena, struct base_slice bytes, struct
     c.name = get_bytes(&d);
     if (d.rc == BASE_OK)
         get_change_body(&d, &c);
-    if (d.rc == BASE_OK && d.form != (c.table_new ? format_of_table(c.table_new) : FORM_PLAIN))
+    if (d.rc == BASE_OK && d.format != (c.table_new ? format_of_table(c.table_new) : FORMAT_PLAIN))
         d.rc = BASE_E_CORRUPT; /* the format must be the oldest that fits */
     if (d.rc == BASE_E_VERSION)
         return base_err_set(
@@ -740,7 +741,7 @@ int base_change_decode(struct base_arena *arena, struct base_slice bytes, struct
 static void get_keyspace(struct decoder *d, struct base_keyspace *ks)
 {
     ks->name = get_bytes(d);
-    take_keyspace_flags(ks, get_u8(d));
+    set_keyspace_flags(ks, get_u8(d));
     ks->replication = get_options(d);
     struct base_user_type *types = get_array(d, 2, sizeof *types, &ks->type_count);
     for (size_t i = 0; i < ks->type_count; i++) {
@@ -756,14 +757,14 @@ static void get_keyspace(struct decoder *d, struct base_keyspace *ks)
 }
 
 /* Returns the oldest format that can represent all tables of the draft. */
-static enum form format_of_draft(const struct basei_draft *draft)
+static enum format format_of_draft(const struct basei_draft *draft)
 {
-    enum form form = FORM_PLAIN;
+    enum format format = FORMAT_PLAIN;
     for (size_t i = 0; i < draft->keyspace_count; i++)
         for (size_t k = 0; k < draft->keyspaces[i].table_count; k++)
-            if (format_of_table(draft->keyspaces[i].tables[k]) > form)
-                form = format_of_table(draft->keyspaces[i].tables[k]);
-    return form;
+            if (format_of_table(draft->keyspaces[i].tables[k]) > format)
+                format = format_of_table(draft->keyspaces[i].tables[k]);
+    return format;
 }
 
 int base_schema_decode(struct base_slice bytes, struct base_schema **out, struct base_err *err)
@@ -775,19 +776,19 @@ int base_schema_decode(struct base_slice bytes, struct base_schema **out, struct
     *out = NULL;
     int rc;
     uint8_t version = get_u8(&d);
-    if (d.rc == BASE_OK && (version < FORM_PLAIN || version > FORM_LATEST)) {
+    if (d.rc == BASE_OK && (version < FORMAT_PLAIN || version > FORMAT_LATEST)) {
         rc = base_err_set(err, BASE_E_VERSION,
                           "schema: unsupported format version %u (supported: %d to %d)",
-                          (unsigned)version, FORM_PLAIN, FORM_LATEST);
+                          (unsigned)version, FORMAT_PLAIN, FORMAT_LATEST);
         goto out;
     }
-    d.form = (enum form)version;
+    d.format = (enum format)version;
     draft.epoch = get_varint(&d);
     struct base_keyspace *keyspaces = get_array(&d, 5, sizeof *keyspaces, &draft.keyspace_count);
     for (size_t i = 0; i < draft.keyspace_count; i++)
         get_keyspace(&d, &keyspaces[i]);
     draft.keyspaces = keyspaces;
-    if (d.rc == BASE_OK && d.form != format_of_draft(&draft))
+    if (d.rc == BASE_OK && d.format != format_of_draft(&draft))
         d.rc = BASE_E_CORRUPT; /* the format must be the oldest that fits */
     rc = end_decoding(&d, "schema", bytes, err);
     if (rc == BASE_OK) {

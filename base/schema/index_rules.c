@@ -28,8 +28,8 @@ bool base_type_has_duration(const struct base_type *type)
     return false;
 }
 
-bool base_index_fits(const struct base_table *table, const struct base_column *column,
-                     enum base_index_target target)
+bool base_index_is_valid_target(const struct base_table *table, const struct base_column *column,
+                                enum base_index_target target)
 {
     const struct base_type *type = column->type;
     if (type->kind == BASE_TYPE_COUNTER || base_type_has_duration(type))
@@ -50,9 +50,9 @@ bool base_index_fits(const struct base_table *table, const struct base_column *c
     return false;
 }
 
-const struct base_index *base_keyspace_index(const struct base_keyspace *keyspace,
-                                             struct base_slice name,
-                                             const struct base_table **table)
+const struct base_index *base_keyspace_find_index(const struct base_keyspace *keyspace,
+                                                  struct base_slice name,
+                                                  const struct base_table **table)
 {
     for (size_t i = 0; i < keyspace->table_count; i++) {
         const struct base_table *t = keyspace->tables[i];
@@ -72,7 +72,7 @@ const struct base_index *base_keyspace_index(const struct base_keyspace *keyspac
 /* Validation. */
 
 /* Validates the table's index number `at`. Returns an error message, or NULL if it is valid. */
-static const char *index_fault(const struct base_table *table, size_t at)
+static const char *validate_index(const struct base_table *table, size_t at)
 {
     const struct base_index *index = &table->indexes[at];
     const struct base_column *column = base_table_column_by_id(table, index->column);
@@ -86,7 +86,7 @@ static const char *index_fault(const struct base_table *table, size_t at)
             return "duplicate id";
     if (!column)
         return "the indexed column does not exist";
-    return base_index_fits(table, column, index->target)
+    return base_index_is_valid_target(table, column, index->target)
                ? NULL
                : "the column does not support this kind of index";
 }
@@ -97,10 +97,10 @@ int basei_indexes_check(const struct base_table *table, struct base_err *err)
         return base_err_set(err, BASE_E_LIMIT, "too many indexes on table: %zu (limit %d)",
                             table->index_count, BASE_COLUMNS_MAX);
     for (size_t i = 0; i < table->index_count; i++) {
-        const char *fault = index_fault(table, i);
-        if (fault)
+        const char *message = validate_index(table, i);
+        if (message)
             return base_err_set(err, BASE_E_INVALID, "index %.*s: %s",
-                                BASE_SLICE_ARG(table->indexes[i].name), fault);
+                                BASE_SLICE_ARG(table->indexes[i].name), message);
     }
     return BASE_OK;
 }
@@ -132,7 +132,7 @@ int basei_index_names_check(const struct base_keyspace *keyspace, struct base_ar
     return BASE_OK;
 }
 
-const char *basei_indexes_altered(const struct base_table *from, const struct base_table *to)
+const char *basei_indexes_validate_alter(const struct base_table *from, const struct base_table *to)
 {
     if (to->next_index_id < from->next_index_id)
         return "cannot reuse index ids";

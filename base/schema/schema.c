@@ -88,26 +88,26 @@ bool base_options_equal(const struct base_options *a, const struct base_options 
     }                                                                                              \
     return low
 
-size_t basei_keyspace_index(const struct base_keyspace *items, size_t count, struct base_slice name,
-                            bool *found)
+size_t basei_keyspace_lower_bound(const struct base_keyspace *items, size_t count,
+                                  struct base_slice name, bool *found)
 {
     LOWER_BOUND(count, items[mid].name, name, found);
 }
 
-size_t basei_table_index(const struct base_table *const *items, size_t count,
-                         struct base_slice name, bool *found)
+size_t basei_table_lower_bound(const struct base_table *const *items, size_t count,
+                               struct base_slice name, bool *found)
 {
     LOWER_BOUND(count, items[mid]->name, name, found);
 }
 
-size_t basei_type_index(const struct base_user_type *items, size_t count, struct base_slice name,
-                        bool *found)
+size_t basei_type_lower_bound(const struct base_user_type *items, size_t count,
+                              struct base_slice name, bool *found)
 {
     LOWER_BOUND(count, items[mid].name, name, found);
 }
 
-static size_t column_index(const struct base_column *items, size_t count, struct base_slice name,
-                           bool *found)
+static size_t column_lower_bound(const struct base_column *items, size_t count,
+                                 struct base_slice name, bool *found)
 {
     LOWER_BOUND(count, items[mid].name, name, found);
 }
@@ -122,7 +122,7 @@ const struct base_keyspace *base_schema_keyspace(const struct base_schema *schem
                                                  struct base_slice name)
 {
     bool found;
-    size_t i = basei_keyspace_index(schema->keyspaces, schema->keyspace_count, name, &found);
+    size_t i = basei_keyspace_lower_bound(schema->keyspaces, schema->keyspace_count, name, &found);
     return found ? &schema->keyspaces[i] : NULL;
 }
 
@@ -133,7 +133,7 @@ const struct base_table *base_schema_table(const struct base_schema *schema,
     if (!ks)
         return NULL;
     bool found;
-    size_t i = basei_table_index(ks->tables, ks->table_count, name, &found);
+    size_t i = basei_table_lower_bound(ks->tables, ks->table_count, name, &found);
     return found ? ks->tables[i] : NULL;
 }
 
@@ -161,7 +161,7 @@ const struct base_user_type *base_schema_type(const struct base_schema *schema,
     if (!ks)
         return NULL;
     bool found;
-    size_t i = basei_type_index(ks->types, ks->type_count, name, &found);
+    size_t i = basei_type_lower_bound(ks->types, ks->type_count, name, &found);
     return found ? &ks->types[i] : NULL;
 }
 
@@ -174,11 +174,11 @@ const struct base_column *base_table_column(const struct base_table *table, stru
             return &table->columns[i];
     bool found;
     const struct base_column *at = table->columns + key_count;
-    size_t i = column_index(at, table->static_count, name, &found);
+    size_t i = column_lower_bound(at, table->static_count, name, &found);
     if (found)
         return at + i;
     at += table->static_count;
-    i = column_index(at, table->column_count - key_count - table->static_count, name, &found);
+    i = column_lower_bound(at, table->column_count - key_count - table->static_count, name, &found);
     return found ? at + i : NULL;
 }
 

@@ -10,14 +10,14 @@
 
 #include "base/arena.h"
 
-struct base_gone_column;
+struct base_drop_filter;
 struct base_type;
 
 /* The filter for one dropped column. Cells with a timestamp up to ts_max are hidden. As in
- * Cassandra, newer cells are visible if the column has been added again (`is_back`). */
-struct base_gone_column {
+ * Cassandra, newer cells are visible if the column has been added again (`is_readded`). */
+struct base_drop_filter {
     uint32_t id;
-    bool is_back;
+    bool is_readded;
     int64_t ts_max;
 };
 
@@ -74,7 +74,7 @@ struct base_table_options {
     int32_t memtable_flush_period_ms;
     int32_t min_index_interval, max_index_interval;
     bool cdc;
-    bool compact; /* WITH COMPACT STORAGE: see base_table_marks_rows() */
+    bool compact; /* WITH COMPACT STORAGE: see base_table_writes_row_markers() */
     bool allow_auto_snapshot, incremental_backups; /* both default to true */
     bool transactional; /* transactional_mode = 'full': every read and write is a transaction */
     struct base_slice speculative_retry, additional_write_policy, read_repair, memtable;
@@ -110,7 +110,7 @@ struct base_table_option {
 extern const struct base_table_option base_table_option_list[];
 extern const size_t base_table_option_count;
 /* A pointer to an option's value. The option's kind selects the member. */
-union base_table_option_place {
+union base_table_option_ref {
     void *any;
     int32_t *i32;
     double *number;
@@ -118,14 +118,15 @@ union base_table_option_place {
     struct base_slice *text;
     struct base_options *map;
 };
-/* Returns a pointer to the value of the option `row` within `options`. */
-static inline union base_table_option_place
-base_table_option_at(const struct base_table_options *options, const struct base_table_option *row)
+/* Returns a pointer to the value of the option `option` within `options`. */
+static inline union base_table_option_ref
+base_table_option_get_ref(const struct base_table_options *options,
+                          const struct base_table_option *option)
 {
-    return (union base_table_option_place){.any = (char *)(uintptr_t)options + row->offset};
+    return (union base_table_option_ref){.any = (char *)(uintptr_t)options + option->offset};
 }
-/* Returns true if the option `row` has the same value in `a` and `b`. */
-bool base_table_option_equal(const struct base_table_option *row,
+/* Returns true if the option `option` has the same value in `a` and `b`. */
+bool base_table_option_equal(const struct base_table_option *option,
                              const struct base_table_options *a,
                              const struct base_table_options *b);
 /* Sets all options to Cassandra 5's defaults. The strings and maps are static. */
@@ -151,7 +152,7 @@ struct base_index {
 
 /* A materialized view is a table whose rows are derived from a base table (docs/decisions/0035).
  * Its columns have the same ids as in the base table. */
-enum base_view_test {
+enum base_view_operator {
     BASE_VIEW_NOT_NULL, /* IS NOT NULL */
     BASE_VIEW_EQ,
     BASE_VIEW_LT,
@@ -167,8 +168,8 @@ struct base_view_condition {
     uint32_t column; /* column id */
     /* A multi-column relation such as (c, d) > (1, 2) also covers this many of the base table's
      * clustering columns after `column`. Only <, <=, >, >= and IN can have more than 0. */
-    uint32_t more_columns;
-    enum base_view_test test;
+    uint32_t extra_column_count;
+    enum base_view_operator test;
     /* One serialized value. For IN and for multi-column relations it is a sequence of values, each
      * as varint length and bytes: one value per column, repeated for every alternative of IN. */
     struct base_slice value;
@@ -201,11 +202,11 @@ struct base_table {
     uint64_t truncated_epoch; /* epoch of the last TRUNCATE with base_change.records_epoch, or 0 */
     struct base_table_options options;
     /* Derived fields, NULL until the table is part of a snapshot. `columns_by_id` holds indexes
-     * into `columns` in order of id. `gone` hides the cells of dropped columns (struct
+     * into `columns` in order of id. `drop_filters` hides the cells of dropped columns (struct
      * base_purge). */
     const uint16_t *columns_by_id;
-    const struct base_gone_column *gone;   /* dropped_count entries, sorted by id */
-    const struct base_table *const *views; /* views of this table, sorted by name */
+    const struct base_drop_filter *drop_filters; /* dropped_count entries, sorted by id */
+    const struct base_table *const *views;       /* views of this table, sorted by name */
     size_t view_count;
 };
 struct base_user_type {
@@ -261,7 +262,7 @@ const struct base_column *base_table_column(const struct base_table *table, stru
 const struct base_column *base_table_column_by_id(const struct base_table *table, uint32_t id);
 /* Returns true if an INSERT writes a row marker, which keeps a row alive without any values. Only
  * COMPACT STORAGE tables that have non-key columns write none. */
-static inline bool base_table_marks_rows(const struct base_table *table)
+static inline bool base_table_writes_row_markers(const struct base_table *table)
 {
     return !table->options.compact ||
            table->column_count == table->partition_key_count + table->clustering_count;
@@ -278,16 +279,16 @@ bool base_name_valid(struct base_slice name);
 
 /* Returns the index called `name`, or NULL. Also sets *table to its table, unless `table` is
  * NULL. */
-const struct base_index *base_keyspace_index(const struct base_keyspace *keyspace,
-                                             struct base_slice name,
-                                             const struct base_table **table);
+const struct base_index *base_keyspace_find_index(const struct base_keyspace *keyspace,
+                                                  struct base_slice name,
+                                                  const struct base_table **table);
 #define BASE_INDEX_NAME_LEN_MAX 222
 /* Returns true for a valid index name: [a-zA-Z0-9_]{1,222}. */
 bool base_index_name_valid(struct base_slice name);
 /* Returns true if the column's type and its role in the primary key allow an index with this target
  * (Cassandra: CreateIndexStatement). */
-bool base_index_fits(const struct base_table *table, const struct base_column *column,
-                     enum base_index_target target);
+bool base_index_is_valid_target(const struct base_table *table, const struct base_column *column,
+                                enum base_index_target target);
 /* Returns true if the type is or contains a duration. Such values have no ordering. */
 bool base_type_has_duration(const struct base_type *type);
 

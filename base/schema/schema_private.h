@@ -27,12 +27,12 @@ BASE_MUST int basei_schema_build(const struct basei_draft *draft, struct base_sc
 
 /* Binary searches by name. Each returns the index of the first item whose name is not less than
  * `name`, and sets *found if the names are equal. */
-size_t basei_keyspace_index(const struct base_keyspace *items, size_t count, struct base_slice name,
-                            bool *found);
-size_t basei_table_index(const struct base_table *const *items, size_t count,
-                         struct base_slice name, bool *found);
-size_t basei_type_index(const struct base_user_type *items, size_t count, struct base_slice name,
-                        bool *found);
+size_t basei_keyspace_lower_bound(const struct base_keyspace *items, size_t count,
+                                  struct base_slice name, bool *found);
+size_t basei_table_lower_bound(const struct base_table *const *items, size_t count,
+                               struct base_slice name, bool *found);
+size_t basei_type_lower_bound(const struct base_user_type *items, size_t count,
+                              struct base_slice name, bool *found);
 
 /* Validates the indexes of a table whose columns are already built. Returns INVALID or LIMIT. */
 BASE_MUST int basei_indexes_check(const struct base_table *table, struct base_err *err);
@@ -41,7 +41,8 @@ BASE_MUST int basei_index_names_check(const struct base_keyspace *keyspace,
                                       struct base_arena *scratch, struct base_err *err);
 /* Checks that an ALTER may replace the indexes of `from` with those of `to`. Returns NULL if it
  * may, and otherwise an error message. */
-const char *basei_indexes_altered(const struct base_table *from, const struct base_table *to);
+const char *basei_indexes_validate_alter(const struct base_table *from,
+                                         const struct base_table *to);
 
 /* Deep-copies a materialized view definition into `arena`. Returns NOMEM on failure. */
 BASE_MUST int basei_view_copy(struct base_arena *arena, const struct base_view *from,

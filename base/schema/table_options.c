@@ -58,34 +58,34 @@ void base_table_options_default(struct base_table_options *options)
 {
     *options = (struct base_table_options){0};
     for (size_t i = 0; i < base_table_option_count; i++) {
-        const struct base_table_option *row = &base_table_option_list[i];
-        union base_table_option_place at = base_table_option_at(options, row);
-        switch (row->kind) {
+        const struct base_table_option *option = &base_table_option_list[i];
+        union base_table_option_ref at = base_table_option_get_ref(options, option);
+        switch (option->kind) {
         case BASE_OPTION_I32:
-            *at.i32 = (int32_t)row->number;
+            *at.i32 = (int32_t)option->number;
             break;
         case BASE_OPTION_DOUBLE:
-            *at.number = row->number;
+            *at.number = option->number;
             break;
         case BASE_OPTION_BOOL:
-            *at.flag = row->number != 0;
+            *at.flag = option->number != 0;
             break;
         case BASE_OPTION_TEXT:
-            *at.text = row->text;
+            *at.text = option->text;
             break;
         case BASE_OPTION_MAP:
-            *at.map = row->map;
+            *at.map = option->map;
             break;
         }
     }
 }
 
-bool base_table_option_equal(const struct base_table_option *row,
+bool base_table_option_equal(const struct base_table_option *option,
                              const struct base_table_options *a, const struct base_table_options *b)
 {
-    union base_table_option_place x = base_table_option_at(a, row),
-                                  y = base_table_option_at(b, row);
-    switch (row->kind) {
+    union base_table_option_ref x = base_table_option_get_ref(a, option),
+                                y = base_table_option_get_ref(b, option);
+    switch (option->kind) {
     case BASE_OPTION_I32:
         return *x.i32 == *y.i32;
     case BASE_OPTION_DOUBLE:

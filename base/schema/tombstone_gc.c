@@ -27,12 +27,12 @@ enum base_tombstone_gc base_tombstone_gc(const struct base_table_options *option
     return mode;
 }
 
-int32_t base_gc_grace(const struct base_table_options *options)
+int32_t base_gc_get_grace_s(const struct base_table_options *options)
 {
     return base_tombstone_gc(options) == BASE_TOMBSTONE_GC_IMMEDIATE ? 0 : options->gc_grace_s;
 }
 
-int64_t base_gc_repaired(const struct base_table_options *options, int64_t repaired_s)
+int64_t base_gc_get_repair_limit_s(const struct base_table_options *options, int64_t repaired_s)
 {
     switch (base_tombstone_gc(options)) {
     case BASE_TOMBSTONE_GC_REPAIR:

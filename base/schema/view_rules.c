@@ -47,7 +47,7 @@ static bool is_containment(const struct base_view_condition *condition)
 bool base_view_has_extended_conditions(const struct base_view *view)
 {
     for (size_t i = 0; i < view->condition_count; i++)
-        if (view->conditions[i].more_columns || is_containment(&view->conditions[i]))
+        if (view->conditions[i].extra_column_count || is_containment(&view->conditions[i]))
             return true;
     return false;
 }
@@ -58,11 +58,12 @@ static bool is_valid_containment(const struct base_view_condition *condition,
                                  const struct base_column *column)
 {
     const struct base_type *type = column->type;
-    bool is_map = type->kind == BASE_TYPE_MAP, of_keys = condition->test == BASE_VIEW_CONTAINS_KEY;
-    return base_column_is_key(column) && !condition->more_columns &&
-           (of_keys ? is_map : base_type_is_collection(type)) &&
-           base_value_validate(type->params[is_map && !of_keys ? 1 : 0], condition->value, NULL) ==
-               BASE_OK;
+    bool is_map = type->kind == BASE_TYPE_MAP,
+         is_contains_key = condition->test == BASE_VIEW_CONTAINS_KEY;
+    return base_column_is_key(column) && !condition->extra_column_count &&
+           (is_contains_key ? is_map : base_type_is_collection(type)) &&
+           base_value_validate(type->params[is_map && !is_contains_key ? 1 : 0], condition->value,
+                               NULL) == BASE_OK;
 }
 
 /* Returns whether a multi-column relation that starts at `first` covers only clustering columns and
@@ -70,9 +71,9 @@ static bool is_valid_containment(const struct base_view_condition *condition,
 static bool is_valid_multi_column(const struct base_view_condition *condition,
                                   const struct base_table *table, const struct base_column *first)
 {
-    size_t width = 1 + (size_t)condition->more_columns, count = 0;
+    size_t width = 1 + (size_t)condition->extra_column_count, count = 0;
     if (first->kind != BASE_COLUMN_CLUSTERING ||
-        condition->more_columns >= table->clustering_count - first->position ||
+        condition->extra_column_count >= table->clustering_count - first->position ||
         condition->test == BASE_VIEW_NOT_NULL || condition->test == BASE_VIEW_EQ)
         return false;
     for (struct base_reader in = base_reader(condition->value); base_reader_left(&in); count++) {
@@ -87,7 +88,7 @@ static bool is_valid_multi_column(const struct base_view_condition *condition,
 /* Validates a view against its base table. Returns an error message, or NULL if it is valid. */
 static const char *validate_view(const struct base_table *view, const struct base_table *table)
 {
-    size_t keys = view->partition_key_count + view->clustering_count, own = 0;
+    size_t keys = view->partition_key_count + view->clustering_count, base_key_count = 0;
     if (!table || table->view)
         return "the base table does not exist";
     if (base_table_has_counters(table) || view->static_count || view->index_count)
@@ -99,9 +100,10 @@ static const char *validate_view(const struct base_table *view, const struct bas
             return "a column does not match the base table";
         if (i >= keys && base_column_is_key(column))
             return "the primary key must include all primary key columns of the base table";
-        own += i < keys && base_column_is_key(column);
+        base_key_count += i < keys && base_column_is_key(column);
     }
-    if (own != table->partition_key_count + table->clustering_count || keys > own + 1)
+    if (base_key_count != table->partition_key_count + table->clustering_count ||
+        keys > base_key_count + 1)
         return "the primary key must consist of the base table's primary key columns and at most "
                "one other column";
     for (size_t i = 0; i < view->view->condition_count; i++) {
@@ -110,7 +112,7 @@ static const char *validate_view(const struct base_table *view, const struct bas
         if (!column)
             return "a condition refers to an unknown column";
         if ((is_containment(condition) && !is_valid_containment(condition, column)) ||
-            (condition->more_columns && !is_valid_multi_column(condition, table, column)))
+            (condition->extra_column_count && !is_valid_multi_column(condition, table, column)))
             return "a condition does not match the columns that it restricts";
     }
     return NULL;
@@ -155,10 +157,11 @@ int basei_views_attach(struct base_arena *arena, const struct base_keyspace *key
         const struct base_table *view = keyspace->tables[i];
         if (!view->view)
             continue;
-        const char *fault = validate_view(view, find_table(keyspace, view->view->table_id));
-        if (fault)
+        const char *message = validate_view(view, find_table(keyspace, view->view->table_id));
+        if (message)
             return base_err_set(err, BASE_E_INVALID, "materialized view %.*s.%.*s: %s",
-                                BASE_SLICE_ARG(view->keyspace), BASE_SLICE_ARG(view->name), fault);
+                                BASE_SLICE_ARG(view->keyspace), BASE_SLICE_ARG(view->name),
+                                message);
         count++;
     }
     for (size_t i = 0; count && rc == BASE_OK && i < keyspace->table_count; i++)
@@ -188,9 +191,9 @@ int basei_view_update_from_base(struct base_arena *arena, const struct base_tabl
         return BASE_E_NOMEM;
     for (size_t i = 0; i < old->column_count; i++) {
         struct base_column column = old->columns[i];
-        const struct base_column *now = base_table_column_by_id(table, column.id);
-        if (now)
-            column.name = now->name;
+        const struct base_column *updated = base_table_column_by_id(table, column.id);
+        if (updated)
+            column.name = updated->name;
         if (i < keys)
             columns[i] = column;
         else

@@ -26,7 +26,7 @@ int64_t base_varint_to_i64(struct base_slice value)
 }
 
 /* Sets `z` to `a` op `b`. Returns INVALID on division by zero. */
-static int compute(enum base_arith_op op, mpz_t z, const mpz_t a, const mpz_t b)
+static int compute_integer(enum base_arith_op op, mpz_t z, const mpz_t a, const mpz_t b)
 {
     switch (op) {
     case BASE_ADD:
@@ -60,7 +60,7 @@ int base_varint_arith(enum base_arith_op op, struct base_slice a, struct base_sl
     mpz_inits(x, y, z, NULL);
     basei_mpz_get(a, x);
     basei_mpz_get(b, y);
-    int rc = compute(op, z, x, y);
+    int rc = compute_integer(op, z, x, y);
     if (rc == BASE_OK)
         rc = basei_mpz_put(out, z);
     mpz_clears(x, y, z, NULL);
@@ -112,7 +112,7 @@ static int number_put(struct number *n, struct base_buf *out)
 }
 
 /* Returns the exact number of decimal digits of `z`, which is 1 for zero. */
-static int64_t digits_of(const mpz_t z)
+static int64_t count_digits(const mpz_t z)
 {
     size_t n = mpz_sizeinbase(z, 10);
     if (n > 1) { /* mpz_sizeinbase() may return one too many */
@@ -126,7 +126,7 @@ static int64_t digits_of(const mpz_t z)
 }
 
 /* Increases the scale of `n` without changing its value. */
-static int number_extend(struct number *n, int64_t scale)
+static int increase_scale(struct number *n, int64_t scale)
 {
     int64_t by = scale - n->scale;
     BASE_ASSERT(by >= 0);
@@ -169,7 +169,7 @@ static int number_rescale(struct number *n, int64_t scale, enum rounding roundin
 {
     int64_t by = n->scale - scale;
     if (by <= 0)
-        return number_extend(n, scale);
+        return increase_scale(n, scale);
     n->scale = scale;
     if (by > (int64_t)mpz_sizeinbase(n->unscaled, 10) + 1) { /* less than half a unit */
         mpz_set_ui(n->unscaled, 0);
@@ -184,7 +184,7 @@ static int number_rescale(struct number *n, int64_t scale, enum rounding roundin
 }
 
 /* Removes trailing zeros from the unscaled value and lowers the scale to match. */
-static void number_strip(struct number *n)
+static void strip_trailing_zeros(struct number *n)
 {
     mpz_t ten;
     if (mpz_sgn(n->unscaled) == 0) {
@@ -197,12 +197,12 @@ static void number_strip(struct number *n)
 }
 
 /* Sets `a` to a / b, at the scale that Cassandra's DecimalType chooses. */
-static int quotient(struct number *a, const struct number *b)
+static int divide_decimal(struct number *a, const struct number *b)
 {
     if (mpz_sgn(b->unscaled) == 0)
         return BASE_E_INVALID;
     /* The position of the quotient's first digit determines the scale that it needs. */
-    int64_t first = digits_of(a->unscaled) - a->scale - (digits_of(b->unscaled) - b->scale);
+    int64_t first = count_digits(a->unscaled) - a->scale - (count_digits(b->unscaled) - b->scale);
     int64_t scale = QUOTIENT_DIGITS - first;
     scale = scale > a->scale ? scale : a->scale;
     scale = scale > b->scale ? scale : b->scale;
@@ -215,15 +215,15 @@ static int quotient(struct number *a, const struct number *b)
     int rc;
     if (by >= 0) {
         int64_t target = a->scale + by;
-        rc = number_extend(a, target);
+        rc = increase_scale(a, target);
     } else {
-        rc = number_extend(&divisor, -by);
+        rc = increase_scale(&divisor, -by);
     }
     if (rc == BASE_OK)
         divide(a->unscaled, a->unscaled, divisor.unscaled, HALF_UP);
     mpz_clear(divisor.unscaled);
     a->scale = scale;
-    number_strip(a);
+    strip_trailing_zeros(a);
     return rc;
 }
 
@@ -236,14 +236,14 @@ static int decimal_compute(enum base_arith_op op, struct number *a, struct numbe
         return BASE_OK;
     }
     if (op == BASE_DIVIDE)
-        return quotient(a, b);
+        return divide_decimal(a, b);
     if (op == BASE_MODULO && mpz_sgn(b->unscaled) == 0)
         return BASE_E_INVALID;
     int64_t scale = a->scale > b->scale ? a->scale : b->scale;
-    int rc = number_extend(a, scale);
+    int rc = increase_scale(a, scale);
     if (rc == BASE_OK)
-        rc = number_extend(b, scale);
-    return rc == BASE_OK ? compute(op, a->unscaled, a->unscaled, b->unscaled) : rc;
+        rc = increase_scale(b, scale);
+    return rc == BASE_OK ? compute_integer(op, a->unscaled, a->unscaled, b->unscaled) : rc;
 }
 
 int base_decimal_arith(enum base_arith_op op, struct base_slice a, struct base_slice b,

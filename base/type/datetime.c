@@ -99,7 +99,7 @@ static bool accept_char(struct cursor *c, char wanted)
 
 /* Parses `min` to `max` digits (at most 18) as a number. Stores the number of digits in *count
  * unless `count` is NULL. */
-static bool digits(struct cursor *c, int min, int max, int64_t *out, int *count)
+static bool parse_digits(struct cursor *c, int min, int max, int64_t *out, int *count)
 {
     int n = 0;
     int64_t v = 0;
@@ -111,20 +111,20 @@ static bool digits(struct cursor *c, int min, int max, int64_t *out, int *count)
     return n >= min;
 }
 
-/* Like digits(), for a number that fits in an int. */
-static bool small(struct cursor *c, int min, int max, int *out)
+/* Like parse_digits(), for a number that fits in an int. */
+static bool parse_int_digits(struct cursor *c, int min, int max, int *out)
 {
     int64_t v;
-    bool ok = digits(c, min, max, &v, NULL);
+    bool ok = parse_digits(c, min, max, &v, NULL);
     *out = (int)v;
     return ok;
 }
 
 /* Parses 1 to 9 fractional digits as nanoseconds. */
-static bool fraction(struct cursor *c, int64_t *ns)
+static bool parse_fraction(struct cursor *c, int64_t *ns)
 {
     int count;
-    if (!digits(c, 1, 9, ns, &count))
+    if (!parse_digits(c, 1, 9, ns, &count))
         return false;
     for (; count < 9; count++)
         *ns *= 10;
@@ -132,15 +132,16 @@ static bool fraction(struct cursor *c, int64_t *ns)
 }
 
 /* Parses [±]yyyy-mm-dd as days since 1970-01-01. The year has four to nine digits. */
-static bool date(struct cursor *c, int64_t *days)
+static bool parse_civil_date(struct cursor *c, int64_t *days)
 {
     int64_t year;
     int month, day;
     bool negative = accept_char(c, '-');
     if (!negative)
         accept_char(c, '+');
-    if (!digits(c, 4, 9, &year, NULL) || !accept_char(c, '-') || !small(c, 1, 2, &month) ||
-        !accept_char(c, '-') || !small(c, 1, 2, &day))
+    if (!parse_digits(c, 4, 9, &year, NULL) || !accept_char(c, '-') ||
+        !parse_int_digits(c, 1, 2, &month) || !accept_char(c, '-') ||
+        !parse_int_digits(c, 1, 2, &day))
         return false;
     year = negative ? -year : year;
     if (month < 1 || month > 12 || day < 1 || day > days_in_month(year, month))
@@ -150,16 +151,17 @@ static bool date(struct cursor *c, int64_t *days)
 }
 
 /* Parses hh:mm[:ss[.f]] as nanoseconds since midnight. */
-static bool time_of_day(struct cursor *c, int64_t *ns)
+static bool parse_time_of_day(struct cursor *c, int64_t *ns)
 {
     int hour, minute, second = 0;
     int64_t rest = 0;
-    if (!small(c, 1, 2, &hour) || !accept_char(c, ':') || !small(c, 2, 2, &minute))
+    if (!parse_int_digits(c, 1, 2, &hour) || !accept_char(c, ':') ||
+        !parse_int_digits(c, 2, 2, &minute))
         return false;
     if (accept_char(c, ':')) {
-        if (!small(c, 2, 2, &second))
+        if (!parse_int_digits(c, 2, 2, &second))
             return false;
-        if (accept_char(c, '.') && !fraction(c, &rest))
+        if (accept_char(c, '.') && !parse_fraction(c, &rest))
             return false;
     }
     if (hour > 23 || minute > 59 || second > 59)
@@ -170,11 +172,11 @@ static bool time_of_day(struct cursor *c, int64_t *ns)
 
 /* Parses an optional zone (Z, UTC, GMT, ±hh, ±hhmm or ±hh:mm) as seconds ahead of UTC. The default
  * is UTC. */
-static bool zone(struct cursor *c, int64_t *ahead_s)
+static bool parse_zone(struct cursor *c, int64_t *utc_offset_s)
 {
     while (accept_char(c, ' '))
         ;
-    *ahead_s = 0;
+    *utc_offset_s = 0;
     struct base_slice rest = base_slice(c->p, (size_t)(c->end - c->p));
     if (rest.len == 0)
         return true;
@@ -186,27 +188,27 @@ static bool zone(struct cursor *c, int64_t *ahead_s)
     }
     int hours, minutes = 0;
     bool west = accept_char(c, '-');
-    if ((!west && !accept_char(c, '+')) || !small(c, 2, 2, &hours))
+    if ((!west && !accept_char(c, '+')) || !parse_int_digits(c, 2, 2, &hours))
         return false;
     accept_char(c, ':');
-    if (c->p < c->end && !small(c, 2, 2, &minutes))
+    if (c->p < c->end && !parse_int_digits(c, 2, 2, &minutes))
         return false;
     if (hours > 18 || minutes > 59)
         return false;
-    *ahead_s = ((int64_t)hours * 3600 + minutes * 60) * (west ? -1 : 1);
+    *utc_offset_s = ((int64_t)hours * 3600 + minutes * 60) * (west ? -1 : 1);
     return true;
 }
 
 /* Parses an integer that fits in 64 bits. */
-static bool whole(struct base_slice text, int64_t *out)
+static bool parse_integer(struct base_slice text, int64_t *out)
 {
     struct basei_number number;
-    int side;
+    int overflow;
     bool exact;
-    if (!basei_number_parse(text, &number) || !number.is_plain)
+    if (!basei_number_parse(text, &number) || !number.is_integer_literal)
         return false;
-    basei_number_floor(&number, out, &side, &exact);
-    return side == 0;
+    basei_number_floor(&number, out, &overflow, &exact);
+    return overflow == 0;
 }
 
 static struct cursor cursor(struct base_slice text)
@@ -220,22 +222,22 @@ static bool timestamp_parse(struct base_slice text, int64_t *ms, bool *exact)
 {
     *exact = true;
     *ms = 0;
-    if (whole(text, ms))
+    if (parse_integer(text, ms))
         return true;
     struct cursor c = cursor(text);
-    int64_t days, ns = 0, ahead_s = 0;
-    if (!date(&c, &days))
+    int64_t days, ns = 0, utc_offset_s = 0;
+    if (!parse_civil_date(&c, &days))
         return false;
     if (c.p < c.end && (*c.p == 'T' || *c.p == 't' ||
                         (*c.p == ' ' && c.end - c.p > 1 && basei_is_digit(c.p[1])))) {
         c.p++;
-        if (!time_of_day(&c, &ns))
+        if (!parse_time_of_day(&c, &ns))
             return false;
     }
-    if (!zone(&c, &ahead_s) || c.p != c.end)
+    if (!parse_zone(&c, &utc_offset_s) || c.p != c.end)
         return false;
     *exact = ns % 1000000 == 0;
-    __int128 at = (__int128)days * 86400000 + ns / 1000000 - ahead_s * 1000;
+    __int128 at = (__int128)days * 86400000 + ns / 1000000 - utc_offset_s * 1000;
     if (at < INT64_MIN || at > INT64_MAX)
         return false;
     *ms = (int64_t)at;
@@ -247,12 +249,12 @@ static bool date_parse(struct base_slice text, uint32_t *days)
 {
     *days = 0;
     int64_t v;
-    if (whole(text, &v)) { /* as in Cassandra, an integer is the stored value */
+    if (parse_integer(text, &v)) { /* as in Cassandra, an integer is the stored value */
         *days = (uint32_t)v;
         return v >= 0 && v <= UINT32_MAX;
     }
     struct cursor c = cursor(text);
-    if (!date(&c, &v) || c.p != c.end || v < INT32_MIN || v > INT32_MAX)
+    if (!parse_civil_date(&c, &v) || c.p != c.end || v < INT32_MIN || v > INT32_MAX)
         return false;
     *days = (uint32_t)v + 0x80000000u;
     return true;
@@ -262,10 +264,10 @@ static bool date_parse(struct base_slice text, uint32_t *days)
 static bool time_parse(struct base_slice text, int64_t *ns)
 {
     *ns = 0;
-    if (whole(text, ns))
+    if (parse_integer(text, ns))
         return *ns >= 0 && *ns < DAY_NS;
     struct cursor c = cursor(text);
-    return time_of_day(&c, ns) && c.p == c.end;
+    return parse_time_of_day(&c, ns) && c.p == c.end;
 }
 
 /* Printing. The put_ functions return the end of their output, and the _print functions its length.
@@ -296,7 +298,7 @@ static char *put_date(char *p, int64_t days)
 }
 
 /* Writes hh:mm:ss for `seconds` since midnight. */
-static char *put_clock(char *p, int64_t seconds)
+static char *put_time_of_day(char *p, int64_t seconds)
 {
     p = put_number(p, (uint64_t)(seconds / 3600), 2);
     *p++ = ':';
@@ -314,7 +316,7 @@ static size_t timestamp_print(int64_t ms, char separator, char *text)
     }
     char *p = put_date(text, days);
     *p++ = separator;
-    p = put_clock(p, rest / 1000);
+    p = put_time_of_day(p, rest / 1000);
     *p++ = '.';
     p = put_number(p, (uint64_t)(rest % 1000), 3);
     *p++ = 'Z';
@@ -328,7 +330,7 @@ static size_t date_print(uint32_t days, char *text)
 
 static size_t time_print(int64_t ns, char *text)
 {
-    char *p = put_clock(text, ns / 1000000000);
+    char *p = put_time_of_day(text, ns / 1000000000);
     *p++ = '.';
     return (size_t)(put_number(p, (uint64_t)(ns % 1000000000), 9) - text);
 }
@@ -338,16 +340,16 @@ static size_t time_print(int64_t ns, char *text)
  * lenient parser. Unlike Cassandra, they reject nonexistent days of the month and zone names that
  * need a time zone database. */
 
-/* Returns whether the text is an integer, which denotes the stored value. whole_from_cql() rejects
+/* Returns whether the text is an integer, which denotes the stored value. integer_from_cql() rejects
  * a leading plus sign. */
-static bool is_whole(struct base_slice text)
+static bool is_integer_text(struct base_slice text)
 {
     struct basei_number number;
-    return basei_number_parse(text, &number) && number.is_plain;
+    return basei_number_parse(text, &number) && number.is_integer_literal;
 }
 
-static int whole_from_cql(const struct basei_kind *kind, struct base_slice text,
-                          struct base_buf *out)
+static int integer_from_cql(const struct basei_kind *kind, struct base_slice text,
+                            struct base_buf *out)
 {
     return text.data[0] == '+' ? BASE_E_INVALID : kind->from_text(kind, text, out);
 }
@@ -365,7 +367,7 @@ static bool is_date_form(struct base_slice text)
 
 /* Consumes h:m:s[.f] from the front of *text and appends it to `padded` with two digits per field.
  * The seconds are optional if `short_form` is set. */
-static bool take_time(struct base_slice *text, bool short_form, struct base_buf *padded)
+static bool consume_padded_time(struct base_slice *text, bool short_form, struct base_buf *padded)
 {
     size_t i = 0, parts = 0;
     int rc = BASE_OK;
@@ -395,7 +397,7 @@ static bool take_time(struct base_slice *text, bool short_form, struct base_buf 
 }
 
 /* Returns an empty buffer that uses `bytes` as its storage and cannot grow. */
-static struct base_buf small_buffer(char *bytes, size_t size)
+static struct base_buf make_fixed_buffer(char *bytes, size_t size)
 {
     return (struct base_buf){.data = (uint8_t *)bytes, .cap = size, .len_max = size};
 }
@@ -404,11 +406,11 @@ static int time_from_cql(const struct basei_kind *kind, struct base_slice text,
                          struct base_buf *out)
 {
     char bytes[32];
-    if (is_whole(text))
-        return whole_from_cql(kind, text, out);
-    struct base_buf padded = small_buffer(bytes, sizeof bytes);
+    if (is_integer_text(text))
+        return integer_from_cql(kind, text, out);
+    struct base_buf padded = make_fixed_buffer(bytes, sizeof bytes);
     text = basei_trim(text);
-    return take_time(&text, false, &padded) && text.len == 0
+    return consume_padded_time(&text, false, &padded) && text.len == 0
                ? kind->from_text(kind, basei_trim(base_buf_view(&padded)), out)
                : BASE_E_INVALID;
 }
@@ -432,9 +434,9 @@ static int timestamp_from_cql(const struct basei_kind *kind, struct base_slice t
                               struct base_buf *out)
 {
     char bytes[64];
-    if (is_whole(text))
-        return whole_from_cql(kind, text, out);
-    struct base_buf padded = small_buffer(bytes, sizeof bytes);
+    if (is_integer_text(text))
+        return integer_from_cql(kind, text, out);
+    struct base_buf padded = make_fixed_buffer(bytes, sizeof bytes);
     size_t day = text.len && (text.data[0] == '-' || text.data[0] == '+'), start = out->len;
     while (day < text.len && basei_is_digit(text.data[day]))
         day++;
@@ -447,18 +449,18 @@ static int timestamp_from_cql(const struct basei_kind *kind, struct base_slice t
         (text.data[0] == 'T' || (text.data[0] == ' ' && basei_is_digit(text.data[1])))) {
         text = base_slice(text.data + 1, text.len - 1);
         rc = base_buf_put_u8(&padded, 'T');
-        if (rc != BASE_OK || !take_time(&text, true, &padded))
+        if (rc != BASE_OK || !consume_padded_time(&text, true, &padded))
             return BASE_E_INVALID;
     }
     char *hour = bytes + day + 1;
-    const bool next = padded.len > day && memcmp(hour, "24:00", 5) == 0 &&
-                      (padded.len == day + 6 || memcmp(hour + 5, ":00", 3) == 0);
-    if (next)
+    const bool is_end_of_day = padded.len > day && memcmp(hour, "24:00", 5) == 0 &&
+                               (padded.len == day + 6 || memcmp(hour + 5, ":00", 3) == 0);
+    if (is_end_of_day)
         memcpy(hour, "00", 2);
     if (rc != BASE_OK || !is_zone(text) || base_buf_put_slice(&padded, text) != BASE_OK)
         return BASE_E_INVALID;
     rc = kind->from_text(kind, basei_trim(base_buf_view(&padded)), out);
-    if (rc == BASE_OK && next)
+    if (rc == BASE_OK && is_end_of_day)
         base_put_be64(out->data + start, base_get_be64(out->data + start) + 86400000);
     return rc;
 }
@@ -466,8 +468,8 @@ static int timestamp_from_cql(const struct basei_kind *kind, struct base_slice t
 static int date_from_cql(const struct basei_kind *kind, struct base_slice text,
                          struct base_buf *out)
 {
-    if (is_whole(text))
-        return whole_from_cql(kind, text, out);
+    if (is_integer_text(text))
+        return integer_from_cql(kind, text, out);
     return is_date_form(text) ? kind->from_text(kind, basei_trim(text), out) : BASE_E_INVALID;
 }
 
@@ -478,21 +480,21 @@ static int timestamp_from_text(const struct basei_kind *kind, struct base_slice 
 {
     int64_t ms;
     bool exact;
-    return timestamp_parse(text, &ms, &exact) ? basei_whole_put(kind, ms, out) : BASE_E_INVALID;
+    return timestamp_parse(text, &ms, &exact) ? basei_integer_put(kind, ms, out) : BASE_E_INVALID;
 }
 
 /* Converts the text operand of a SQL comparison with a timestamp column, and appends the timestamp.
  * An operand with a fraction of a millisecond is rounded down, which *operand reports so that the
  * caller can adjust the operator: `c < x` becomes `c <= floor(x)`. */
-static int timestamp_place_text(struct base_slice text, enum base_operand *operand,
-                                struct base_buf *out)
+static int timestamp_convert_text_operand(struct base_slice text, enum base_operand *operand,
+                                          struct base_buf *out)
 {
     int64_t ms;
     bool exact;
     if (!timestamp_parse(basei_trim(text), &ms, &exact))
         return BASE_E_INVALID;
-    *operand = exact ? BASE_OPERAND_EXACT : BASE_OPERAND_BELOW;
-    return basei_whole_put(&basei_kind_timestamp, ms, out);
+    *operand = exact ? BASE_OPERAND_EXACT : BASE_OPERAND_ROUNDED_DOWN;
+    return basei_integer_put(&basei_kind_timestamp, ms, out);
 }
 
 /* Appends a timestamp as ISO 8601 text in UTC, with `separator` between the date and the time. */
@@ -521,19 +523,19 @@ const struct basei_kind basei_kind_timestamp = {
                .size = 8,
                .sql = BASE_SQL_TEXT,
                .literals = BASE_LITERAL_STRING | BASE_LITERAL_INTEGER,
-               .unreadable = "Unable to parse a date/time from '%.*s'"},
+               .parse_error_format = "Unable to parse a date/time from '%.*s'"},
     .accepts = "ISO 8601 such as '2026-11-23T10:00:00.000Z', or milliseconds since 1970-01-01",
-    .reads = {[BASEI_SAME_LENGTH] = BASEI_SET(BASE_TYPE_BIGINT)},
+    .can_read = {[BASEI_COMPATIBLE_ON_DISK] = BASEI_KIND_BIT(BASE_TYPE_BIGINT)},
     .min = INT64_MIN,
     .max = INT64_MAX,
-    .wrong_size = "Expected 8 or 0 byte long for date",
-    .flip = 0x80,
+    .wrong_size_message = "Expected 8 or 0 byte long for date",
+    .order_xor = 0x80,
     .compare = basei_signed_compare,
     .from_text = timestamp_from_text,
     .from_cql = timestamp_from_cql,
     .to_text = timestamp_to_text,
     .to_json = timestamp_to_json,
-    .place_text = timestamp_place_text,
+    .convert_text_operand = timestamp_convert_text_operand,
     .sample_first = 1000000000000, /* 2001 to 2033 */
     .sample_count = 1000000000000,
 };
@@ -542,7 +544,7 @@ static int date_from_text(const struct basei_kind *kind, struct base_slice text,
                           struct base_buf *out)
 {
     uint32_t days;
-    return date_parse(text, &days) ? basei_whole_put(kind, days, out) : BASE_E_INVALID;
+    return date_parse(text, &days) ? basei_integer_put(kind, days, out) : BASE_E_INVALID;
 }
 
 static int date_to_text(const struct basei_kind *kind, struct base_slice value,
@@ -561,14 +563,14 @@ const struct basei_kind basei_kind_date = {
                .empty = BASE_EMPTY_INVALID,
                .sql = BASE_SQL_TEXT,
                .literals = BASE_LITERAL_STRING | BASE_LITERAL_INTEGER,
-               .masked = BASE_SLICE_LIT("\x80\0\0\0"),
-               .unreadable = "Unable to coerce '%.*s' to a formatted date (long)"},
+               .default_mask = BASE_SLICE_LIT("\x80\0\0\0"),
+               .parse_error_format = "Unable to coerce '%.*s' to a formatted date (long)"},
     .accepts = "a date such as '2026-11-23', or the days since 1970-01-01 plus 2147483648",
-    .reads = {[BASEI_SAME_FIELD] = BASEI_SET(BASE_TYPE_INT)},
+    .can_read = {[BASEI_COMPATIBLE_AS_FIELD] = BASEI_KIND_BIT(BASE_TYPE_INT)},
     .min = 0,
     .max = UINT32_MAX,
     .stores_length = true,
-    .wrong_size = "Expected 4 byte long for date",
+    .wrong_size_message = "Expected 4 byte long for date",
     .compare = base_slice_compare,
     .from_text = date_from_text,
     .from_cql = date_from_cql,
@@ -578,7 +580,7 @@ const struct basei_kind basei_kind_date = {
 };
 
 /* Returns why a serialized time is invalid, or NULL if it is valid. */
-static const char *time_fault(struct base_slice value)
+static const char *time_invalid_reason(struct base_slice value)
 {
     return base_get_be64(value.data) < (uint64_t)DAY_NS ? NULL
                                                         : "value is outside the range of one day";
@@ -588,7 +590,7 @@ static int time_from_text(const struct basei_kind *kind, struct base_slice text,
                           struct base_buf *out)
 {
     int64_t ns;
-    return time_parse(text, &ns) ? basei_whole_put(kind, ns, out) : BASE_E_INVALID;
+    return time_parse(text, &ns) ? basei_integer_put(kind, ns, out) : BASE_E_INVALID;
 }
 
 static int time_to_text(const struct basei_kind *kind, struct base_slice value,
@@ -607,14 +609,15 @@ const struct basei_kind basei_kind_time = {
                .empty = BASE_EMPTY_INVALID,
                .sql = BASE_SQL_TEXT,
                .literals = BASE_LITERAL_STRING | BASE_LITERAL_INTEGER,
-               .unreadable = "(TimeType) Unable to coerce '%.*s' to a formatted time (long)"},
+               .parse_error_format =
+                   "(TimeType) Unable to coerce '%.*s' to a formatted time (long)"},
     .accepts = "a time such as '10:00:00.5', or nanoseconds since midnight",
-    .reads = {[BASEI_SAME_FIELD] = BASEI_SET(BASE_TYPE_BIGINT)},
+    .can_read = {[BASEI_COMPATIBLE_AS_FIELD] = BASEI_KIND_BIT(BASE_TYPE_BIGINT)},
     .min = 0,
     .max = DAY_NS - 1,
-    .fault = time_fault,
+    .invalid_reason = time_invalid_reason,
     .stores_length = true,
-    .wrong_size = "Expected 8 byte long for time",
+    .wrong_size_message = "Expected 8 byte long for time",
     .compare = base_slice_compare,
     .from_text = time_from_text,
     .from_cql = time_from_cql,

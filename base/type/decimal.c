@@ -20,12 +20,12 @@
 enum { SIGN_NEGATIVE = 0, SIGN_ZERO = 1, SIGN_POSITIVE = 2, SMALL_DIGITS = 48 };
 
 struct decimal {
-    int sign;         /* -1, 0, 1 */
-    int32_t scale;    /* as stored */
-    int64_t exponent; /* power of ten of the first digit; 0 for zero */
-    char *all;        /* all digits of the unscaled value, without the sign */
-    size_t all_len;
-    size_t len; /* length of `all` without trailing zeros */
+    int sign;              /* -1, 0, 1 */
+    int32_t scale;         /* as stored */
+    int64_t exponent;      /* power of ten of the first digit; 0 for zero */
+    char *unscaled_digits; /* all digits of the unscaled value, without the sign */
+    size_t unscaled_len;
+    size_t len; /* length of `unscaled_digits` without trailing zeros */
     /* holds the digits; backed by `small` or, for a long value, by the heap */
     struct base_buf text;
     uint8_t small[SMALL_DIGITS];
@@ -54,20 +54,20 @@ static int decimal_init(struct decimal *d, struct base_slice value)
         return rc;
     }
     d->scale = (int32_t)base_get_be32(value.data);
-    d->all = (char *)d->text.data;
-    d->all_len = d->text.len;
+    d->unscaled_digits = (char *)d->text.data;
+    d->unscaled_len = d->text.len;
     d->sign = 1;
-    if (d->all[0] == '-') {
+    if (d->unscaled_digits[0] == '-') {
         d->sign = -1;
-        d->all++;
-        d->all_len--;
+        d->unscaled_digits++;
+        d->unscaled_len--;
     }
-    d->len = d->all_len;
-    while (d->len && d->all[d->len - 1] == '0')
+    d->len = d->unscaled_len;
+    while (d->len && d->unscaled_digits[d->len - 1] == '0')
         d->len--;
     if (d->len == 0)
         d->sign = 0;
-    d->exponent = d->len ? (int64_t)d->all_len - 1 - d->scale : 0;
+    d->exponent = d->len ? (int64_t)d->unscaled_len - 1 - d->scale : 0;
     return BASE_OK;
 }
 
@@ -100,19 +100,21 @@ static int to_text(const struct basei_kind *kind, struct base_slice value, struc
     (void)kind;
     if (rc != BASE_OK)
         return rc;
-    int64_t adjusted = (int64_t)d.all_len - 1 - d.scale, scale = d.scale;
+    int64_t adjusted = (int64_t)d.unscaled_len - 1 - d.scale, scale = d.scale;
     const char *sign = d.sign < 0 ? "-" : "";
-    int len = (int)d.all_len;
+    int len = (int)d.unscaled_len;
     if (scale == 0)
-        rc = base_buf_printf(out, "%s%.*s", sign, len, d.all);
+        rc = base_buf_printf(out, "%s%.*s", sign, len, d.unscaled_digits);
     else if (scale > 0 && scale < len)
-        rc = base_buf_printf(out, "%s%.*s.%.*s", sign, len - (int)scale, d.all, (int)scale,
-                             d.all + len - (int)scale);
+        rc = base_buf_printf(out, "%s%.*s.%.*s", sign, len - (int)scale, d.unscaled_digits,
+                             (int)scale, d.unscaled_digits + len - (int)scale);
     else if (scale > 0 && adjusted >= -6)
-        rc = base_buf_printf(out, "%s0.%.*s%.*s", sign, (int)scale - len, "00000000", len, d.all);
+        rc = base_buf_printf(out, "%s0.%.*s%.*s", sign, (int)scale - len, "00000000", len,
+                             d.unscaled_digits);
     else
-        rc = base_buf_printf(out, "%s%c%s%.*sE%+lld", sign, d.all[0], len > 1 ? "." : "", len - 1,
-                             d.all + 1, (long long)adjusted);
+        rc =
+            base_buf_printf(out, "%s%c%s%.*sE%+lld", sign, d.unscaled_digits[0], len > 1 ? "." : "",
+                            len - 1, d.unscaled_digits + 1, (long long)adjusted);
     decimal_fini(&d);
     return rc;
 }
@@ -121,7 +123,8 @@ static int compare_magnitudes(const struct decimal *a, const struct decimal *b)
 {
     if (a->exponent != b->exponent)
         return a->exponent < b->exponent ? -1 : 1;
-    return base_slice_compare(base_slice(a->all, a->len), base_slice(b->all, b->len));
+    return base_slice_compare(base_slice(a->unscaled_digits, a->len),
+                              base_slice(b->unscaled_digits, b->len));
 }
 
 static int compare(struct base_slice a, struct base_slice b)
@@ -155,7 +158,7 @@ static bool is_canonical(const struct decimal *d, struct base_slice value)
         return false;
     if (d->sign == 0)
         return d->scale == 0;
-    int64_t zeros = (int64_t)(d->all_len - d->len), needed = INT32_MIN - (d->scale - zeros);
+    int64_t zeros = (int64_t)(d->unscaled_len - d->len), needed = INT32_MIN - (d->scale - zeros);
     return zeros == (needed > 0 ? needed : 0);
 }
 
@@ -176,7 +179,8 @@ static int order_encode(struct base_slice value, struct base_buf *out, bool *exa
         for (int i = 2; d.sign && i < 8; i++)
             *p++ = exponent[i] ^ flip;
         for (size_t i = 0; i < d.len; i += 2) {
-            int pair = (d.all[i] - '0') * 10 + (i + 1 < d.len ? d.all[i + 1] - '0' : 0);
+            int pair = (d.unscaled_digits[i] - '0') * 10 +
+                       (i + 1 < d.len ? d.unscaled_digits[i + 1] - '0' : 0);
             *p++ = (uint8_t)(pair + 1) ^ flip;
         }
         if (d.sign)
@@ -195,7 +199,7 @@ static int put_canonical(struct base_buf *out, bool negative, const char *digits
     int64_t scale = (int64_t)len - 1 - exponent;
     if (scale > INT32_MAX || scale < (int64_t)INT32_MIN - BASEI_DIGITS_MAX)
         return BASE_E_CORRUPT;
-    struct basei_number number = {.negative = negative, .whole = base_slice(digits, len)};
+    struct basei_number number = {.negative = negative, .integer_part = base_slice(digits, len)};
     size_t zeros = scale < INT32_MIN ? (size_t)(INT32_MIN - scale) : 0, start = out->len;
     uint8_t bytes[4];
     bool exact;
@@ -256,7 +260,7 @@ static int order_decode(struct base_reader *in, bool inverted, struct base_buf *
 /* Type descriptor. */
 
 /* Returns why a serialized decimal is invalid, or NULL if it is valid. */
-static const char *fault(struct base_slice value)
+static const char *invalid_reason(struct base_slice value)
 {
     return value.len < 5                          ? "value is shorter than 5 bytes"
            : value.len - 4 > BASEI_VARINT_LEN_MAX ? BASEI_VARINT_TOO_LONG
@@ -272,11 +276,11 @@ static int from_text(const struct basei_kind *kind, struct base_slice text, stru
 }
 
 /* Converts the REAL operand of a SQL comparison, and appends it as a decimal if it is finite. */
-static int place_real(double v, enum base_operand *operand, struct base_buf *out)
+static int convert_real_operand(double v, enum base_operand *operand, struct base_buf *out)
 {
     char text[32];
     *operand = BASE_OPERAND_EXACT;
-    return basei_place_infinite(v, operand)
+    return basei_convert_nonfinite_operand(v, operand)
                ? BASE_OK
                : from_text(NULL, base_slice(text, basei_double_print(v, text)), out);
 }
@@ -299,17 +303,17 @@ const struct basei_kind basei_kind_decimal = {
                .inexact = true,
                .sql = BASE_SQL_TEXT,
                .literals = BASE_LITERAL_INTEGER | BASE_LITERAL_FLOAT,
-               .masked = BASE_SLICE_LIT("\0\0\0\0\0"),
-               .unreadable = "unable to make BigDecimal from '%.*s'"},
+               .default_mask = BASE_SLICE_LIT("\0\0\0\0\0"),
+               .parse_error_format = "unable to make BigDecimal from '%.*s'"},
     .accepts = "a number such as 12.50",
-    .fault = fault,
-    .wrong_size = "Expected 0 or at least 4 bytes",
+    .invalid_reason = invalid_reason,
+    .wrong_size_message = "Expected 0 or at least 4 bytes",
     .size_min = 5,
     .compare = compare,
     .order_encode = order_encode,
     .order_decode = order_decode,
     .from_text = from_text,
     .to_text = to_text,
-    .place_real = place_real,
+    .convert_real_operand = convert_real_operand,
     .sample = sample,
 };

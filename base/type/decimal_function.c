@@ -10,7 +10,7 @@
 
 #include "base/type/kind.h"
 
-enum { DIGITS_MIN = 32, DIGITS_MAX = 1000, SPARE_DIGITS = 20 };
+enum { DIGITS_MIN = 32, DIGITS_MAX = 1000, GUARD_DIGITS = 20 };
 
 /* Working variables, all of the same precision. */
 struct work {
@@ -20,7 +20,7 @@ struct work {
 
 static void work_init(struct work *w, int digits)
 {
-    w->bits = (unsigned long)(digits + SPARE_DIGITS) * 10 / 3 + 64;
+    w->bits = (unsigned long)(digits + GUARD_DIGITS) * 10 / 3 + 64;
     mpf_init2(w->x, w->bits);
     mpf_init2(w->y, w->bits);
     mpf_init2(w->t, w->bits);
@@ -35,7 +35,7 @@ static void work_fini(struct work *w)
 }
 
 /* Returns whether `term` is zero or |term| < |sum| * 2^-bits. */
-static bool is_small(const struct work *w, const mpf_t term, const mpf_t sum)
+static bool is_negligible(const struct work *w, const mpf_t term, const mpf_t sum)
 {
     long t, s;
     if (mpf_sgn(term) == 0)
@@ -47,7 +47,7 @@ static bool is_small(const struct work *w, const mpf_t term, const mpf_t sum)
 
 /* Sets w->y to e^w->x. Halves the argument until it is small, sums the series, and squares the
  * result once per halving. */
-static void exp_of(struct work *w)
+static void compute_exp(struct work *w)
 {
     long magnitude;
     mpf_get_d_2exp(&magnitude, w->x);
@@ -55,7 +55,7 @@ static void exp_of(struct work *w)
     mpf_div_2exp(w->x, w->x, halvings);
     mpf_set_ui(w->sum, 1);
     mpf_set_ui(w->term, 1);
-    for (unsigned long n = 1; !is_small(w, w->term, w->sum); n++) {
+    for (unsigned long n = 1; !is_negligible(w, w->term, w->sum); n++) {
         mpf_mul(w->term, w->term, w->x);
         mpf_div_ui(w->term, w->term, n);
         mpf_add(w->sum, w->sum, w->term);
@@ -67,7 +67,7 @@ static void exp_of(struct work *w)
 
 /* Sets w->y to ln(w->x) for x > 0. Takes square roots until x is near 1, then evaluates 2 artanh((x
  * - 1) / (x + 1)). */
-static void log_of(struct work *w)
+static void compute_log(struct work *w)
 {
     unsigned long roots = 0;
     for (;; roots++) {
@@ -82,7 +82,7 @@ static void log_of(struct work *w)
     mpf_mul(w->u, w->t, w->t);
     mpf_set(w->term, w->t);
     mpf_set(w->sum, w->t);
-    for (unsigned long n = 3; !is_small(w, w->term, w->sum); n += 2) {
+    for (unsigned long n = 3; !is_negligible(w, w->term, w->sum); n += 2) {
         mpf_mul(w->term, w->term, w->u);
         mpf_div_ui(w->t, w->term, n);
         mpf_add(w->sum, w->sum, w->t);
@@ -113,17 +113,19 @@ static int put_result(struct work *w, int digits, struct base_buf *out)
     struct base_slice all = base_slice_str(text + negative);
     if (all.len == 0)
         return base_buf_put(out, "\0\0\0\0\0", 5);
-    struct basei_number number = {
-        .negative = negative, .whole = base_slice(NULL, 0), .fraction = all, .exponent = exponent};
+    struct basei_number number = {.negative = negative,
+                                  .integer_part = base_slice(NULL, 0),
+                                  .fraction = all,
+                                  .exponent = exponent};
     return basei_decimal_put_number(out, &number);
 }
 
 /* Appends f(x), where x is the integer `digits` (`count` digits, NUL-terminated) times 10^-scale,
  * negated if `negative` is set. */
-static int apply(enum base_decimal_function f, char *digits, size_t count, bool negative,
-                 int64_t scale, struct base_buf *out)
+static int apply_function(enum base_decimal_function f, char *digits, size_t count, bool negative,
+                          int64_t scale, struct base_buf *out)
 {
-    const int wanted = count < DIGITS_MIN ? DIGITS_MIN : (int)count;
+    const int precision = count < DIGITS_MIN ? DIGITS_MIN : (int)count;
     const int64_t magnitude = (int64_t)count - scale; /* the value is 0.digits * 10^magnitude */
     struct work w;
     if (f == BASE_DECIMAL_EXP && magnitude > 6)
@@ -132,29 +134,29 @@ static int apply(enum base_decimal_function f, char *digits, size_t count, bool 
         return base_buf_put(out, "\0\0\0\0\1", 5); /* the result rounds to 1 */
     /* A logarithm is computed only of the mantissa, in [1, 10); the exponent is added exactly. */
     /* Logarithms use twice the digits, because half of them are lost for arguments near 1. */
-    work_init(&w, f == BASE_DECIMAL_EXP ? wanted + 10 : 2 * wanted);
+    work_init(&w, f == BASE_DECIMAL_EXP ? precision + 10 : 2 * precision);
     if (f == BASE_DECIMAL_EXP) {
         set_digits(&w, digits, (long)-scale);
         if (negative)
             mpf_neg(w.x, w.x);
-        exp_of(&w);
+        compute_exp(&w);
     } else {
-        mpf_t mantissa;
-        mpf_init2(mantissa, w.bits);
+        mpf_t ln10;
+        mpf_init2(ln10, w.bits);
         mpf_set_ui(w.x, 10);
-        log_of(&w);
-        mpf_set(mantissa, w.y); /* holds ln 10 */
+        compute_log(&w);
+        mpf_set(ln10, w.y); /* holds ln 10 */
         set_digits(&w, digits, 1 - (long)count);
-        log_of(&w);
+        compute_log(&w);
         if (f == BASE_DECIMAL_LOG10)
-            mpf_div(w.y, w.y, mantissa);
+            mpf_div(w.y, w.y, ln10);
         mpf_set_d(w.t, (double)(magnitude - 1)); /* exact, since it is below 2^33 */
         if (f == BASE_DECIMAL_LOG)
-            mpf_mul(w.t, w.t, mantissa);
+            mpf_mul(w.t, w.t, ln10);
         mpf_add(w.y, w.y, w.t);
-        mpf_clear(mantissa);
+        mpf_clear(ln10);
     }
-    int rc = put_result(&w, wanted, out);
+    int rc = put_result(&w, precision, out);
     work_fini(&w);
     return rc;
 }
@@ -179,8 +181,8 @@ int base_decimal_apply(enum base_decimal_function f, struct base_slice value, st
         else if (zero)
             rc = base_buf_put(out, "\0\0\0\0\1", 5);
         else
-            rc = apply(f, digits + negative, count, negative, (int32_t)base_get_be32(value.data),
-                       out);
+            rc = apply_function(f, digits + negative, count, negative,
+                                (int32_t)base_get_be32(value.data), out);
     }
     base_buf_fini(&text);
     return rc;

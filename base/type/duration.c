@@ -87,17 +87,17 @@ struct sum {
 };
 
 /* Adds count * each to *total. Returns false on overflow. */
-static bool add_units(uint64_t *total, uint64_t count, uint64_t each)
+static bool add_units(uint64_t *total, uint64_t count, uint64_t multiplier)
 {
-    return !__builtin_mul_overflow(count, each, &count) &&
+    return !__builtin_mul_overflow(count, multiplier, &count) &&
            !__builtin_add_overflow(*total, count, total);
 }
 
 enum { IN_MONTHS, IN_DAYS, IN_NS };
 struct unit {
     const char *name;
-    int what;      /* the component that it adds to: IN_MONTHS, IN_DAYS or IN_NS */
-    uint64_t each; /* its length in months, days or nanoseconds */
+    int component;       /* the component that it adds to: IN_MONTHS, IN_DAYS or IN_NS */
+    uint64_t multiplier; /* its length in months, days or nanoseconds */
 };
 /* The units, in the order in which they must appear. */
 static const struct unit units[] = {
@@ -116,15 +116,15 @@ static const struct unit units[] = {
 
 static bool add_unit(struct sum *sum, const struct unit *unit, uint64_t count)
 {
-    uint64_t *total = unit->what == IN_MONTHS ? &sum->months
-                      : unit->what == IN_DAYS ? &sum->days
-                                              : &sum->ns;
-    return add_units(total, count, unit->each);
+    uint64_t *total = unit->component == IN_MONTHS ? &sum->months
+                      : unit->component == IN_DAYS ? &sum->days
+                                                   : &sum->ns;
+    return add_units(total, count, unit->multiplier);
 }
 
 /* Consumes a decimal number from the front of *text. Returns false if there is none or it
  * overflows. */
-static bool take_count(struct base_slice *text, uint64_t *count)
+static bool consume_number(struct base_slice *text, uint64_t *count)
 {
     size_t n = 0;
     *count = 0;
@@ -144,7 +144,7 @@ static bool parse_units(struct base_slice text, struct sum *sum)
     while (text.len) {
         uint64_t count;
         size_t n = 0;
-        if (!take_count(&text, &count))
+        if (!consume_number(&text, &count))
             return false;
         while (n < text.len && !basei_is_digit(text.data[n]))
             n++;
@@ -156,7 +156,8 @@ static bool parse_units(struct base_slice text, struct sum *sum)
             return false;
         do
             next++;
-        while (next < BASE_COUNT(units) && units[next].each == units[next - 1].each); /* us, µs */
+        while (next < BASE_COUNT(units) &&
+               units[next].multiplier == units[next - 1].multiplier); /* us, µs */
         text.data += n;
         text.len -= n;
     }
@@ -188,7 +189,7 @@ static bool parse_iso(struct base_slice text, struct sum *sum)
             text.data++;
             text.len--;
         }
-        if (!take_count(&text, &count) || text.len == 0)
+        if (!consume_number(&text, &count) || text.len == 0)
             return false;
         size_t end = next > t ? BASE_COUNT(iso) : t;
         while (next < end && (uint8_t)letters[next] != (text.data[0] & 0xDF))
@@ -270,10 +271,10 @@ static int print(const struct base_duration *duration, struct base_buf *out)
     if (rc == BASE_OK && !left[0] && !left[1] && !left[2])
         rc = base_buf_printf(out, "0s");
     for (size_t i = 0; rc == BASE_OK && i < BASE_COUNT(units); i++) {
-        uint64_t *from = &left[units[i].what], count = *from / units[i].each;
-        if (units[i].what == IN_DAYS && units[i].each != 1)
+        uint64_t *from = &left[units[i].component], count = *from / units[i].multiplier;
+        if (units[i].component == IN_DAYS && units[i].multiplier != 1)
             continue; /* weeks are printed as days */
-        *from %= units[i].each;
+        *from %= units[i].multiplier;
         if (count)
             rc = base_buf_printf(out, "%llu%s", (unsigned long long)count, units[i].name);
     }
@@ -285,7 +286,7 @@ static int print(const struct base_duration *duration, struct base_buf *out)
 /* Type descriptor. */
 
 /* Returns why a serialized duration is invalid, or NULL if it is valid. */
-static const char *fault(struct base_slice value)
+static const char *invalid_reason(struct base_slice value)
 {
     struct base_duration duration;
     return base_duration_decode(value, &duration)
@@ -321,15 +322,15 @@ const struct basei_kind basei_kind_duration = {
     .traits = {.name = "duration",
                .class_name = "DurationType",
                .protocol_version = 5,
-               .empty = BASE_EMPTY_INNER,
+               .empty = BASE_EMPTY_JSON_ONLY,
                .sql = BASE_SQL_TEXT,
                .literals = BASE_LITERAL_DURATION |
                            BASE_LITERAL_INTEGER, /* an integer is rejected when it is parsed */
-               .masked = BASE_SLICE_LIT("\0\0\0"),
-               .unreadable = "Unable to convert '%.*s' to a duration"},
+               .default_mask = BASE_SLICE_LIT("\0\0\0"),
+               .parse_error_format = "Unable to convert '%.*s' to a duration"},
     .accepts = "a duration such as '1y2mo3d4h5m6s' or 'P1Y2M3DT4H5M6S'",
-    .fault = fault,
-    .wrong_size = "Expected at least 3 bytes for a duration",
+    .invalid_reason = invalid_reason,
+    .wrong_size_message = "Expected at least 3 bytes for a duration",
     .size_min = 3,
     .compare = base_slice_compare,
     .from_text = from_text,

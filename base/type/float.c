@@ -214,28 +214,30 @@ static int put_java_text(const char *printed, struct base_buf *out)
                                len > 1 ? first + 1 : "0", exponent);
     if (exponent < 0)
         return base_buf_printf(out, "0.%.*s%.*s", (int)-exponent - 1, "00", len, first);
-    int whole = (int)exponent + 1;
-    if (len <= whole)
-        return base_buf_printf(out, "%.*s%.*s.0", len, first, whole - len, "0000000");
-    return base_buf_printf(out, "%.*s.%.*s", whole, first, len - whole, first + whole);
+    int integer_part = (int)exponent + 1;
+    if (len <= integer_part)
+        return base_buf_printf(out, "%.*s%.*s.0", len, first, integer_part - len, "0000000");
+    return base_buf_printf(out, "%.*s.%.*s", integer_part, first, len - integer_part,
+                           first + integer_part);
 }
 
-/* Prints an integer that fits in 64 bits but has more bits than the type's significand (`kept`).
+/* Prints an integer that fits in 64 bits but has more bits than the type's significand (`significand_bits`).
  * Java before version 19 prints these from their exact decimal digits instead of the shortest
  * round-trip form, so 2^31 as a float is 2.14748365E9. Returns false for any other value. */
-static bool print_whole(double v, int kept, char *text)
+static bool print_large_integer(double v, int significand_bits, char *text)
 {
     uint64_t power = 1;
     int bits;
     (void)frexp(v, &bits);
-    if (bits <= kept || bits > 63)
+    if (bits <= significand_bits || bits > 63)
         return false;
-    int dropped = bits - kept > 2 ? (bits - kept - 2) * 30103 / 100000 : 0; /* log10(2) */
+    int dropped = bits - significand_bits > 2 ? (bits - significand_bits - 2) * 30103 / 100000
+                                              : 0; /* log10(2) */
     for (int i = 0; i < dropped; i++)
         power *= 10;
-    uint64_t whole = (uint64_t)fabs(v);
-    whole = whole / power + (dropped && whole % power >= power / 2);
-    snprintf(text, 32, "%s%" PRIu64 "e%d", v < 0 ? "-" : "", whole, dropped);
+    uint64_t integer_part = (uint64_t)fabs(v);
+    integer_part = integer_part / power + (dropped && integer_part % power >= power / 2);
+    snprintf(text, 32, "%s%" PRIu64 "e%d", v < 0 ? "-" : "", integer_part, dropped);
     return true;
 }
 
@@ -243,8 +245,8 @@ int base_double_java_text(double v, struct base_buf *out)
 {
     char text[32];
     if (!isfinite(v))
-        return base_buf_put(out, text, basei_special_print(v, text));
-    if (!print_whole(v, DBL_MANT_DIG, text))
+        return base_buf_put(out, text, basei_nonfinite_print(v, text));
+    if (!print_large_integer(v, DBL_MANT_DIG, text))
         basei_double_print(v, text);
     return put_java_text(text, out);
 }
@@ -253,8 +255,8 @@ int base_float_java_text(float v, struct base_buf *out)
 {
     char text[32];
     if (!isfinite(v))
-        return base_buf_put(out, text, basei_special_print((double)v, text));
-    if (!print_whole((double)v, FLT_MANT_DIG, text))
+        return base_buf_put(out, text, basei_nonfinite_print((double)v, text));
+    if (!print_large_integer((double)v, FLT_MANT_DIG, text))
         basei_float_print(v, text);
     return put_java_text(text, out);
 }
@@ -345,18 +347,18 @@ static int float_from_real(double v, struct base_buf *out)
     return isfinite(v) && !isfinite((float)v) ? BASE_E_INVALID : base_float_put((float)v, out);
 }
 
-static int double_place_real(double v, enum base_operand *operand, struct base_buf *out)
+static int double_convert_real_operand(double v, enum base_operand *operand, struct base_buf *out)
 {
     *operand = BASE_OPERAND_EXACT;
     return base_double_put(v, out);
 }
 
-static int float_place_real(double v, enum base_operand *operand, struct base_buf *out)
+static int float_convert_real_operand(double v, enum base_operand *operand, struct base_buf *out)
 {
     float f = (float)v;
     if ((double)f > v)
         f = nextafterf(f, -INFINITY);
-    *operand = (double)f == v ? BASE_OPERAND_EXACT : BASE_OPERAND_BELOW;
+    *operand = (double)f == v ? BASE_OPERAND_EXACT : BASE_OPERAND_ROUNDED_DOWN;
     return base_float_put(f, out);
 }
 
@@ -367,19 +369,21 @@ static double floor_to_double(int64_t v)
     return d >= 9223372036854775808.0 || (int64_t)d > v ? nextafter(d, -INFINITY) : d;
 }
 
-static int double_place_integer(int64_t v, enum base_operand *operand, struct base_buf *out)
+static int double_convert_integer_operand(int64_t v, enum base_operand *operand,
+                                          struct base_buf *out)
 {
     double d = floor_to_double(v);
-    *operand = (int64_t)d == v ? BASE_OPERAND_EXACT : BASE_OPERAND_BELOW;
+    *operand = (int64_t)d == v ? BASE_OPERAND_EXACT : BASE_OPERAND_ROUNDED_DOWN;
     return base_double_put(d, out);
 }
 
-static int float_place_integer(int64_t v, enum base_operand *operand, struct base_buf *out)
+static int float_convert_integer_operand(int64_t v, enum base_operand *operand,
+                                         struct base_buf *out)
 {
     double d = floor_to_double(v);
-    int rc = float_place_real(d, operand, out);
+    int rc = float_convert_real_operand(d, operand, out);
     if ((int64_t)d != v)
-        *operand = BASE_OPERAND_BELOW;
+        *operand = BASE_OPERAND_ROUNDED_DOWN;
     return rc;
 }
 
@@ -408,9 +412,9 @@ const struct basei_kind basei_kind_double = {
     .traits = {.name = "double",
                .class_name = "DoubleType",
                .size = 8,
-               .unreadable = "Unable to make double from '%.*s'",
+               .parse_error_format = "Unable to make double from '%.*s'",
                FLOATING_TRAITS},
-    .wrong_size = "Expected 8 or 0 byte value for a double",
+    .wrong_size_message = "Expected 8 or 0 byte value for a double",
     .compare = double_compare,
     .order_put = double_order_put,
     .order_get = double_order_get,
@@ -418,8 +422,8 @@ const struct basei_kind basei_kind_double = {
     .from_integer = double_from_integer,
     .from_real = base_double_put,
     .to_real = base_double_get,
-    .place_integer = double_place_integer,
-    .place_real = double_place_real,
+    .convert_integer_operand = double_convert_integer_operand,
+    .convert_real_operand = double_convert_real_operand,
     .sample = double_sample,
     FLOATING,
 };
@@ -428,9 +432,9 @@ const struct basei_kind basei_kind_float = {
     .traits = {.name = "float",
                .class_name = "FloatType",
                .size = 4,
-               .unreadable = "Unable to make float from '%.*s'",
+               .parse_error_format = "Unable to make float from '%.*s'",
                FLOATING_TRAITS},
-    .wrong_size = "Expected 4 or 0 byte value for a float",
+    .wrong_size_message = "Expected 4 or 0 byte value for a float",
     .compare = float_compare,
     .order_put = float_order_put,
     .order_get = float_order_get,
@@ -438,8 +442,8 @@ const struct basei_kind basei_kind_float = {
     .from_integer = float_from_integer,
     .from_real = float_from_real,
     .to_real = float_to_real,
-    .place_integer = float_place_integer,
-    .place_real = float_place_real,
+    .convert_integer_operand = float_convert_integer_operand,
+    .convert_real_operand = float_convert_real_operand,
     .sample = float_sample,
     FLOATING,
 };

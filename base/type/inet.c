@@ -4,13 +4,13 @@
 #include <arpa/inet.h>
 
 /* Returns why a serialized address is invalid, or NULL if it is valid. */
-static const char *fault(struct base_slice value)
+static const char *invalid_reason(struct base_slice value)
 {
     return value.len == 4 || value.len == 16 ? NULL : "neither 4 nor 16 bytes";
 }
 
 /* Sets Cassandra's error message for an invalid address and returns INVALID. */
-static int refuse(struct base_slice value, struct base_err *err)
+static int report_invalid(struct base_slice value, struct base_err *err)
 {
     char hex[2 * 64 + 1] = "";
     for (size_t i = 0; i < value.len && i < 64; i++) {
@@ -113,11 +113,11 @@ const struct basei_kind basei_kind_inet = {
                .class_name = "InetAddressType",
                .sql = BASE_SQL_TEXT,
                .literals = BASE_LITERAL_STRING,
-               .masked = BASE_SLICE_LIT("\0\0\0\0"),
-               .unreadable = "Unable to make inet address from '%.*s'"},
+               .default_mask = BASE_SLICE_LIT("\0\0\0\0"),
+               .parse_error_format = "Unable to make inet address from '%.*s'"},
     .accepts = "an IPv4 or IPv6 address such as '192.0.2.1' or '2001:db8::1'",
-    .fault = fault,
-    .refuse = refuse,
+    .invalid_reason = invalid_reason,
+    .report_invalid = report_invalid,
     .compare = base_slice_compare,
     .from_text = from_text,
     .from_cql = from_cql,

@@ -14,20 +14,21 @@ static int from_text(const struct basei_kind *kind, struct base_slice text, stru
 {
     struct basei_number number;
     int64_t v;
-    int side;
+    int overflow;
     bool exact;
     if (!basei_number_parse(text, &number))
         return BASE_E_INVALID;
-    basei_number_floor(&number, &v, &side, &exact);
-    return side || !exact ? BASE_E_INVALID : basei_whole_put(kind, v, out);
+    basei_number_floor(&number, &v, &overflow, &exact);
+    return overflow || !exact ? BASE_E_INVALID : basei_integer_put(kind, v, out);
 }
 
-int basei_whole_from_cql(const struct basei_kind *kind, struct base_slice text,
-                         struct base_buf *out)
+int basei_integer_from_cql(const struct basei_kind *kind, struct base_slice text,
+                           struct base_buf *out)
 {
     struct basei_number number;
-    return basei_number_parse(text, &number) && number.is_plain ? kind->from_text(kind, text, out)
-                                                                : BASE_E_INVALID;
+    return basei_number_parse(text, &number) && number.is_integer_literal
+               ? kind->from_text(kind, text, out)
+               : BASE_E_INVALID;
 }
 
 static int to_text(const struct basei_kind *kind, struct base_slice value, struct base_buf *out)
@@ -37,8 +38,8 @@ static int to_text(const struct basei_kind *kind, struct base_slice value, struc
 }
 
 #define INTEGER                                                                                    \
-    .flip = 0x80, .compare = basei_signed_compare, .from_text = from_text,                         \
-    .from_cql = basei_whole_from_cql, .to_text = to_text
+    .order_xor = 0x80, .compare = basei_signed_compare, .from_text = from_text,                    \
+    .from_cql = basei_integer_from_cql, .to_text = to_text
 #define INTEGER_TRAITS .number = true, .sql = BASE_SQL_INTEGER, .literals = BASE_LITERAL_INTEGER
 
 const struct basei_kind basei_kind_tinyint = {
@@ -46,14 +47,14 @@ const struct basei_kind basei_kind_tinyint = {
                .class_name = "ByteType",
                .protocol_version = 4,
                .size = 1,
-               .empty = BASE_EMPTY_INNER,
-               .unreadable = "Unable to make byte from '%.*s'",
+               .empty = BASE_EMPTY_JSON_ONLY,
+               .parse_error_format = "Unable to make byte from '%.*s'",
                INTEGER_TRAITS},
     .accepts = "an integer from -128 to 127",
     .min = INT8_MIN,
     .max = INT8_MAX,
     .stores_length = true,
-    .wrong_size = "Expected 1 byte for a tinyint",
+    .wrong_size_message = "Expected 1 byte for a tinyint",
     INTEGER,
 };
 
@@ -62,14 +63,14 @@ const struct basei_kind basei_kind_smallint = {
                .class_name = "ShortType",
                .protocol_version = 4,
                .size = 2,
-               .empty = BASE_EMPTY_INNER,
-               .unreadable = "Unable to make short from '%.*s'",
+               .empty = BASE_EMPTY_JSON_ONLY,
+               .parse_error_format = "Unable to make short from '%.*s'",
                INTEGER_TRAITS},
     .accepts = "an integer from -32768 to 32767",
     .min = INT16_MIN,
     .max = INT16_MAX,
     .stores_length = true,
-    .wrong_size = "Expected 2 bytes for a smallint",
+    .wrong_size_message = "Expected 2 bytes for a smallint",
     INTEGER,
 };
 
@@ -77,23 +78,24 @@ const struct basei_kind basei_kind_int = {
     .traits = {.name = "int",
                .class_name = "Int32Type",
                .size = 4,
-               .unreadable = "Unable to make int from '%.*s'",
+               .parse_error_format = "Unable to make int from '%.*s'",
                INTEGER_TRAITS},
     .accepts = "an integer from -2147483648 to 2147483647",
     .min = INT32_MIN,
     .max = INT32_MAX,
-    .wrong_size = "Expected 4 or 0 byte int",
+    .wrong_size_message = "Expected 4 or 0 byte int",
     INTEGER,
 };
 
 #define LONG                                                                                       \
     .accepts = "an integer from -9223372036854775808 to 9223372036854775807", .min = INT64_MIN,    \
-    .max = INT64_MAX, .wrong_size = "Expected 8 or 0 byte long", INTEGER
-#define LONG_TRAITS .size = 8, .unreadable = "Unable to make long from '%.*s'", INTEGER_TRAITS
+    .max = INT64_MAX, .wrong_size_message = "Expected 8 or 0 byte long", INTEGER
+#define LONG_TRAITS                                                                                \
+    .size = 8, .parse_error_format = "Unable to make long from '%.*s'", INTEGER_TRAITS
 
 const struct basei_kind basei_kind_bigint = {
     .traits = {.name = "bigint", .class_name = "LongType", LONG_TRAITS},
-    .reads = {[BASEI_SAME_LENGTH] = BASEI_SET(BASE_TYPE_TIMESTAMP)},
+    .can_read = {[BASEI_COMPATIBLE_ON_DISK] = BASEI_KIND_BIT(BASE_TYPE_TIMESTAMP)},
     LONG,
 };
 
@@ -163,13 +165,13 @@ const struct basei_kind basei_kind_boolean = {
     .accepts = "0, 1, 'true' or 'false'",
     .min = 0,
     .max = 1,
-    .wrong_size = "Expected 1 or 0 byte value",
+    .wrong_size_message = "Expected 1 or 0 byte value",
     .compare = boolean_compare,
     .order_put = boolean_order_put,
     .order_get = boolean_order_get,
     .from_text = boolean_from_text,
     .from_cql = boolean_from_cql,
-    .needs_text = true,
+    .parses_empty_text = true,
     .to_text = boolean_to_text,
     .sample_count = 2,
 };

@@ -50,7 +50,7 @@ static inline uint64_t mix2(uint64_t k)
 
 /* Combines up to 8 tail bytes in little-endian order. Each is sign-extended before it is shifted
  * and XORed in. */
-static inline uint64_t signed_bytes(const uint8_t *p, size_t n)
+static inline uint64_t load_signed_tail(const uint8_t *p, size_t n)
 {
     uint64_t k = 0;
     for (size_t i = 0; i < n; i++)
@@ -72,9 +72,9 @@ int64_t base_token(struct base_slice pk)
         h2 = (rotl(h2, 31) + h1) * 5 + 0x38495ab5;
     }
     if (left > 8)
-        h2 ^= mix2(signed_bytes(p + 8, left - 8));
+        h2 ^= mix2(load_signed_tail(p + 8, left - 8));
     if (left)
-        h1 ^= mix1(signed_bytes(p, left < 8 ? left : 8));
+        h1 ^= mix1(load_signed_tail(p, left < 8 ? left : 8));
     h1 ^= pk.len;
     h2 ^= pk.len;
     h1 += h2;
@@ -97,7 +97,7 @@ int64_t base_token_get(const uint8_t in[8])
     return (int64_t)(base_get_be64(in) ^ (1ULL << 63));
 }
 
-void base_token_part(unsigned part, unsigned parts, int64_t *after, int64_t *upto)
+void base_token_get_subrange(unsigned part, unsigned parts, int64_t *after, int64_t *upto)
 {
     const uint64_t width = UINT64_MAX / parts + 1;
     BASE_ASSERT(part < parts);
@@ -105,7 +105,7 @@ void base_token_part(unsigned part, unsigned parts, int64_t *after, int64_t *upt
     *upto = part + 1 < parts ? (int64_t)((uint64_t)INT64_MIN + (part + 1) * width) : INT64_MAX;
 }
 
-int base_key_check(size_t len, struct base_err *err)
+int base_key_check_length(size_t len, struct base_err *err)
 {
     if (BASE_LIKELY(len <= BASE_KEY_LEN_MAX))
         return BASE_OK;
@@ -122,12 +122,12 @@ int base_pk_compose(const struct base_slice *values, size_t n, struct base_buf *
         len += n > 1 ? values[i].len + 3 : values[i].len;
     if (len == 0)
         return base_err_set(err, BASE_E_INVALID, "Key may not be empty");
-    int rc = base_key_check(len, err);
+    int rc = base_key_check_length(len, err);
     if (rc != BASE_OK)
         return rc;
     rc = base_buf_reserve(out, len);
     if (rc != BASE_OK)
-        return base_err_set(err, rc, "partition key: %s", base_err_words(rc));
+        return base_err_set(err, rc, "partition key: %s", base_err_describe(rc));
     uint8_t *p = out->data + out->len;
     for (size_t i = 0; i < n; i++) {
         if (n > 1) {
@@ -221,7 +221,7 @@ int base_pkey_decode(struct base_slice pkey, struct base_buf *pk, struct base_er
     pk->len = start;
     if (rc == BASE_E_CORRUPT)
         return base_err_set(err, rc, "corrupt partition key (%zu bytes)", pkey.len);
-    return base_err_set(err, rc, "partition key: %s", base_err_words(rc));
+    return base_err_set(err, rc, "partition key: %s", base_err_describe(rc));
 }
 
 static void complement(struct base_buf *out, size_t from)
@@ -232,8 +232,8 @@ static void complement(struct base_buf *out, size_t from)
 
 /* Encodes a bigint, timestamp, int or string as a fast path around base_order_encode(). Returns
  * false without writing anything for other components or if out of memory. */
-static inline bool put_common(enum base_type_kind kind, bool descending, struct base_slice value,
-                              struct base_buf *out)
+static inline bool put_component_fast(enum base_type_kind kind, bool descending,
+                                      struct base_slice value, struct base_buf *out)
 {
     const uint64_t flip = descending ? UINT64_MAX : 0;
     switch (kind) {
@@ -270,19 +270,20 @@ static inline bool put_common(enum base_type_kind kind, bool descending, struct 
 int base_ckey_put(const struct base_type *type, bool descending, struct base_slice value,
                   struct base_buf *out, bool *exact, struct base_err *err)
 {
-    if (BASE_LIKELY(put_common(type->kind, descending, value, out)))
+    if (BASE_LIKELY(put_component_fast(type->kind, descending, value, out)))
         return BASE_OK;
     size_t start = out->len;
     if (value.len == 0 && basei_type_has_empty(type)) {
         int rc = base_buf_put_u8(out, descending ? BASE_KEY_NEXT_EMPTY_DESC : BASE_KEY_NEXT_EMPTY);
-        return rc == BASE_OK ? rc : base_err_set(err, rc, "clustering key: %s", base_err_words(rc));
+        return rc == BASE_OK ? rc
+                             : base_err_set(err, rc, "clustering key: %s", base_err_describe(rc));
     }
     int rc = base_buf_put_u8(out, BASE_KEY_NEXT);
     bool own_exact = true;
     if (rc == BASE_OK)
         rc = base_order_encode(type, value, out, &own_exact, err);
     else
-        base_err_set(err, rc, "clustering key: %s", base_err_words(rc));
+        base_err_set(err, rc, "clustering key: %s", base_err_describe(rc));
     if (rc != BASE_OK) {
         out->len = start;
         return rc == BASE_E_CORRUPT ? base_err_wrap(err, BASE_E_INVALID, "clustering value") : rc;
@@ -320,8 +321,7 @@ int base_ckey_put_bound(const struct base_type *type, bool descending, struct ba
 
 /* Decodes a string whose encoding is just its bytes and the terminator. Returns false if it
  * contains 00, or is text that is not ASCII. */
-static bool get_common_string(enum base_type_kind kind, struct base_reader *in,
-                              struct base_buf *out)
+static bool get_string_fast(enum base_type_kind kind, struct base_reader *in, struct base_buf *out)
 {
     const uint8_t *zero = memchr(in->p, 0, base_reader_left(in));
     if (!zero || zero == in->p || in->end - zero < 2 || zero[1] != 0x01)
@@ -334,10 +334,10 @@ static bool get_common_string(enum base_type_kind kind, struct base_reader *in,
     return true;
 }
 
-/* Decodes a component as the counterpart of put_common(). The reader must be just after the NEXT
+/* Decodes a component as the counterpart of put_component_fast(). The reader must be just after the NEXT
  * byte. */
-static inline bool get_common(enum base_type_kind kind, bool descending, struct base_reader *in,
-                              struct base_buf *out)
+static inline bool get_component_fast(enum base_type_kind kind, bool descending,
+                                      struct base_reader *in, struct base_buf *out)
 {
     const uint64_t flip = descending ? UINT64_MAX : 0;
     switch (kind) {
@@ -359,7 +359,7 @@ static inline bool get_common(enum base_type_kind kind, bool descending, struct 
     case BASE_TYPE_TEXT:
     case BASE_TYPE_ASCII:
     case BASE_TYPE_BLOB:
-        return !descending && get_common_string(kind, in, out);
+        return !descending && get_string_fast(kind, in, out);
     default:
         return false;
     }
@@ -375,7 +375,7 @@ int base_ckey_get(const struct base_type *type, bool descending, struct base_rea
         return base_err_set(err, BASE_E_CORRUPT, "corrupt clustering key: missing position byte");
     switch (byte) {
     case BASE_KEY_NEXT:
-        if (get_common(type->kind, descending, in, out))
+        if (get_component_fast(type->kind, descending, in, out))
             return BASE_OK;
         return base_order_decode(type, in, descending, out, err);
     case BASE_KEY_NEXT_EMPTY:

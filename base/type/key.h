@@ -43,7 +43,7 @@ enum base_key_byte {
 
 /* Returns LIMIT if `len`, the total length of a key's components, exceeds BASE_KEY_LEN_MAX. This is
  * checked once, when a client's values become a key; stored keys are not checked again. */
-BASE_MUST int base_key_check(size_t len, struct base_err *err);
+BASE_MUST int base_key_check_length(size_t len, struct base_err *err);
 
 /* Returns Cassandra's Murmur3 token for a serialized partition key. Throughout this file, `pk` is
  * such a serialized key, and `pkey` is the encoded key with its token. */
@@ -52,7 +52,7 @@ int64_t base_token(struct base_slice pk);
 void base_token_put(uint8_t out[8], int64_t token);
 int64_t base_token_get(const uint8_t in[8]);
 /* Splits the ring into `parts` equal ranges and returns range number `part` as (*after, *upto]. */
-void base_token_part(unsigned part, unsigned parts, int64_t *after, int64_t *upto);
+void base_token_get_subrange(unsigned part, unsigned parts, int64_t *after, int64_t *upto);
 
 /* Appends the serialized partition key for `n` values: the value itself if `n` is 1, otherwise a
  * composite. Returns LIMIT if it exceeds BASE_KEY_LEN_MAX, and INVALID for an empty single-column

@@ -12,39 +12,39 @@
 #include "base/type/type.h"
 
 /* The descriptor of a kind of type. Callbacks receive non-empty values of the right size, which are
- * valid except in calls of `fault`. A callback that appends leaves `out` unchanged when it returns
+ * valid except in calls of `invalid_reason`. A callback that appends leaves `out` unchanged when it returns
  * INVALID, and need not produce a message. An omitted (zero) member selects the default
  * behaviour. */
 struct basei_kind {
     struct base_type_traits traits; /* must be first: base_type_traits points to it */
-    /* The accepted input, in words. It ends the error message of basei_refuse(). */
+    /* The accepted input, in words. It ends the error message of basei_report_conversion_error(). */
     const char *accepts;
 
-    /* The kinds whose values can be read as this kind, as BASEI_SET() masks indexed by enum
-     * basei_relation. */
-    uint32_t reads[4];
+    /* The kinds whose values can be read as this kind, as BASEI_KIND_BIT() masks indexed by enum
+     * basei_compatibility. */
+    uint32_t can_read[4];
     /* The size is fixed, but Cassandra's type does not declare it, so each value in a vector or a
      * file is stored with its length. */
     bool stores_length;
 
     /* Returns why a value is invalid, for an error message, or NULL if it is valid. Without this
      * callback every value is valid. */
-    const char *(*fault)(struct base_slice value);
-    /* Cassandra's error messages. `wrong_size` is for a value of the wrong size, or shorter than
-     * `size_min` if the size varies. `refuse` reports a value that `fault` rejects, and returns
+    const char *(*invalid_reason)(struct base_slice value);
+    /* Cassandra's error messages. `wrong_size_message` is for a value of the wrong size, or shorter than
+     * `size_min` if the size varies. `report_invalid` reports a value that `invalid_reason` rejects, and returns
      * INVALID. Without them, Ringlet's own messages are used. */
-    const char *wrong_size;
+    const char *wrong_size_message;
     size_t size_min;
-    int (*refuse)(struct base_slice value, struct base_err *err);
+    int (*report_invalid)(struct base_slice value, struct base_err *err);
     /* Compares two values in Cassandra's order, with a result like that of memcmp. */
     int (*compare)(struct base_slice a, struct base_slice b);
 
     /* The order-preserving encoding (order.c) of a fixed-size kind, which has the size of the
-     * value. By default it is the value with `flip` XORed into the first byte; 0x80 makes signed
+     * value. By default it is the value with `order_xor` XORed into the first byte; 0x80 makes signed
      * integers sort as bytes. *exact is true on entry to `order_put`, which clears it if decoding
      * would not reproduce the value's bytes. `order_get` returns false for bytes that `order_put`
      * never writes. */
-    uint8_t flip;
+    uint8_t order_xor;
     void (*order_put)(const uint8_t *value, uint8_t *out, bool *exact);
     bool (*order_get)(const uint8_t *in, uint8_t *value);
     /* The encoding of a variable-size kind, by default its escaped bytes. The callbacks return
@@ -59,7 +59,7 @@ struct basei_kind {
     int (*from_text)(const struct basei_kind *kind, struct base_slice text, struct base_buf *out);
     int (*from_cql)(const struct basei_kind *kind, struct base_slice text, struct base_buf *out);
     /* In CQL, empty text is passed to the parser instead of denoting the empty value. */
-    bool needs_text;
+    bool parses_empty_text;
     int (*to_text)(const struct basei_kind *kind, struct base_slice value, struct base_buf *out);
     int (*to_json)(struct base_slice value, struct base_buf *out);
 
@@ -69,13 +69,14 @@ struct basei_kind {
      * value of the kind: they append the greatest value that does not exceed it, and set *operand
      * to how the two relate (see base_operand_from_sql()). */
     int64_t min, max;
-    bool takes_blob; /* accepts a BLOB that holds a valid serialized value */
+    bool accepts_blob; /* accepts a BLOB that holds a valid serialized value */
     int (*from_integer)(int64_t v, struct base_buf *out);
     int (*from_real)(double v, struct base_buf *out);
     double (*to_real)(struct base_slice value);
-    int (*place_integer)(int64_t v, enum base_operand *operand, struct base_buf *out);
-    int (*place_real)(double v, enum base_operand *operand, struct base_buf *out);
-    int (*place_text)(struct base_slice text, enum base_operand *operand, struct base_buf *out);
+    int (*convert_integer_operand)(int64_t v, enum base_operand *operand, struct base_buf *out);
+    int (*convert_real_operand)(double v, enum base_operand *operand, struct base_buf *out);
+    int (*convert_text_operand)(struct base_slice text, enum base_operand *operand,
+                                struct base_buf *out);
 
     /* Parameters of base_scalar_sample(). Without a callback the sample is sample_first + a %
      * sample_count, or the low bytes of `a` if `sample_count` is 0. */
@@ -95,13 +96,13 @@ static inline const struct basei_kind *basei_kind_of(const struct base_type *typ
 
 /* Levels of compatibility for reading the values of one type as another (Cassandra's
  * isCompatibleWith and related methods). Each level permits more than the previous one. */
-enum basei_relation {
-    BASEI_SAME_ORDER,  /* order is preserved, as set elements and map keys require */
-    BASEI_SAME_LENGTH, /* a reader of a file can still find the end of each value */
-    BASEI_SAME_VALUES, /* sufficient for the result of an expression */
-    BASEI_SAME_FIELD,  /* sufficient for a tuple field of a dropped column */
+enum basei_compatibility {
+    BASEI_COMPATIBLE_ORDER,    /* order is preserved, as set elements and map keys require */
+    BASEI_COMPATIBLE_ON_DISK,  /* a reader of a file can still find the end of each value */
+    BASEI_COMPATIBLE_VALUES,   /* sufficient for the result of an expression */
+    BASEI_COMPATIBLE_AS_FIELD, /* sufficient for a tuple field of a dropped column */
 };
-#define BASEI_SET(kind) (1u << (kind))
+#define BASEI_KIND_BIT(kind) (1u << (kind))
 
 /* Copies a fixed-size value. The common sizes need no function call. */
 static inline void basei_copy(uint8_t *to, const uint8_t *from, size_t size)
@@ -140,10 +141,10 @@ static inline bool basei_type_has_empty(const struct base_type *type)
     return base_type_traits[type->kind]->empty != BASE_EMPTY_INVALID;
 }
 /* Writes the type's name to `text` for an error message, truncated to fit. Returns `text`. */
-const char *basei_type_text(const struct base_type *type, char *text, size_t size);
+const char *basei_format_type(const struct base_type *type, char *text, size_t size);
 /* Writes user-supplied bytes to `text` in printable form for an error message, truncated with "…"
  * after about 60 characters. Returns `text`. */
-const char *basei_bytes_text(struct base_slice bytes, char *text, size_t size);
+const char *basei_format_bytes(struct base_slice bytes, char *text, size_t size);
 
 /* Appends a CQL identifier, quoted if necessary. */
 BASE_MUST int basei_put_identifier(struct base_buf *out, struct base_slice name);
@@ -196,16 +197,17 @@ BASE_MUST int basei_unescape(struct base_reader *in, bool inverted, struct base_
 /* A parsed numeric literal: [+-] digits [. digits] [e [+-] digits]. */
 struct basei_number {
     bool negative;
-    struct base_slice whole, fraction; /* digits; at most one of the two is empty */
-    int64_t exponent;                  /* clamped to ±2^40 */
-    bool is_plain;                     /* the literal has no decimal point and no exponent */
+    struct base_slice integer_part, fraction; /* digits; at most one of the two is empty */
+    int64_t exponent;                         /* clamped to ±2^40 */
+    bool is_integer_literal;                  /* the literal has no decimal point and no exponent */
 };
 /* Splits a numeric literal into its parts, which borrow from `text`. Returns false if it is
  * malformed. */
 bool basei_number_parse(struct base_slice text, struct basei_number *number);
 /* Sets *out to the floor of `number` if that fits in an int64. Sets *side to -1 if it is below that
  * range, 1 if it is above and 0 otherwise, and *exact to whether the number is an integer. */
-void basei_number_floor(const struct basei_number *number, int64_t *out, int *side, bool *exact);
+void basei_number_floor(const struct basei_number *number, int64_t *out, int *overflow,
+                        bool *exact);
 
 struct base_slice basei_varint_minimal(struct base_slice value); /* strips redundant sign bytes */
 int basei_varint_compare(struct base_slice a, struct base_slice b);
@@ -232,8 +234,8 @@ bool basei_uvint_get(struct base_reader *r, uint64_t *value);
 
 /* Appends the integer `v` as a value of `kind`, which must define `min` and `max`. Returns INVALID
  * if it is out of range. This is inline because most written values are integers. */
-BASE_MUST static inline int basei_whole_put(const struct basei_kind *kind, int64_t v,
-                                            struct base_buf *out)
+BASE_MUST static inline int basei_integer_put(const struct basei_kind *kind, int64_t v,
+                                              struct base_buf *out)
 {
     const size_t size = kind->traits.size;
     uint8_t bytes[8];
@@ -248,18 +250,18 @@ BASE_MUST static inline int basei_whole_put(const struct basei_kind *kind, int64
     return BASE_OK;
 }
 /* Implements `from_cql` for kinds that accept only digits with an optional sign. */
-BASE_MUST int basei_whole_from_cql(const struct basei_kind *kind, struct base_slice text,
-                                   struct base_buf *out);
+BASE_MUST int basei_integer_from_cql(const struct basei_kind *kind, struct base_slice text,
+                                     struct base_buf *out);
 /* Implements `compare` for fixed-size two's complement integers. */
 int basei_signed_compare(struct base_slice a, struct base_slice b);
 /* Handles a comparison operand that is not finite: sets *operand to its position relative to all
  * finite values and returns true. Returns false if `v` is finite. */
-bool basei_place_infinite(double v, enum base_operand *operand);
+bool basei_convert_nonfinite_operand(double v, enum base_operand *operand);
 
 /* Text conversion of scalars (value_text.c). */
 
 /* Parses text in any form that SQL accepts and appends the serialized value. Returns INVALID
- * without a message, which basei_refuse() can supply. */
+ * without a message, which basei_report_conversion_error() can supply. */
 BASE_MUST int basei_scalar_from_text(const struct base_type *type, struct base_slice text,
                                      struct base_buf *out);
 /* Appends the text form of a scalar. Validates the value and returns CORRUPT if it is invalid. */
@@ -267,8 +269,8 @@ BASE_MUST int basei_scalar_to_text(const struct base_type *type, struct base_sli
                                    struct base_buf *out);
 /* Sets an error such as "cannot convert TEXT 'abc' to int: expected an integer from -2147483648 to
  * 2147483647" and returns INVALID. */
-int basei_refuse(const struct base_type *type, const struct base_sql_value *in,
-                 struct base_err *err);
+int basei_report_conversion_error(const struct base_type *type, const struct base_sql_value *in,
+                                  struct base_err *err);
 
 /* Styles of JSON output. */
 enum basei_json_style {

@@ -15,7 +15,7 @@
 /* Literals. */
 
 /* Returns the digits at offset *at, which may be none, and advances *at past them. */
-static struct base_slice take_digits(struct base_slice text, size_t *at)
+static struct base_slice consume_digits(struct base_slice text, size_t *at)
 {
     size_t start = *at;
     while (*at < text.len && basei_is_digit(text.data[*at]))
@@ -29,19 +29,19 @@ bool basei_number_parse(struct base_slice text, struct basei_number *number)
     *number = (struct basei_number){0};
     if (text.len && (text.data[0] == '-' || text.data[0] == '+'))
         number->negative = text.data[at++] == '-';
-    number->whole = take_digits(text, &at);
-    number->is_plain = at == text.len;
+    number->integer_part = consume_digits(text, &at);
+    number->is_integer_literal = at == text.len;
     if (at < text.len && text.data[at] == '.') {
         at++;
-        number->fraction = take_digits(text, &at);
+        number->fraction = consume_digits(text, &at);
     }
-    if (number->whole.len + number->fraction.len == 0)
+    if (number->integer_part.len + number->fraction.len == 0)
         return false;
     if (at < text.len && (text.data[at] | 0x20) == 'e') {
         bool negative = ++at < text.len && text.data[at] == '-';
         if (at < text.len && (text.data[at] == '-' || text.data[at] == '+'))
             at++;
-        struct base_slice digits = take_digits(text, &at);
+        struct base_slice digits = consume_digits(text, &at);
         if (digits.len == 0)
             return false;
         for (size_t i = 0; i < digits.len && number->exponent < EXPONENT_MAX; i++)
@@ -57,13 +57,14 @@ bool basei_number_parse(struct base_slice text, struct basei_number *number)
 /* Returns digit `i` of the integer and fractional digits concatenated. */
 static uint8_t digit_at(const struct basei_number *n, size_t i)
 {
-    return (uint8_t)((i < n->whole.len ? n->whole.data[i] : n->fraction.data[i - n->whole.len]) -
+    return (uint8_t)((i < n->integer_part.len ? n->integer_part.data[i]
+                                              : n->fraction.data[i - n->integer_part.len]) -
                      '0');
 }
 
 static size_t digit_count(const struct basei_number *n)
 {
-    return n->whole.len + n->fraction.len;
+    return n->integer_part.len + n->fraction.len;
 }
 
 static size_t leading_zeros(const struct basei_number *n)
@@ -83,34 +84,36 @@ static bool rest_is_zero(const struct basei_number *n, size_t i)
     return true;
 }
 
-/* `side` is the side of the int64 range on which the floor lies: -1 below, 0 within, 1 above. *out
+/* `overflow` is the side of the int64 range on which the floor lies: -1 below, 0 within, 1 above. *out
  * and *exact are meaningful only if it is 0. */
-void basei_number_floor(const struct basei_number *n, int64_t *out, int *side, bool *exact)
+void basei_number_floor(const struct basei_number *n, int64_t *out, int *overflow, bool *exact)
 {
     size_t first = leading_zeros(n), count = digit_count(n);
-    int64_t whole_digits = (int64_t)n->whole.len + n->exponent; /* digits before the point */
+    int64_t integer_digit_count =
+        (int64_t)n->integer_part.len + n->exponent; /* digits before the point */
     *out = 0;
-    *side = 0;
+    *overflow = 0;
     *exact = true;
     if (first == count)
         return;
-    if (whole_digits - (int64_t)first > 19) {
-        *side = n->negative ? -1 : 1;
+    if (integer_digit_count - (int64_t)first > 19) {
+        *overflow = n->negative ? -1 : 1;
         return;
     }
     uint64_t v = 0;
-    bool over = false;
-    for (int64_t i = (int64_t)first; i < whole_digits; i++) {
+    bool overflowed = false;
+    for (int64_t i = (int64_t)first; i < integer_digit_count; i++) {
         uint64_t digit = (size_t)i < count ? digit_at(n, (size_t)i) : 0;
-        over |= __builtin_mul_overflow(v, 10u, &v);
-        over |= __builtin_add_overflow(v, digit, &v);
+        overflowed |= __builtin_mul_overflow(v, 10u, &v);
+        overflowed |= __builtin_add_overflow(v, digit, &v);
     }
-    *exact = rest_is_zero(n, whole_digits > (int64_t)first ? (size_t)whole_digits : first);
+    *exact =
+        rest_is_zero(n, integer_digit_count > (int64_t)first ? (size_t)integer_digit_count : first);
     uint64_t limit = n->negative ? 1ULL << 63 : INT64_MAX;
     if (n->negative && !*exact)
-        over |= ++v == 0;
-    if (over || v > limit)
-        *side = n->negative ? -1 : 1;
+        overflowed |= ++v == 0;
+    if (overflowed || v > limit)
+        *overflow = n->negative ? -1 : 1;
     else
         *out = n->negative ? (int64_t)(0 - v) : (int64_t)v;
 }
@@ -207,16 +210,16 @@ static int put_digits(struct base_buf *out, const struct basei_number *n, size_t
 int basei_varint_put_number(struct base_buf *out, const struct basei_number *number, bool *exact)
 {
     int64_t small;
-    int side;
-    basei_number_floor(number, &small, &side, exact);
-    if (side == 0)
+    int overflow;
+    basei_number_floor(number, &small, &overflow, exact);
+    if (overflow == 0)
         return base_varint_from_i64(small, out);
-    int64_t whole_digits = (int64_t)number->whole.len + number->exponent;
-    if (whole_digits > BASEI_DIGITS_MAX || digit_count(number) > BASEI_DIGITS_MAX)
+    int64_t integer_digit_count = (int64_t)number->integer_part.len + number->exponent;
+    if (integer_digit_count > BASEI_DIGITS_MAX || digit_count(number) > BASEI_DIGITS_MAX)
         return BASE_E_LIMIT;
-    BASE_ASSERT(whole_digits > 0);
-    *exact = rest_is_zero(number, (size_t)whole_digits);
-    return put_digits(out, number, (size_t)whole_digits, number->negative && !*exact);
+    BASE_ASSERT(integer_digit_count > 0);
+    *exact = rest_is_zero(number, (size_t)integer_digit_count);
+    return put_digits(out, number, (size_t)integer_digit_count, number->negative && !*exact);
 }
 
 int basei_varint_print(struct base_slice value, struct base_buf *out)
@@ -306,7 +309,7 @@ static int order_decode(struct base_reader *in, bool inverted, struct base_buf *
 /* Type descriptor. */
 
 /* Returns why a serialized varint is invalid, or NULL if it is valid. */
-static const char *fault(struct base_slice value)
+static const char *invalid_reason(struct base_slice value)
 {
     return value.len > BASEI_VARINT_LEN_MAX ? BASEI_VARINT_TOO_LONG : NULL;
 }
@@ -339,40 +342,41 @@ static int to_text(const struct basei_kind *kind, struct base_slice value, struc
 
 static int from_real(double v, struct base_buf *out)
 {
-    char whole[400];
+    char integer_part[400];
     if (!isfinite(v) || v != floor(v))
         return BASE_E_INVALID;
-    int len = snprintf(whole, sizeof whole, "%.0f", v);
-    return from_text(NULL, base_slice(whole, (size_t)len), out);
+    int len = snprintf(integer_part, sizeof integer_part, "%.0f", v);
+    return from_text(NULL, base_slice(integer_part, (size_t)len), out);
 }
 
 /* Negative infinity is below all values of a column's type. Positive infinity and NaN count as
  * above all of them. */
-bool basei_place_infinite(double v, enum base_operand *operand)
+bool basei_convert_nonfinite_operand(double v, enum base_operand *operand)
 {
     if (isfinite(v))
         return false;
-    *operand = v < 0 ? BASE_OPERAND_LOW : BASE_OPERAND_HIGH;
+    *operand = v < 0 ? BASE_OPERAND_BELOW_ALL : BASE_OPERAND_ABOVE_ALL;
     return true;
 }
 
 /* Converts the REAL operand of a SQL comparison and, if it is finite, appends its floor to `out`.
- * If *operand is BASE_OPERAND_BELOW, the caller must adjust the operator: 7.5 yields 7, and `c <
+ * If *operand is BASE_OPERAND_ROUNDED_DOWN, the caller must adjust the operator: 7.5 yields 7, and `c <
  * 7.5` becomes `c <= 7`. */
-static int place_real(double v, enum base_operand *operand, struct base_buf *out)
+static int convert_real_operand(double v, enum base_operand *operand, struct base_buf *out)
 {
-    if (basei_place_infinite(v, operand))
+    if (basei_convert_nonfinite_operand(v, operand))
         return BASE_OK;
-    *operand = v == floor(v) ? BASE_OPERAND_EXACT : BASE_OPERAND_BELOW;
+    *operand = v == floor(v) ? BASE_OPERAND_EXACT : BASE_OPERAND_ROUNDED_DOWN;
     return from_real(floor(v), out);
 }
 
-/* Like place_real(), for a number given as text. Returns INVALID if the text is not a number. */
-static int place_text(struct base_slice text, enum base_operand *operand, struct base_buf *out)
+/* Like convert_real_operand(), for a number given as text. Returns INVALID if the text is not a number. */
+static int convert_text_operand(struct base_slice text, enum base_operand *operand,
+                                struct base_buf *out)
 {
     bool exact = false;
     int rc = put_parsed(basei_trim(text), &exact, out);
-    *operand = exact ? BASE_OPERAND_EXACT : BASE_OPERAND_BELOW;
+    *operand = exact ? BASE_OPERAND_EXACT : BASE_OPERAND_ROUNDED_DOWN;
     return rc;
 }
 
@@ -391,22 +395,23 @@ const struct basei_kind basei_kind_varint = {
                .inexact = true,
                .sql = BASE_SQL_TEXT,
                .literals = BASE_LITERAL_INTEGER,
-               .masked = BASE_SLICE_LIT("\0"),
-               .unreadable = "unable to make int from '%.*s'"},
+               .default_mask = BASE_SLICE_LIT("\0"),
+               .parse_error_format = "unable to make int from '%.*s'"},
     .accepts = "an integer",
-    .reads = {[BASEI_SAME_VALUES] = BASEI_SET(BASE_TYPE_INT) | BASEI_SET(BASE_TYPE_BIGINT) |
-                                    BASEI_SET(BASE_TYPE_TIMESTAMP)},
-    .fault = fault,
+    .can_read = {[BASEI_COMPATIBLE_VALUES] = BASEI_KIND_BIT(BASE_TYPE_INT) |
+                                             BASEI_KIND_BIT(BASE_TYPE_BIGINT) |
+                                             BASEI_KIND_BIT(BASE_TYPE_TIMESTAMP)},
+    .invalid_reason = invalid_reason,
     .compare = basei_varint_compare,
     .order_encode = order_encode,
     .order_decode = order_decode,
     .from_text = from_text,
-    .from_cql = basei_whole_from_cql,
-    .needs_text = true,
+    .from_cql = basei_integer_from_cql,
+    .parses_empty_text = true,
     .to_text = to_text,
     .from_integer = base_varint_from_i64,
     .from_real = from_real,
-    .place_real = place_real,
-    .place_text = place_text,
+    .convert_real_operand = convert_real_operand,
+    .convert_text_operand = convert_text_operand,
     .sample = sample,
 };

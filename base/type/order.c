@@ -18,7 +18,7 @@ static int report_corrupt(const struct base_type *type, struct base_err *err)
 {
     char text[200];
     return base_err_set(err, BASE_E_CORRUPT, "corrupt value of type %s",
-                        basei_type_text(type, text, sizeof text));
+                        basei_format_type(type, text, sizeof text));
 }
 
 /* Sets the error message for `rc` unless it is BASE_OK, and returns `rc`. */
@@ -29,7 +29,7 @@ static int report_error(const struct base_type *type, int rc, struct base_err *e
     if (rc == BASE_E_CORRUPT)
         return report_corrupt(type, err);
     return base_err_set(err, rc, "%s value: %s", base_type_traits[type->kind]->name,
-                        base_err_words(rc));
+                        base_err_describe(rc));
 }
 
 /* Scalars. */
@@ -60,7 +60,7 @@ static int scalar_put(const struct base_type *type, struct base_slice value, str
         kind->order_put(value.data, p, exact);
     } else {
         basei_copy(p, value.data, size);
-        p[0] ^= kind->flip;
+        p[0] ^= kind->order_xor;
     }
     out->len += size;
     return BASE_OK;
@@ -99,8 +99,8 @@ static int scalar_get(const struct base_type *type, struct base_reader *in, bool
             return BASE_E_CORRUPT;
     } else {
         basei_copy(p, bytes.data, size);
-        p[0] ^= kind->flip;
-        if (kind->fault && kind->fault(base_slice(p, size)))
+        p[0] ^= kind->order_xor;
+        if (kind->invalid_reason && kind->invalid_reason(base_slice(p, size)))
             return BASE_E_CORRUPT;
     }
     out->len += size;
@@ -186,7 +186,9 @@ static int elements_get(const struct base_type *type, struct base_reader *in, bo
 {
     const bool is_tuple = base_type_has_fields(type);
     const bool is_vector = type->kind == BASE_TYPE_VECTOR, is_map = type->kind == BASE_TYPE_MAP;
-    uint32_t i = 0, most = is_tuple ? type->param_count : is_vector ? type->dimension : UINT32_MAX;
+    uint32_t i = 0, count_max = is_tuple    ? type->param_count
+                                : is_vector ? type->dimension
+                                            : UINT32_MAX;
     size_t count_at = out->len;
     uint8_t mark;
     int rc = is_tuple || is_vector ? BASE_OK : base_buf_put(out, "\0\0\0\0", 4);
@@ -198,7 +200,8 @@ static int elements_get(const struct base_type *type, struct base_reader *in, bo
         mark = inverted ? (uint8_t)~mark : mark;
         if (mark == MARK_END)
             break;
-        if (i >= most || mark > MARK_VALUE || mark < MARK_NULL || (mark == MARK_NULL && !is_tuple))
+        if (i >= count_max || mark > MARK_VALUE || mark < MARK_NULL ||
+            (mark == MARK_NULL && !is_tuple))
             return report_corrupt(type, err);
         if (mark == MARK_NULL)
             rc = report_error(type, base_buf_put(out, "\xff\xff\xff\xff", 4), err);
@@ -207,9 +210,9 @@ static int elements_get(const struct base_type *type, struct base_reader *in, bo
         if (rc != BASE_OK)
             return rc;
     }
-    if ((is_vector && i != most) || (is_map && i % 2))
+    if ((is_vector && i != count_max) || (is_map && i % 2))
         return report_corrupt(type, err);
-    for (; is_tuple && i < most; i++) {
+    for (; is_tuple && i < count_max; i++) {
         rc = base_buf_put(out, "\xff\xff\xff\xff", 4);
         if (rc != BASE_OK)
             return report_error(type, rc, err);

@@ -118,42 +118,42 @@ int basei_unescape(struct base_reader *in, bool inverted, struct base_buf *out)
     return rc;
 }
 
-const char *basei_bytes_text(struct base_slice bytes, char *text, size_t size)
+const char *basei_format_bytes(struct base_slice bytes, char *text, size_t size)
 {
     enum { SHOWN_MAX = 60 };
     BASE_ASSERT(size > 8);
     size_t n = bytes.len < SHOWN_MAX ? bytes.len : SHOWN_MAX;
-    bool whole = n == bytes.len;
-    while (!whole && n && (bytes.data[n] & 0xC0) == 0x80)
+    bool is_complete = n == bytes.len;
+    while (!is_complete && n && (bytes.data[n] & 0xC0) == 0x80)
         n--; /* do not cut inside a UTF-8 character */
     if (n > size - 4) {
         n = size - 4;
-        whole = false;
+        is_complete = false;
     }
     const bool utf8 = base_utf8_valid(base_slice(bytes.data, n));
     for (size_t i = 0; i < n; i++) {
         uint8_t c = bytes.data[i];
         text[i] = c < 0x20 || c == 0x7F || (c >= 0x80 && !utf8) ? '?' : (char)c;
     }
-    snprintf(text + n, size - n, "%s", whole ? "" : "…");
+    snprintf(text + n, size - n, "%s", is_complete ? "" : "…");
     return text;
 }
 
 /* Type descriptors (struct basei_kind in base/type/kind.h) and their callbacks. */
 
 /* These two return why a value is invalid, or NULL if it is valid. */
-static const char *ascii_fault(struct base_slice value)
+static const char *ascii_invalid_reason(struct base_slice value)
 {
     return base_ascii_valid(value) ? NULL : "value contains a byte above 127";
 }
 
-static const char *text_fault(struct base_slice value)
+static const char *text_invalid_reason(struct base_slice value)
 {
     return basei_text_valid(value) ? NULL : "invalid UTF-8";
 }
 
 /* These two set Cassandra's error message for an invalid value and return INVALID. */
-static int ascii_refuse(struct base_slice value, struct base_err *err)
+static int ascii_report_invalid(struct base_slice value, struct base_err *err)
 {
     size_t i = 0;
     while (i < value.len && value.data[i] < 0x80)
@@ -162,7 +162,7 @@ static int ascii_refuse(struct base_slice value, struct base_err *err)
                         i < value.len ? (int8_t)value.data[i] : 0);
 }
 
-static int text_refuse(struct base_slice value, struct base_err *err)
+static int text_report_invalid(struct base_slice value, struct base_err *err)
 {
     (void)value;
     return base_err_set(err, BASE_E_INVALID, "String didn't validate.");
@@ -171,8 +171,8 @@ static int text_refuse(struct base_slice value, struct base_err *err)
 static int text_from_text(const struct basei_kind *kind, struct base_slice text,
                           struct base_buf *out)
 {
-    return base_ascii_valid(text) || !kind->fault(text) ? base_buf_put_slice(out, text)
-                                                        : BASE_E_INVALID;
+    return base_ascii_valid(text) || !kind->invalid_reason(text) ? base_buf_put_slice(out, text)
+                                                                 : BASE_E_INVALID;
 }
 
 static int text_to_text(const struct basei_kind *kind, struct base_slice value,
@@ -204,7 +204,7 @@ static int blob_sample(uint64_t a, uint64_t b, struct base_buf *out)
 
 #define TEXT_TRAITS                                                                                \
     .empty = BASE_EMPTY_STRING, .textual = true, .sql = BASE_SQL_TEXT,                             \
-    .literals = BASE_LITERAL_STRING, .masked = BASE_SLICE_LIT("****")
+    .literals = BASE_LITERAL_STRING, .default_mask = BASE_SLICE_LIT("****")
 #define TEXT                                                                                       \
     .compare = base_slice_compare, .from_text = text_from_text, .to_text = text_to_text,           \
     .sample = text_sample
@@ -212,34 +212,35 @@ static int blob_sample(uint64_t a, uint64_t b, struct base_buf *out)
 const struct basei_kind basei_kind_ascii = {
     .traits = {.name = "ascii",
                .class_name = "AsciiType",
-               .unreadable = "Invalid ASCII character in string literal: '%.*s'",
+               .parse_error_format = "Invalid ASCII character in string literal: '%.*s'",
                TEXT_TRAITS},
     .accepts = "TEXT of 7-bit characters",
-    .fault = ascii_fault,
-    .refuse = ascii_refuse,
+    .invalid_reason = ascii_invalid_reason,
+    .report_invalid = ascii_report_invalid,
     TEXT,
 };
 
 const struct basei_kind basei_kind_text = {
     .traits = {.name = "text", .class_name = "UTF8Type", TEXT_TRAITS},
     .accepts = "TEXT in UTF-8",
-    .reads = {[BASEI_SAME_ORDER] = BASEI_SET(BASE_TYPE_ASCII)},
-    .fault = text_fault,
-    .refuse = text_refuse,
+    .can_read = {[BASEI_COMPATIBLE_ORDER] = BASEI_KIND_BIT(BASE_TYPE_ASCII)},
+    .invalid_reason = text_invalid_reason,
+    .report_invalid = text_report_invalid,
     TEXT,
 };
 
 #define BLOB_TRAITS                                                                                \
     .empty = BASE_EMPTY_STRING, .sql = BASE_SQL_BLOB, .literals = BASE_LITERAL_BLOB,               \
-    .masked = BASE_SLICE_LIT(""), .unreadable = "cannot parse '%.*s' as hex bytes"
+    .default_mask = BASE_SLICE_LIT(""), .parse_error_format = "cannot parse '%.*s' as hex bytes"
 #define BLOB                                                                                       \
     .accepts = "a BLOB, or TEXT of hexadecimal digits after 0x", .compare = base_slice_compare,    \
-    .from_text = blob_from_text, .needs_text = true, .to_text = blob_to_text, .takes_blob = true,  \
-    .sample = blob_sample
+    .from_text = blob_from_text, .parses_empty_text = true, .to_text = blob_to_text,               \
+    .accepts_blob = true, .sample = blob_sample
 
 const struct basei_kind basei_kind_blob = {
     .traits = {.name = "blob", .class_name = "BytesType", BLOB_TRAITS},
-    .reads = {[BASEI_SAME_ORDER] = BASEI_SET(BASE_TYPE_ASCII) | BASEI_SET(BASE_TYPE_TEXT)},
+    .can_read = {[BASEI_COMPATIBLE_ORDER] =
+                     BASEI_KIND_BIT(BASE_TYPE_ASCII) | BASEI_KIND_BIT(BASE_TYPE_TEXT)},
     BLOB,
 };
 

@@ -144,7 +144,7 @@ int base_type_print_in_schema(const struct base_type *type, struct base_buf *out
     return print(type, true, out);
 }
 
-const char *basei_type_text(const struct base_type *type, char *text, size_t size)
+const char *basei_format_type(const struct base_type *type, char *text, size_t size)
 {
     struct base_buf buf;
     base_buf_init(&buf, 4096);
@@ -234,25 +234,25 @@ const struct base_type *base_type_freeze(struct base_arena *arena, const struct 
     return copy;
 }
 
-/* Checks recursively that `type` may be part of a primary key. `whole` is the column's type, for
+/* Checks recursively that `type` may be part of a primary key. `column_type` is the column's type, for
  * the message. */
-static int check_key(const struct base_type *type, const struct base_type *whole,
+static int check_key(const struct base_type *type, const struct base_type *column_type,
                      struct base_err *err)
 {
     char text[200];
     if (type->kind == BASE_TYPE_COUNTER)
         return base_err_set(err, BASE_E_INVALID, "a primary key column cannot be a counter");
     if (type->kind == BASE_TYPE_DURATION)
-        return base_err_set(err, BASE_E_INVALID,
-                            "duration type is not supported for a primary key column%s%s",
-                            whole == type ? "" : ": ",
-                            whole == type ? "" : basei_type_text(whole, text, sizeof text));
+        return base_err_set(
+            err, BASE_E_INVALID, "duration type is not supported for a primary key column%s%s",
+            column_type == type ? "" : ": ",
+            column_type == type ? "" : basei_format_type(column_type, text, sizeof text));
     if (base_type_is_multicell(type))
         return base_err_set(err, BASE_E_INVALID,
                             "%s is not frozen: a primary key column requires frozen<%s>",
-                            basei_type_text(type, text, sizeof text), text);
+                            basei_format_type(type, text, sizeof text), text);
     for (uint32_t i = 0; i < type->param_count; i++) {
-        int rc = check_key(type->params[i], whole, err);
+        int rc = check_key(type->params[i], column_type, err);
         if (rc != BASE_OK)
             return rc;
     }
@@ -269,55 +269,57 @@ int base_type_check_key(const struct base_type *type, struct base_err *err)
  * fixed length must remain fixed-length. UDTs never match, because a dropped column does not retain
  * them. */
 
-static bool scalar_reads(const struct base_type *now, const struct base_type *then,
-                         enum basei_relation r)
+static bool scalar_can_read(const struct base_type *new_type, const struct base_type *old_type,
+                            enum basei_compatibility r)
 {
-    if (now->kind == BASE_TYPE_BLOB && r != BASEI_SAME_ORDER)
+    if (new_type->kind == BASE_TYPE_BLOB && r != BASEI_COMPATIBLE_ORDER)
         return true; /* any bytes are a valid blob */
     uint32_t kinds = 0;
     for (unsigned i = 0; i <= r; i++)
-        kinds |= basei_kind_of(now)->reads[i];
-    return basei_is_scalar(then) && (kinds & BASEI_SET(then->kind));
+        kinds |= basei_kind_of(new_type)->can_read[i];
+    return basei_is_scalar(old_type) && (kinds & BASEI_KIND_BIT(old_type->kind));
 }
 
 bool base_scalar_is_assignable(const struct base_type *to, const struct base_type *from)
 {
-    return scalar_reads(to, from, BASEI_SAME_VALUES);
+    return scalar_can_read(to, from, BASEI_COMPATIBLE_VALUES);
 }
 
-/* Returns whether values written as type `then` can be read as type `now`, at the compatibility
+/* Returns whether values written as type `old_type` can be read as type `new_type`, at the compatibility
  * level `r`. */
-static bool reads(const struct base_type *now, const struct base_type *then, enum basei_relation r)
+static bool can_read(const struct base_type *new_type, const struct base_type *old_type,
+                     enum basei_compatibility r)
 {
-    if (base_type_equal(now, then))
+    if (base_type_equal(new_type, old_type))
         return true;
-    if (now->kind == BASE_TYPE_UDT || then->kind == BASE_TYPE_COUNTER)
+    if (new_type->kind == BASE_TYPE_UDT || old_type->kind == BASE_TYPE_COUNTER)
         return false;
-    if (now->kind == BASE_TYPE_BLOB && r == BASEI_SAME_FIELD)
+    if (new_type->kind == BASE_TYPE_BLOB && r == BASEI_COMPATIBLE_AS_FIELD)
         return true;
-    if (base_type_is_collection(now) || base_type_is_collection(then)) {
-        if (now->kind != then->kind || now->frozen != then->frozen)
+    if (base_type_is_collection(new_type) || base_type_is_collection(old_type)) {
+        if (new_type->kind != old_type->kind || new_type->frozen != old_type->frozen)
             return false;
-        return reads(now->params[0], then->params[0],
-                     now->kind == BASE_TYPE_LIST ? r : BASEI_SAME_ORDER) &&
-               (now->kind != BASE_TYPE_MAP || reads(now->params[1], then->params[1], r));
+        return can_read(new_type->params[0], old_type->params[0],
+                        new_type->kind == BASE_TYPE_LIST ? r : BASEI_COMPATIBLE_ORDER) &&
+               (new_type->kind != BASE_TYPE_MAP ||
+                can_read(new_type->params[1], old_type->params[1], r));
     }
-    if (now->kind == BASE_TYPE_TUPLE && then->kind == BASE_TYPE_TUPLE) {
-        if (now->param_count < then->param_count)
+    if (new_type->kind == BASE_TYPE_TUPLE && old_type->kind == BASE_TYPE_TUPLE) {
+        if (new_type->param_count < old_type->param_count)
             return false;
-        for (uint32_t i = 0; i < then->param_count; i++)
-            if (!reads(now->params[i], then->params[i],
-                       r == BASEI_SAME_ORDER ? r : BASEI_SAME_FIELD))
+        for (uint32_t i = 0; i < old_type->param_count; i++)
+            if (!can_read(new_type->params[i], old_type->params[i],
+                          r == BASEI_COMPATIBLE_ORDER ? r : BASEI_COMPATIBLE_AS_FIELD))
                 return false;
         return true;
     }
-    if (r == BASEI_SAME_LENGTH &&
-        !basei_vector_element_size(now) != !basei_vector_element_size(then))
+    if (r == BASEI_COMPATIBLE_ON_DISK &&
+        !basei_vector_element_size(new_type) != !basei_vector_element_size(old_type))
         return false;
-    return scalar_reads(now, then, r);
+    return scalar_can_read(new_type, old_type, r);
 }
 
-bool base_type_can_read(const struct base_type *now, const struct base_type *then)
+bool base_type_can_read(const struct base_type *new_type, const struct base_type *old_type)
 {
-    return reads(now, then, BASEI_SAME_LENGTH);
+    return can_read(new_type, old_type, BASEI_COMPATIBLE_ON_DISK);
 }

@@ -84,10 +84,10 @@ enum base_sql_kind {
 
 /* The meaning of a zero-length value. */
 enum base_empty {
-    BASE_EMPTY_APART,  /* CQL's "empty" value, distinct from all others */
-    BASE_EMPTY_INNER,  /* the same, but clients may not send it; arises only from "" in JSON */
-    BASE_EMPTY_STRING, /* the empty string, an ordinary value */
-    BASE_EMPTY_INVALID /* not a value; for a tuple or UDT, all fields are null */
+    BASE_EMPTY_DISTINCT,  /* CQL's "empty" value, distinct from all others */
+    BASE_EMPTY_JSON_ONLY, /* the same, but clients may not send it; arises only from "" in JSON */
+    BASE_EMPTY_STRING,    /* the empty string, an ordinary value */
+    BASE_EMPTY_INVALID    /* not a value; for a tuple or UDT, all fields are null */
 };
 
 /* Kinds of CQL literals, as bit flags. */
@@ -113,10 +113,11 @@ struct base_type_traits {
     bool textual;  /* a character string */
     /* Equal values may have different bytes (1.0 and 1.00), which a key does not preserve. */
     bool inexact;
-    enum base_sql_kind sql;   /* the SQL type of its values */
-    uint8_t literals;         /* the BASE_LITERAL_ flags of the literals that it accepts */
-    struct base_slice masked; /* the result of mask_default; NULL means `size` zero bytes */
-    const char *unreadable;   /* Cassandra's error format for unparsable text, with one %.*s */
+    enum base_sql_kind sql;         /* the SQL type of its values */
+    uint8_t literals;               /* the BASE_LITERAL_ flags of the literals that it accepts */
+    struct base_slice default_mask; /* the result of mask_default; NULL means `size` zero bytes */
+    const char
+        *parse_error_format; /* Cassandra's error format for unparsable text, with one %.*s */
 };
 /* The traits of all types, indexed by kind. */
 extern const struct base_type_traits *const base_type_traits[BASE_TYPE_KINDS];
@@ -178,9 +179,9 @@ BASE_MUST int base_type_print(const struct base_type *type, struct base_buf *out
 /* Like base_type_print(), but also wraps tuples in frozen<>, as system_schema and DESCRIBE do. */
 BASE_MUST int base_type_print_in_schema(const struct base_type *type, struct base_buf *out);
 bool base_type_equal(const struct base_type *a, const struct base_type *b);
-/* Returns whether a dropped column of type `then` may be added again with type `now`. Its old
- * values are then read as `now`. */
-bool base_type_can_read(const struct base_type *now, const struct base_type *then);
+/* Returns whether a dropped column of type `old_type` may be added again with type `new_type`. Its old
+ * values are then read as `new_type`. */
+bool base_type_can_read(const struct base_type *new_type, const struct base_type *old_type);
 /* Returns whether an expression of type `from` may be used, with its bytes unchanged, where the
  * scalar type `to` is expected. */
 bool base_scalar_is_assignable(const struct base_type *to, const struct base_type *from);
@@ -207,7 +208,8 @@ BASE_MUST int base_value_validate(const struct base_type *type, struct base_slic
                                   struct base_err *err);
 /* Sets Cassandra's error message for a scalar that is invalid, or that is empty although clients
  * may not send it so. Returns INVALID. */
-int base_scalar_refuse(const struct base_type *type, struct base_slice value, struct base_err *err);
+int base_scalar_report_invalid(const struct base_type *type, struct base_slice value,
+                               struct base_err *err);
 /* Compares two valid values in Cassandra's order. Returns a negative number, zero or a positive
  * number. */
 int base_value_compare(const struct base_type *type, struct base_slice a, struct base_slice b);
@@ -261,22 +263,22 @@ BASE_MUST int base_value_from_sql(const struct base_type *type, const struct bas
                                   struct base_buf *out, struct base_err *err);
 /* Returns true and sets *value if the SQL value's bytes are already the serialized value (ASCII
  * text for a textual type), so that the caller need not copy them. */
-bool base_value_is_sql(const struct base_type *type, const struct base_sql_value *in,
-                       struct base_slice *value);
+bool base_value_borrow_from_sql(const struct base_type *type, const struct base_sql_value *in,
+                                struct base_slice *value);
 /* The position of a comparison operand relative to the type's domain. SQLite passes operands
  * unconverted, as in `c < 7.5`. */
 enum base_operand {
     BASE_OPERAND_EXACT, /* representable; `out` holds the value */
     /* Not representable; `out` holds the greatest value below it. = never matches, < and <= become
      * <=, and > and >= become >. */
-    BASE_OPERAND_BELOW,
-    BASE_OPERAND_LOW,  /* below every value: = and < never match, > always does */
-    BASE_OPERAND_HIGH, /* above every value */
-    BASE_OPERAND_NONE, /* NULL: no comparison matches */
+    BASE_OPERAND_ROUNDED_DOWN,
+    BASE_OPERAND_BELOW_ALL, /* below every value: = and < never match, > always does */
+    BASE_OPERAND_ABOVE_ALL, /* above every value */
+    BASE_OPERAND_NONE,      /* NULL: no comparison matches */
 };
 /* Converts a comparison operand and sets *operand to its position. TEXT compared with a numeric
  * column is converted if all of it is a number. An operand that cannot be a value of the type (a
- * blob for an int, 'abc' for an int or a uuid) is BASE_OPERAND_HIGH, because SQLite sorts text
+ * blob for an int, 'abc' for an int or a uuid) is BASE_OPERAND_ABOVE_ALL, because SQLite sorts text
  * after numbers and blobs after text. */
 BASE_MUST int base_operand_from_sql(const struct base_type *type, const struct base_sql_value *in,
                                     enum base_operand *operand, struct base_buf *out,

@@ -17,11 +17,11 @@ struct parser {
 };
 
 /* Reports a syntax error at the current position and returns SYNTAX. */
-static int fail(struct parser *p, const char *expected)
+static int report_syntax_error(struct parser *p, const char *expected)
 {
     char text[200];
     return base_err_set(p->err, BASE_E_SYNTAX, "invalid type %s: expected %s at character %zu",
-                        basei_bytes_text(p->text, text, sizeof text), expected, p->at + 1);
+                        basei_format_bytes(p->text, text, sizeof text), expected, p->at + 1);
 }
 
 static int no_memory(struct parser *p)
@@ -44,13 +44,13 @@ static bool accept_char(struct parser *p, uint8_t c)
     return true;
 }
 
-static bool is_word(uint8_t c)
+static bool is_identifier_char(uint8_t c)
 {
     return (c >= 'a' && c <= 'z') || (c >= 'A' && c <= 'Z') || basei_is_digit(c) || c == '_';
 }
 
 /* Parses an identifier, and folds it to lower case unless it is quoted. */
-static int identifier(struct parser *p, struct base_slice *out, bool *quoted)
+static int parse_identifier(struct parser *p, struct base_slice *out, bool *quoted)
 {
     skip_whitespace(p);
     size_t start = p->at;
@@ -62,7 +62,7 @@ static int identifier(struct parser *p, struct base_slice *out, bool *quoted)
     if (*quoted) {
         for (;;) {
             if (p->at >= p->text.len)
-                return fail(p, "a closing '\"'");
+                return report_syntax_error(p, "a closing '\"'");
             uint8_t c = p->text.data[p->at++];
             if (c == '"' && (p->at >= p->text.len || p->text.data[p->at] != '"'))
                 break;
@@ -70,13 +70,13 @@ static int identifier(struct parser *p, struct base_slice *out, bool *quoted)
             name[len++] = c;
         }
     } else {
-        for (; p->at < p->text.len && is_word(p->text.data[p->at]); p->at++) {
+        for (; p->at < p->text.len && is_identifier_char(p->text.data[p->at]); p->at++) {
             uint8_t c = p->text.data[p->at];
             name[len++] = c >= 'A' && c <= 'Z' ? (uint8_t)(c + 32) : c;
         }
     }
     if (len == 0)
-        return fail(p, "a type's name");
+        return report_syntax_error(p, "a type's name");
     *out = base_slice(name, len);
     return BASE_OK;
 }
@@ -99,7 +99,7 @@ static const struct base_type *scalar_by_name(struct base_slice name)
 static int check_element(struct parser *p, const struct base_type *type)
 {
     char text[200];
-    basei_type_text(type, text, sizeof text);
+    basei_format_type(type, text, sizeof text);
     if (type->kind == BASE_TYPE_COUNTER)
         return base_err_set(p->err, BASE_E_INVALID, "counters are not allowed inside collections");
     if (base_type_is_multicell(type) && type->kind == BASE_TYPE_UDT)
@@ -114,8 +114,9 @@ static int check_element(struct parser *p, const struct base_type *type)
 }
 
 /* Creates a parameterized type in the arena. A tuple or vector freezes its parameters. */
-static int make(struct parser *p, enum base_type_kind kind, const struct base_type *const *params,
-                uint32_t count, const struct base_type **out)
+static int make_type(struct parser *p, enum base_type_kind kind,
+                     const struct base_type *const *params, uint32_t count,
+                     const struct base_type **out)
 {
     struct base_type *type = base_arena_zalloc(p->arena, sizeof *type);
     const struct base_type **own = base_arena_alloc(p->arena, count * sizeof *own);
@@ -134,7 +135,7 @@ static int make(struct parser *p, enum base_type_kind kind, const struct base_ty
     return BASE_OK;
 }
 
-static int number(struct parser *p, uint32_t *out)
+static int parse_dimension(struct parser *p, uint32_t *out)
 {
     skip_whitespace(p);
     uint32_t v = 0;
@@ -144,7 +145,7 @@ static int number(struct parser *p, uint32_t *out)
          p->at++)
         v = v * 10 + (uint32_t)(p->text.data[p->at] - '0');
     if (p->at == start)
-        return fail(p, "the vector dimension");
+        return report_syntax_error(p, "the vector dimension");
     if (v == 0 || v > BASE_VECTOR_DIMENSION_MAX)
         return base_err_set(p->err, BASE_E_INVALID, "a vector must have 1 to %d dimensions",
                             BASE_VECTOR_DIMENSION_MAX);
@@ -152,30 +153,30 @@ static int number(struct parser *p, uint32_t *out)
     return BASE_OK;
 }
 
-/* This function, tuple(), collection() and frozen() each parse what follows the opening "<",
+/* This function, parse_tuple(), parse_collection() and frozen() each parse what follows the opening "<",
  * including the closing ">". */
-static int vector(struct parser *p, const struct base_type **out)
+static int parse_vector(struct parser *p, const struct base_type **out)
 {
     const struct base_type *element;
     uint32_t dimension = 0;
     int rc = parse_type(p, &element);
     if (rc == BASE_OK && !accept_char(p, ','))
-        rc = fail(p, "','");
+        rc = report_syntax_error(p, "','");
     if (rc == BASE_OK)
-        rc = number(p, &dimension);
+        rc = parse_dimension(p, &dimension);
     if (rc == BASE_OK && !accept_char(p, '>'))
-        rc = fail(p, "'>'");
+        rc = report_syntax_error(p, "'>'");
     if (rc == BASE_OK && element->kind == BASE_TYPE_COUNTER)
         rc = base_err_set(p->err, BASE_E_INVALID, "counters are not allowed inside vectors");
     if (rc == BASE_OK)
-        rc = make(p, BASE_TYPE_VECTOR, &element, 1, out);
+        rc = make_type(p, BASE_TYPE_VECTOR, &element, 1, out);
     if (rc == BASE_OK)
         /* newly created, not yet shared */
         ((struct base_type *)(uintptr_t)*out)->dimension = dimension;
     return rc;
 }
 
-static int tuple(struct parser *p, const struct base_type **out)
+static int parse_tuple(struct parser *p, const struct base_type **out)
 {
     const struct base_type **params = NULL;
     uint32_t count = 0;
@@ -193,27 +194,28 @@ static int tuple(struct parser *p, const struct base_type **out)
             return base_err_set(p->err, BASE_E_LIMIT, "a tuple can have at most %d fields",
                                 PARAMS_MAX);
     } while (accept_char(p, ','));
-    return accept_char(p, '>') ? make(p, BASE_TYPE_TUPLE, params, count, out)
-                               : fail(p, "',' or '>'");
+    return accept_char(p, '>') ? make_type(p, BASE_TYPE_TUPLE, params, count, out)
+                               : report_syntax_error(p, "',' or '>'");
 }
 
-static int collection(struct parser *p, enum base_type_kind kind, const struct base_type **out)
+static int parse_collection(struct parser *p, enum base_type_kind kind,
+                            const struct base_type **out)
 {
     const struct base_type *params[2];
     uint32_t count = kind == BASE_TYPE_MAP ? 2 : 1;
     for (uint32_t i = 0; i < count; i++) {
         if (i && !accept_char(p, ','))
-            return fail(p, "','");
+            return report_syntax_error(p, "','");
         int rc = parse_type(p, &params[i]);
         if (rc != BASE_OK)
             return rc;
     }
     if (!accept_char(p, '>'))
-        return fail(p, "'>'");
+        return report_syntax_error(p, "'>'");
     if (kind != BASE_TYPE_LIST && params[0]->kind == BASE_TYPE_DURATION)
         return base_err_set(p->err, BASE_E_INVALID, "durations are not allowed %s",
                             kind == BASE_TYPE_SET ? "inside sets" : "as map keys");
-    return make(p, kind, params, count, out);
+    return make_type(p, kind, params, count, out);
 }
 
 /* Checks the element types of a collection. This must wait until enclosing types have had the
@@ -236,19 +238,19 @@ static int frozen(struct parser *p, const struct base_type **out)
     if (rc != BASE_OK)
         return rc;
     if (!accept_char(p, '>'))
-        return fail(p, "'>'");
+        return report_syntax_error(p, "'>'");
     if (basei_is_scalar(inner))
         return base_err_set(
             p->err, BASE_E_SYNTAX,
             "frozen<> is only allowed on collections, tuples, and user-defined types (got %s)",
-            basei_type_text(inner, text, sizeof text));
+            basei_format_type(inner, text, sizeof text));
     *out = base_type_freeze(p->arena, inner);
     return *out ? check_nesting(p, *out) : no_memory(p);
 }
 
 /* Looks up a user-defined type with the resolver. Returns NOTFOUND if there is none. */
-static int user_type(struct parser *p, struct base_slice keyspace, struct base_slice name,
-                     const struct base_type **out)
+static int resolve_user_type(struct parser *p, struct base_slice keyspace, struct base_slice name,
+                             const struct base_type **out)
 {
     *out = p->resolver ? p->resolver->find(p->resolver->ctx, keyspace, name) : NULL;
     if (*out)
@@ -265,13 +267,13 @@ static int parse_one(struct parser *p, const struct base_type **out)
     if (skip_whitespace(p), p->at < p->text.len && p->text.data[p->at] == '\'')
         return base_err_set(p->err, BASE_E_INVALID,
                             "custom types (a Java class in quotes) are not supported");
-    int rc = identifier(p, &name, &quoted);
+    int rc = parse_identifier(p, &name, &quoted);
     if (rc != BASE_OK)
         return rc;
     if (accept_char(p, '.')) {
         keyspace = name;
-        rc = identifier(p, &name, &quoted);
-        return rc == BASE_OK ? user_type(p, keyspace, name, out) : rc;
+        rc = parse_identifier(p, &name, &quoted);
+        return rc == BASE_OK ? resolve_user_type(p, keyspace, name, out) : rc;
     }
     if (!quoted && accept_char(p, '<')) {
         static const struct {
@@ -281,17 +283,17 @@ static int parse_one(struct parser *p, const struct base_type **out)
         if (base_slice_equal(name, BASE_SLICE_LIT("frozen")))
             return frozen(p, out);
         if (base_slice_equal(name, BASE_SLICE_LIT("tuple")))
-            return tuple(p, out);
+            return parse_tuple(p, out);
         if (base_slice_equal(name, BASE_SLICE_LIT("vector")))
-            return vector(p, out);
+            return parse_vector(p, out);
         for (size_t i = 0; i < BASE_COUNT(kinds); i++)
             if (base_slice_equal(name, base_slice_str(kinds[i].name)))
-                return collection(p, kinds[i].kind, out);
+                return parse_collection(p, kinds[i].kind, out);
         return base_err_set(p->err, BASE_E_SYNTAX, "type %.*s does not accept parameters",
                             BASE_SLICE_ARG(name));
     }
     *out = quoted ? NULL : scalar_by_name(name);
-    return *out ? BASE_OK : user_type(p, keyspace, name, out);
+    return *out ? BASE_OK : resolve_user_type(p, keyspace, name, out);
 }
 
 static int parse_type(struct parser *p, const struct base_type **out)
@@ -333,7 +335,7 @@ int base_type_parse(struct base_arena *arena, struct base_slice text,
     int rc = parse_type(&p, &type);
     skip_whitespace(&p);
     if (rc == BASE_OK && p.at < text.len)
-        rc = fail(&p, "end of input");
+        rc = report_syntax_error(&p, "end of input");
     if (rc == BASE_OK &&
         depth_of(type) > BASE_TYPE_DEPTH_MAX) /* resolved UDTs add their own depth */
         rc = base_err_set(err, BASE_E_LIMIT, "types cannot be nested more than %d levels deep",

@@ -41,7 +41,7 @@ bool base_elements_begin(struct base_elements *it, const struct base_type *type,
     }
 }
 
-static bool next_of_vector(struct base_elements *it, struct base_slice *element)
+static bool next_vector_element(struct base_elements *it, struct base_slice *element)
 {
     uint64_t len = it->fixed_size;
     if (it->fixed_size == 0 && !basei_uvint_get(&it->reader, &len))
@@ -58,7 +58,7 @@ bool base_elements_next(struct base_elements *it, struct base_slice *element, bo
     if (it->left == 0)
         return false;
     if (it->kind == BASE_TYPE_VECTOR)
-        return next_of_vector(it, element);
+        return next_vector_element(it, element);
     it->left--;
     if (!base_get_raw(&it->reader, 4, &len))
         return false;
@@ -76,14 +76,14 @@ bool base_elements_next(struct base_elements *it, struct base_slice *element, bo
 
 /* Validation. */
 
-/* Sets the error "not a valid TYPE: " followed by `fault`, and by `number` unless it is 0. Returns
+/* Sets the error "not a valid TYPE: " followed by `invalid_reason`, and by `number` unless it is 0. Returns
  * INVALID. */
-static int refuse(const struct base_type *type, struct base_err *err, const char *fault,
-                  size_t number)
+static int report_invalid(const struct base_type *type, struct base_err *err,
+                          const char *invalid_reason, size_t number)
 {
     char text[200];
     return base_err_set(err, BASE_E_INVALID, "not a valid %s: %s%.0zu",
-                        basei_type_text(type, text, sizeof text), fault, number);
+                        basei_format_type(type, text, sizeof text), invalid_reason, number);
 }
 
 static int validate_scalar(const struct base_type *type, struct base_slice value,
@@ -96,17 +96,19 @@ static int validate_scalar(const struct base_type *type, struct base_slice value
     if (size && value.len != size)
         return base_err_set(err, BASE_E_INVALID, "not a valid %s: got %zu bytes, expected %zu",
                             kind->traits.name, value.len, size);
-    const char *fault = kind->fault ? kind->fault(value) : NULL;
-    return fault ? refuse(type, err, fault, 0) : BASE_OK;
+    const char *invalid_reason = kind->invalid_reason ? kind->invalid_reason(value) : NULL;
+    return invalid_reason ? report_invalid(type, err, invalid_reason, 0) : BASE_OK;
 }
 
-int base_scalar_refuse(const struct base_type *type, struct base_slice value, struct base_err *err)
+int base_scalar_report_invalid(const struct base_type *type, struct base_slice value,
+                               struct base_err *err)
 {
     const struct basei_kind *kind = basei_kind_of(type);
     const size_t size = kind->traits.size;
-    if (kind->wrong_size && (size ? value.len != size : value.len < kind->size_min))
-        return base_err_set(err, BASE_E_INVALID, "%s (%zu)", kind->wrong_size, value.len);
-    return kind->refuse ? kind->refuse(value, err) : validate_scalar(type, value, err);
+    if (kind->wrong_size_message && (size ? value.len != size : value.len < kind->size_min))
+        return base_err_set(err, BASE_E_INVALID, "%s (%zu)", kind->wrong_size_message, value.len);
+    return kind->report_invalid ? kind->report_invalid(value, err)
+                                : validate_scalar(type, value, err);
 }
 
 static int validate_elements(const struct base_type *type, struct base_slice value,
@@ -115,24 +117,25 @@ static int validate_elements(const struct base_type *type, struct base_slice val
     struct base_elements it;
     const bool nulls = base_type_has_fields(type);
     if (!base_elements_begin(&it, type, value))
-        return refuse(type, err, "length does not match the element count", 0);
+        return report_invalid(type, err, "length does not match the element count", 0);
     for (uint32_t i = 0; it.left; i++) {
         struct base_slice element;
         bool is_null;
         if (!base_elements_next(&it, &element, &is_null))
-            return refuse(type, err, "truncated in element ", i + 1);
+            return report_invalid(type, err, "truncated in element ", i + 1);
         if (is_null && !nulls)
-            return refuse(type, err, "null is not allowed inside a collection: element ", i + 1);
+            return report_invalid(type, err, "null is not allowed inside a collection: element ",
+                                  i + 1);
         int rc = is_null ? BASE_OK : base_value_validate(base_type_element(type, i), element, err);
         if (rc != BASE_OK) {
             char text[200];
             return base_err_wrap(err, rc, "%s, element %u",
-                                 basei_type_text(type, text, sizeof text), i + 1);
+                                 basei_format_type(type, text, sizeof text), i + 1);
         }
     }
     if (base_reader_left(&it.reader))
-        return refuse(type, err,
-                      "unexpected bytes after the last element: ", base_reader_left(&it.reader));
+        return report_invalid(
+            type, err, "unexpected bytes after the last element: ", base_reader_left(&it.reader));
     return BASE_OK;
 }
 
@@ -242,8 +245,8 @@ int base_element_put(const struct base_type *parent, const struct base_type *typ
 
 struct entry {
     struct base_slice key;
-    struct base_slice whole; /* the key and, in a map, the value, with their lengths */
-    uint32_t index;          /* original position, which makes the sort stable */
+    struct base_slice serialized; /* the key and, in a map, the value, with their lengths */
+    uint32_t index;               /* original position, which makes the sort stable */
 };
 
 static int compare_entries(const void *a, const void *b, void *ctx)
@@ -271,7 +274,7 @@ static int split_entries(const struct base_type *type, struct base_slice value,
         if (type->kind == BASE_TYPE_MAP &&
             (!base_elements_next(&it, &ignored, &is_null) || is_null))
             return BASE_E_CORRUPT;
-        entries[i].whole = base_slice(from, (size_t)(it.reader.p - from));
+        entries[i].serialized = base_slice(from, (size_t)(it.reader.p - from));
         entries[i].index = i;
         if (i && base_value_compare(type->params[0], entries[i - 1].key, entries[i].key) >= 0)
             *sorted = false;
@@ -311,8 +314,8 @@ int basei_collection_sort(const struct base_type *type, struct base_buf *out, si
         const struct entry *other = type->kind == BASE_TYPE_SET ? before : after;
         if (other && base_value_compare(type->params[0], other->key, entries[i].key) == 0)
             continue;
-        memcpy(p, entries[i].whole.data, entries[i].whole.len);
-        p += entries[i].whole.len;
+        memcpy(p, entries[i].serialized.data, entries[i].serialized.len);
+        p += entries[i].serialized.len;
         kept++;
     }
     base_put_be32(copy, kept);
@@ -375,7 +378,7 @@ int base_value_normalize(const struct base_type *type, struct base_slice value,
         return rc;
     out->len = start;
     return base_err_set(err, rc, "%s value: %s", base_type_traits[type->kind]->name,
-                        base_err_words(rc));
+                        base_err_describe(rc));
 }
 
 /* Samples. */

@@ -14,7 +14,7 @@ struct from_json {
     struct base_json_reader reader;
     struct base_buf text; /* the current unescaped string */
     enum base_json_rules rules;
-    bool within_text; /* the document came from a string in another document */
+    bool is_embedded; /* the document came from a string in another document */
     struct base_err *err;
 };
 
@@ -24,17 +24,17 @@ static int read_document(struct from_json *f, const struct base_type *type, stru
                          struct base_buf *out);
 
 /* Reports that `text` cannot be converted to the type, and returns INVALID. */
-static int refuse(struct from_json *f, const struct base_type *type, struct base_slice text)
+static int report_invalid(struct from_json *f, const struct base_type *type, struct base_slice text)
 {
-    return basei_refuse(type, &(struct base_sql_value){.kind = BASE_SQL_JSON, .bytes = text},
-                        f->err);
+    return basei_report_conversion_error(
+        type, &(struct base_sql_value){.kind = BASE_SQL_JSON, .bytes = text}, f->err);
 }
 
 /* Sets the error message for a failure such as NOMEM or LIMIT, and returns `rc`. */
 static int fail(struct from_json *f, const struct base_type *type, int rc)
 {
     return base_err_set(f->err, rc, "%s value: %s", base_type_traits[type->kind]->name,
-                        base_err_words(rc));
+                        base_err_describe(rc));
 }
 
 static bool has_upper(struct base_slice name)
@@ -59,12 +59,12 @@ static int read_scalar_text(struct from_json *f, const struct base_type *type,
         rc = text.len == 0 && basei_type_has_empty(type) ? BASE_OK
                                                          : basei_scalar_from_text(type, text, out);
     if (rc == BASE_E_INVALID)
-        return refuse(f, type, text);
+        return report_invalid(f, type, text);
     return rc == BASE_OK ? rc : fail(f, type, rc);
 }
 
 /* Returns whether a JSON number is accepted for the type under the current rules. */
-static bool takes_number(const struct from_json *f, const struct base_type *type)
+static bool accepts_number(const struct from_json *f, const struct base_type *type)
 {
     const struct base_type_traits *traits = base_type_traits[type->kind];
     return f->rules == BASE_JSON_OF_SQL ? !traits->textual
@@ -82,17 +82,17 @@ static int read_scalar(struct from_json *f, const struct base_type *type,
         return rc == BASE_OK ? read_scalar_text(f, type, base_buf_view(&f->text), out)
                              : fail(f, type, rc);
     case BASE_JSON_NUMBER:
-        return takes_number(f, type) ? read_scalar_text(f, type, token->text, out)
-                                     : refuse(f, type, token->text);
+        return accepts_number(f, type) ? read_scalar_text(f, type, token->text, out)
+                                       : report_invalid(f, type, token->text);
     case BASE_JSON_TRUE:
     case BASE_JSON_FALSE:
         if (type->kind == BASE_TYPE_BOOLEAN) {
             rc = base_buf_put_u8(out, token->kind == BASE_JSON_TRUE);
             return rc == BASE_OK ? rc : fail(f, type, rc);
         }
-        return refuse(f, type, token->text);
+        return report_invalid(f, type, token->text);
     default:
-        return refuse(f, type, token->text);
+        return report_invalid(f, type, token->text);
     }
 }
 
@@ -119,8 +119,8 @@ static int read_element(struct from_json *f, const struct base_type *parent,
                            : fail(f, parent, rc);
 }
 
-/* Parses up to `most` array elements and stores their number in *count. */
-static int read_array(struct from_json *f, const struct base_type *type, uint32_t most,
+/* Parses up to `count_max` array elements and stores their number in *count. */
+static int read_array(struct from_json *f, const struct base_type *type, uint32_t count_max,
                       struct base_buf *out, uint32_t *count)
 {
     struct base_json_token token;
@@ -130,9 +130,9 @@ static int read_array(struct from_json *f, const struct base_type *type, uint32_
         rc = base_json_next(&f->reader, &token, f->err);
         if (rc != BASE_OK || token.kind == BASE_JSON_ARRAY_END)
             return rc;
-        if (*count == most)
+        if (*count == count_max)
             return base_err_set(f->err, BASE_E_INVALID, "too many elements for %s: expected %u",
-                                base_type_traits[type->kind]->name, most);
+                                base_type_traits[type->kind]->name, count_max);
         if (is_tuple && token.kind == BASE_JSON_NULL) {
             rc = base_buf_put(out, "\xff\xff\xff\xff", 4);
             if (rc != BASE_OK)
@@ -235,7 +235,7 @@ static int read_collection(struct from_json *f, const struct base_type *type,
     const bool array = token->kind == BASE_JSON_ARRAY &&
                        (type->kind != BASE_TYPE_MAP || f->rules == BASE_JSON_OF_SQL);
     if (!array && !(object && type->kind == BASE_TYPE_MAP))
-        return refuse(f, type, token->text);
+        return report_invalid(f, type, token->text);
     int rc = base_buf_put(out, "\0\0\0\0", 4);
     if (rc != BASE_OK)
         return fail(f, type, rc);
@@ -290,7 +290,7 @@ static int read_fields(struct from_json *f, const struct base_type *type, struct
         rc = base_json_unescape(&token, &f->text);
         if (rc != BASE_OK)
             return fail(f, type, rc);
-        basei_bytes_text(base_buf_view(&f->text), name, sizeof name);
+        basei_format_bytes(base_buf_view(&f->text), name, sizeof name);
         uint32_t i = find_field(f, type, base_buf_view(&f->text));
         if (i == UINT32_MAX)
             return base_err_set(f->err, BASE_E_INVALID, "user type %.*s has no field '%s'",
@@ -312,7 +312,7 @@ static int read_udt(struct from_json *f, const struct base_type *type,
 {
     struct base_buf values;
     if (token->kind != BASE_JSON_OBJECT)
-        return refuse(f, type, token->text);
+        return report_invalid(f, type, token->text);
     struct field *fields = calloc(type->param_count + 1u, sizeof *fields);
     if (!fields)
         return fail(f, type, BASE_E_NOMEM);
@@ -330,10 +330,10 @@ static int read_udt(struct from_json *f, const struct base_type *type,
 }
 
 /* Parses a value with elements from a JSON document that is embedded in a string. */
-static int read_text(struct from_json *f, const struct base_type *type,
-                     const struct base_json_token *token, struct base_buf *out)
+static int read_embedded_document(struct from_json *f, const struct base_type *type,
+                                  const struct base_json_token *token, struct base_buf *out)
 {
-    struct from_json inner = {.rules = f->rules, .within_text = true, .err = f->err};
+    struct from_json inner = {.rules = f->rules, .is_embedded = true, .err = f->err};
     f->text.len = 0;
     int rc = base_json_unescape(token, &f->text);
     return rc == BASE_OK ? read_document(&inner, type, base_buf_view(&f->text), out)
@@ -346,10 +346,10 @@ static int read_value(struct from_json *f, const struct base_type *type,
     uint32_t count = 0,
              wanted = type->kind == BASE_TYPE_TUPLE ? type->param_count : type->dimension;
     int rc;
-    if (token->kind == BASE_JSON_STRING && f->rules == BASE_JSON_OF_CQL && !f->within_text &&
+    if (token->kind == BASE_JSON_STRING && f->rules == BASE_JSON_OF_CQL && !f->is_embedded &&
         !basei_is_scalar(type))
-        return read_text(f, type, token, out);
-    f->within_text = false;
+        return read_embedded_document(f, type, token, out);
+    f->is_embedded = false;
     switch (type->kind) {
     case BASE_TYPE_LIST:
     case BASE_TYPE_SET:
@@ -360,7 +360,7 @@ static int read_value(struct from_json *f, const struct base_type *type,
     case BASE_TYPE_TUPLE:
     case BASE_TYPE_VECTOR:
         if (token->kind != BASE_JSON_ARRAY)
-            return refuse(f, type, token->text);
+            return report_invalid(f, type, token->text);
         rc = read_array(f, type, wanted, out, &count);
         if (rc == BASE_OK && count != wanted)
             rc =
@@ -399,7 +399,7 @@ int base_value_from_json(const struct base_type *type, struct base_slice json,
     if (rc == BASE_E_SYNTAX || !basei_is_scalar(type)) {
         char name[200];
         return base_err_wrap(err, rc == BASE_E_SYNTAX ? BASE_E_INVALID : rc, "%s",
-                             basei_type_text(type, name, sizeof name));
+                             basei_format_type(type, name, sizeof name));
     }
     return rc;
 }
@@ -410,7 +410,7 @@ static int report_corrupt(const struct base_type *type, struct base_err *err)
 {
     char name[200];
     return base_err_set(err, BASE_E_CORRUPT, "corrupt value of type %s",
-                        basei_type_text(type, name, sizeof name));
+                        basei_format_type(type, name, sizeof name));
 }
 
 /* Appends a scalar, in quotes if JSON has no native representation for it. */
@@ -521,7 +521,7 @@ int basei_value_put_json(const struct base_type *type, struct base_slice value,
     return rc == BASE_E_CORRUPT
                ? report_corrupt(type, err)
                : base_err_set(err, rc, "%s value: %s", base_type_traits[type->kind]->name,
-                              base_err_words(rc));
+                              base_err_describe(rc));
 }
 
 int base_value_to_json(const struct base_type *type, struct base_slice value, struct base_buf *out,

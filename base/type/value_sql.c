@@ -12,14 +12,14 @@
 
 /* Errors. */
 
-int basei_refuse(const struct base_type *type, const struct base_sql_value *in,
-                 struct base_err *err)
+int basei_report_conversion_error(const struct base_type *type, const struct base_sql_value *in,
+                                  struct base_err *err)
 {
     const char *accepts = basei_kind_of(type)->accepts;
     char name[200], value[100];
     if (!err)
         return BASE_E_INVALID;
-    basei_type_text(type, name, sizeof name);
+    basei_format_type(type, name, sizeof name);
     switch (in->kind) {
     case BASE_SQL_NULL:
         return base_err_set(err, BASE_E_INVALID, "cannot convert NULL to %s: expected %s", name,
@@ -41,7 +41,7 @@ int basei_refuse(const struct base_type *type, const struct base_sql_value *in,
     }
     return base_err_set(err, BASE_E_INVALID, "cannot convert %s '%s' to %s: expected %s",
                         in->kind == BASE_SQL_JSON ? "JSON" : "TEXT",
-                        basei_bytes_text(in->bytes, value, sizeof value), name, accepts);
+                        basei_format_bytes(in->bytes, value, sizeof value), name, accepts);
 }
 
 /* From SQL. */
@@ -55,7 +55,7 @@ static int from_integer(const struct base_type *type, int64_t v, struct base_buf
     const struct basei_kind *kind = basei_kind_of(type);
     char text[24];
     if (kind->max)
-        return basei_whole_put(kind, v, out);
+        return basei_integer_put(kind, v, out);
     if (kind->from_integer)
         return kind->from_integer(v, out);
     int len = snprintf(text, sizeof text, "%lld", (long long)v);
@@ -67,8 +67,9 @@ static int from_real(const struct base_type *type, double v, struct base_buf *ou
     const struct basei_kind *kind = basei_kind_of(type);
     char text[32];
     if (kind->max)
-        return v >= -TWO_63 && v < TWO_63 && v == floor(v) ? basei_whole_put(kind, (int64_t)v, out)
-                                                           : BASE_E_INVALID;
+        return v >= -TWO_63 && v < TWO_63 && v == floor(v)
+                   ? basei_integer_put(kind, (int64_t)v, out)
+                   : BASE_E_INVALID;
     if (kind->from_real)
         return kind->from_real(v, out);
     return basei_scalar_from_text(type, base_slice(text, basei_double_print(v, text)), out);
@@ -77,7 +78,7 @@ static int from_real(const struct base_type *type, double v, struct base_buf *ou
 static int from_blob(const struct base_type *type, struct base_slice bytes, struct base_buf *out)
 {
     const struct basei_kind *kind = basei_kind_of(type);
-    if (!kind->takes_blob || (kind->traits.size && bytes.len == 0) ||
+    if (!kind->accepts_blob || (kind->traits.size && bytes.len == 0) ||
         base_value_validate(type, bytes, NULL) != BASE_OK)
         return BASE_E_INVALID;
     return base_buf_put_slice(out, bytes);
@@ -88,8 +89,8 @@ static bool is_text(const struct base_sql_value *in)
     return in->kind == BASE_SQL_TEXT || in->kind == BASE_SQL_JSON;
 }
 
-bool base_value_is_sql(const struct base_type *type, const struct base_sql_value *in,
-                       struct base_slice *value)
+bool base_value_borrow_from_sql(const struct base_type *type, const struct base_sql_value *in,
+                                struct base_slice *value)
 {
     if (!is_text(in) || !base_type_traits[type->kind]->textual || !base_ascii_valid(in->bytes))
         return false;
@@ -109,7 +110,7 @@ static int convert(const struct base_type *type, const struct base_sql_value *in
         return from_real(type, in->real, out);
     case BASE_SQL_JSON:
     case BASE_SQL_TEXT:
-        if (base_value_is_sql(type, in, &same))
+        if (base_value_borrow_from_sql(type, in, &same))
             return base_buf_put_slice(out, same);
         return basei_scalar_from_text(type, in->bytes, out);
     case BASE_SQL_BLOB:
@@ -124,9 +125,9 @@ static int report_error(const struct base_type *type, const struct base_sql_valu
                         struct base_err *err)
 {
     if (rc == BASE_E_INVALID)
-        return basei_refuse(type, in, err);
+        return basei_report_conversion_error(type, in, err);
     return base_err_set(err, rc, "%s value: %s", base_type_traits[type->kind]->name,
-                        base_err_words(rc));
+                        base_err_describe(rc));
 }
 
 int base_value_from_sql(const struct base_type *type, const struct base_sql_value *in,
@@ -136,7 +137,7 @@ int base_value_from_sql(const struct base_type *type, const struct base_sql_valu
     int rc;
     if (!basei_is_scalar(type)) {
         if (!is_text(in))
-            return basei_refuse(type, in, err);
+            return basei_report_conversion_error(type, in, err);
         return base_value_from_json(type, in->bytes, BASE_JSON_OF_SQL, out, err);
     }
     rc = convert(type, in, out);
@@ -153,59 +154,62 @@ int base_value_from_sql(const struct base_type *type, const struct base_sql_valu
  * exceed it. */
 
 /* Converts an operand for a kind that is stored as a fixed-size integer. `floor_value` is its
- * floor, and `exact` is whether it is an integer. `side` is -1 or 1 if it is below or above the
+ * floor, and `exact` is whether it is an integer. `overflow` is -1 or 1 if it is below or above the
  * int64 range, and 0 otherwise. */
-static int place_whole(const struct basei_kind *kind, int64_t floor_value, int side, bool exact,
-                       enum base_operand *operand, struct base_buf *out)
+static int convert_floored_operand(const struct basei_kind *kind, int64_t floor_value, int overflow,
+                                   bool exact, enum base_operand *operand, struct base_buf *out)
 {
-    if (side < 0 || (side == 0 && floor_value < kind->min)) {
-        *operand = BASE_OPERAND_LOW;
+    if (overflow < 0 || (overflow == 0 && floor_value < kind->min)) {
+        *operand = BASE_OPERAND_BELOW_ALL;
         return BASE_OK;
     }
-    if (side > 0 || floor_value > kind->max || (!exact && floor_value == kind->max)) {
-        *operand = BASE_OPERAND_HIGH;
+    if (overflow > 0 || floor_value > kind->max || (!exact && floor_value == kind->max)) {
+        *operand = BASE_OPERAND_ABOVE_ALL;
         return BASE_OK;
     }
-    *operand = exact ? BASE_OPERAND_EXACT : BASE_OPERAND_BELOW;
-    return basei_whole_put(kind, floor_value, out);
+    *operand = exact ? BASE_OPERAND_EXACT : BASE_OPERAND_ROUNDED_DOWN;
+    return basei_integer_put(kind, floor_value, out);
 }
 
-static int place_text(const struct base_type *type, struct base_slice text,
-                      enum base_operand *operand, struct base_buf *out)
+static int convert_text_operand(const struct base_type *type, struct base_slice text,
+                                enum base_operand *operand, struct base_buf *out)
 {
     const struct basei_kind *kind = basei_kind_of(type);
     struct basei_number number;
     int64_t v;
-    int side;
+    int overflow;
     bool exact;
-    if (kind->place_text)
-        return kind->place_text(text, operand, out);
+    if (kind->convert_text_operand)
+        return kind->convert_text_operand(text, operand, out);
     if (!kind->max || !kind->traits.number)
         return basei_scalar_from_text(type, text, out);
     if (!basei_number_parse(basei_trim(text), &number))
         return BASE_E_INVALID;
-    basei_number_floor(&number, &v, &side, &exact);
-    return place_whole(kind, v, side, exact, operand, out);
+    basei_number_floor(&number, &v, &overflow, &exact);
+    return convert_floored_operand(kind, v, overflow, exact, operand, out);
 }
 
-static int place_integer(const struct base_type *type, int64_t v, enum base_operand *operand,
-                         struct base_buf *out)
+static int convert_integer_operand(const struct base_type *type, int64_t v,
+                                   enum base_operand *operand, struct base_buf *out)
 {
     const struct basei_kind *kind = basei_kind_of(type);
     if (kind->max)
-        return place_whole(kind, v, 0, true, operand, out);
-    return kind->place_integer ? kind->place_integer(v, operand, out) : from_integer(type, v, out);
+        return convert_floored_operand(kind, v, 0, true, operand, out);
+    return kind->convert_integer_operand ? kind->convert_integer_operand(v, operand, out)
+                                         : from_integer(type, v, out);
 }
 
-static int place_real(const struct base_type *type, double v, enum base_operand *operand,
-                      struct base_buf *out)
+static int convert_real_operand(const struct base_type *type, double v, enum base_operand *operand,
+                                struct base_buf *out)
 {
     const struct basei_kind *kind = basei_kind_of(type);
     if (kind->max)
         return v >= TWO_63 || v < -TWO_63
-                   ? place_whole(kind, 0, v < 0 ? -1 : 1, true, operand, out)
-                   : place_whole(kind, (int64_t)floor(v), 0, v == floor(v), operand, out);
-    return kind->place_real ? kind->place_real(v, operand, out) : from_real(type, v, out);
+                   ? convert_floored_operand(kind, 0, v < 0 ? -1 : 1, true, operand, out)
+                   : convert_floored_operand(kind, (int64_t)floor(v), 0, v == floor(v), operand,
+                                             out);
+    return kind->convert_real_operand ? kind->convert_real_operand(v, operand, out)
+                                      : from_real(type, v, out);
 }
 
 int base_operand_from_sql(const struct base_type *type, const struct base_sql_value *in,
@@ -219,20 +223,21 @@ int base_operand_from_sql(const struct base_type *type, const struct base_sql_va
         *operand = BASE_OPERAND_NONE;
         return BASE_OK;
     case BASE_SQL_INTEGER:
-        rc =
-            basei_is_scalar(type) ? place_integer(type, in->integer, operand, out) : BASE_E_INVALID;
+        rc = basei_is_scalar(type) ? convert_integer_operand(type, in->integer, operand, out)
+                                   : BASE_E_INVALID;
         break;
     case BASE_SQL_REAL:
         if (isnan(in->real)) { /* SQLite treats NaN as NULL */
             *operand = BASE_OPERAND_NONE;
             return BASE_OK;
         }
-        rc = basei_is_scalar(type) ? place_real(type, in->real, operand, out) : BASE_E_INVALID;
+        rc = basei_is_scalar(type) ? convert_real_operand(type, in->real, operand, out)
+                                   : BASE_E_INVALID;
         break;
     case BASE_SQL_TEXT:
     case BASE_SQL_JSON:
         rc = basei_is_scalar(type)
-                 ? place_text(type, in->bytes, operand, out)
+                 ? convert_text_operand(type, in->bytes, operand, out)
                  : base_value_from_json(type, in->bytes, BASE_JSON_OF_SQL, out, NULL);
         break;
     default:
@@ -242,7 +247,7 @@ int base_operand_from_sql(const struct base_type *type, const struct base_sql_va
     if (rc == BASE_OK)
         return BASE_OK;
     out->len = start;
-    *operand = rc == BASE_E_INVALID ? BASE_OPERAND_HIGH : BASE_OPERAND_NONE;
+    *operand = rc == BASE_E_INVALID ? BASE_OPERAND_ABOVE_ALL : BASE_OPERAND_NONE;
     return rc == BASE_E_INVALID ? BASE_OK : report_error(type, in, rc, err);
 }
 
@@ -298,7 +303,7 @@ int base_value_to_sql(const struct base_type *type, struct base_slice value,
         break;
     }
     if (kind->traits.textual) {
-        if (BASE_UNLIKELY(!base_ascii_valid(value)) && kind->fault(value))
+        if (BASE_UNLIKELY(!base_ascii_valid(value)) && kind->invalid_reason(value))
             return report_corrupt(type, value, err);
         out->kind = BASE_SQL_TEXT;
         out->bytes = value;

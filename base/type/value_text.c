@@ -27,7 +27,7 @@ static int scalar_from_cql(const struct base_type *type, struct base_slice text,
                            struct base_buf *out)
 {
     const struct basei_kind *kind = basei_kind_of(type);
-    if (text.len == 0 && !kind->needs_text && kind->traits.empty != BASE_EMPTY_INVALID)
+    if (text.len == 0 && !kind->parses_empty_text && kind->traits.empty != BASE_EMPTY_INVALID)
         return BASE_OK;
     if (kind->from_cql)
         return kind->from_cql(kind, text, out);
@@ -46,9 +46,9 @@ static int unescape_field(struct base_slice text, struct base_buf *out)
 {
     int rc = BASE_OK;
     for (size_t i = 0; rc == BASE_OK && i < text.len; i++) {
-        const bool hides = text.data[i] == '\\' && i + 1 < text.len &&
-                           (text.data[i + 1] == ':' || text.data[i + 1] == '@');
-        i += hides;
+        const bool is_escape = text.data[i] == '\\' && i + 1 < text.len &&
+                               (text.data[i + 1] == ':' || text.data[i + 1] == '@');
+        i += is_escape;
         rc = base_buf_put_u8(out, text.data[i]);
     }
     return rc;
@@ -123,14 +123,15 @@ int basei_scalar_to_text(const struct base_type *type, struct base_slice value,
     return value.len ? kind->to_text(kind, value, out) : BASE_OK;
 }
 
-/* Appends a scalar as a CQL literal. `top` means that it is not inside another value, and so gets
+/* Appends a scalar as a CQL literal. `is_top_level` means that it is not inside another value, and so gets
  * no quotes. */
-static int put_scalar(const struct base_type *type, struct base_slice value, bool top,
+static int put_scalar(const struct base_type *type, struct base_slice value, bool is_top_level,
                       struct base_buf *out)
 {
     if (basei_is_blob(type) && value.len == 0)
         return base_buf_put_str(out, "0x");
-    if (top || (value.len && !(base_type_traits[type->kind]->literals & BASE_LITERAL_STRING)))
+    if (is_top_level ||
+        (value.len && !(base_type_traits[type->kind]->literals & BASE_LITERAL_STRING)))
         return basei_scalar_to_text(type, value, out);
     if (!base_type_traits[type->kind]->textual) {
         int rc = base_buf_put_str(out, "'");
@@ -153,7 +154,7 @@ static int put_scalar(const struct base_type *type, struct base_slice value, boo
     return rc == BASE_OK ? base_buf_put_str(out, "'") : rc;
 }
 
-static int put_value(const struct base_type *type, struct base_slice value, bool top,
+static int put_value(const struct base_type *type, struct base_slice value, bool is_top_level,
                      struct base_buf *out);
 
 /* Appends element `i` of a value, with the separator and field name that precede it. */
@@ -199,10 +200,10 @@ static int put_elements(const struct base_type *type, struct base_slice value, s
     return rc == BASE_OK ? base_buf_put(out, brackets + 1, 1) : rc;
 }
 
-static int put_value(const struct base_type *type, struct base_slice value, bool top,
+static int put_value(const struct base_type *type, struct base_slice value, bool is_top_level,
                      struct base_buf *out)
 {
-    return basei_is_scalar(type) ? put_scalar(type, value, top, out)
+    return basei_is_scalar(type) ? put_scalar(type, value, is_top_level, out)
                                  : put_elements(type, value, out);
 }
 
@@ -217,7 +218,7 @@ int base_value_to_text(const struct base_type *type, struct base_slice value, st
     out->len = start;
     if (rc == BASE_E_CORRUPT)
         return base_err_set(err, rc, "corrupt value of type %s",
-                            basei_type_text(type, name, sizeof name));
+                            basei_format_type(type, name, sizeof name));
     return base_err_set(err, rc, "%s value: %s", base_type_traits[type->kind]->name,
-                        base_err_words(rc));
+                        base_err_describe(rc));
 }

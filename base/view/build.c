@@ -15,8 +15,8 @@ void base_view_scan_fini(struct base_view_scan *scan)
     base_buf_fini(&scan->start);
 }
 
-int base_view_scan_next(struct base_view_scan *scan, int64_t after, int64_t upto,
-                        struct base_read *cmd)
+int base_view_scan_prepare_read(struct base_view_scan *scan, int64_t after, int64_t upto,
+                                struct base_read *cmd)
 {
     cmd->now_s = BASEI_VIEW_READ_TIME_S;
     cmd->slices = base_slices_all;
@@ -53,18 +53,18 @@ static int scan_partition(struct base_view_scan *scan, struct base_view_writer *
                           struct base_source *source, const struct base_partition *partition,
                           size_t size_bytes, uint64_t rows_max, struct base_err *err)
 {
-    struct base_deletion open = BASE_DELETION_NONE;
+    struct base_deletion range_deletion = BASE_DELETION_NONE;
     struct base_item item;
     for (;;) {
         int rc = source->ops->next(source, &item, err);
         if (rc != BASE_OK || item.kind == BASE_ITEM_END)
             return rc;
         if (item.kind == BASE_ITEM_MARKER) {
-            open = item.after;
+            range_deletion = item.after;
             continue;
         }
         rc = base_view_put_row(w, partition->pkey, item.ckey, item.row,
-                               base_deletion_max(open, partition->deletion), err);
+                               base_deletion_max(range_deletion, partition->deletion), err);
         scan->rows++;
         if (rc == BASE_OK && (w->out->len >= size_bytes || scan->rows >= rows_max))
             return copy_key(&scan->ckey, item.ckey, BASE_CKEY_LEN_MAX);
@@ -77,7 +77,7 @@ int base_view_scan_rows(struct base_view_scan *scan, struct base_view_writer *w,
                         struct base_source *source, size_t size_bytes, bool *end,
                         struct base_err *err)
 {
-    bool one = scan->ckey.len > 0; /* this read finishes a single partition */
+    bool is_single_partition = scan->ckey.len > 0; /* this read finishes a single partition */
     const uint64_t rows_max = scan->rows + ROWS_MAX;
     struct base_partition partition;
     base_buf_reset(&scan->ckey);
@@ -85,10 +85,10 @@ int base_view_scan_rows(struct base_view_scan *scan, struct base_view_writer *w,
     for (unsigned i = 0; i < ROWS_MAX && scan->ckey.len == 0 && w->out->len < size_bytes; i++) {
         int rc = source->ops->partition(source, &partition, err);
         if (rc == BASE_OK && partition.pkey.len == 0) {
-            *end = !one;
+            *end = !is_single_partition;
             return BASE_OK;
         }
-        if (rc == BASE_OK && !one) /* otherwise the key is unchanged */
+        if (rc == BASE_OK && !is_single_partition) /* otherwise the key is unchanged */
             rc = copy_key(&scan->pkey, partition.pkey, BASE_PKEY_LEN_MAX);
         if (rc == BASE_OK)
             rc = scan_partition(scan, w, source, &partition, size_bytes, rows_max, err);

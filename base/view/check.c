@@ -85,7 +85,7 @@ static bool find_cell(struct base_cells *cells, const struct base_cell *wanted,
 /* Returns whether data with the timestamp `ts`, which the base row lacks, may be deleted. */
 static bool may_delete(const struct comparison *c, int64_t ts)
 {
-    return c->check->deletes_lost || ts <= (c->is_misplaced ? c->expected.ts : c->deletion.ts);
+    return c->check->deletes_unmatched || ts <= (c->is_misplaced ? c->expected.ts : c->deletion.ts);
 }
 
 /* Adds a tombstone for each of the view row's `cells` that the base row lacks, if may_delete()
@@ -106,30 +106,32 @@ static int compare_cells(struct comparison *c, struct base_cells cells)
 
 /* Compares a row of a view with a moving column. Its first cell is the view liveness cell, which
  * determines whether the row is live. */
-static int compare_moving(struct comparison *c, struct base_buf *out)
+static int compare_with_moving_column(struct comparison *c, struct base_buf *out)
 {
     struct base_cells cells = base_cells_begin(&c->found);
-    struct base_cell place;
-    if (base_cells_next(&cells, &place) <= 0 || place.column != BASE_COLUMN_VIEW_LIVENESS)
+    struct base_cell liveness_cell;
+    if (base_cells_next(&cells, &liveness_cell) <= 0 ||
+        liveness_cell.column != BASE_COLUMN_VIEW_LIVENESS)
         return BASE_E_CORRUPT;
-    const bool is_newer = place.ts != c->expected.ts
-                              ? place.ts > c->expected.ts
-                              : base_slice_compare(place.path, c->expected.order) > 0;
+    const bool is_newer = liveness_cell.ts != c->expected.ts
+                              ? liveness_cell.ts > c->expected.ts
+                              : base_slice_compare(liveness_cell.path, c->expected.order) > 0;
     c->is_ahead = is_newer && c->expected.pkey.len;
-    int rc = base_row_begin(&c->out, out, place.ts);
+    int rc = base_row_begin(&c->out, out, liveness_cell.ts);
     if (rc != BASE_OK)
         return rc;
     if (c->is_misplaced)
-        return !is_newer || c->check->deletes_lost ? put_tombstone(c, &place) : BASE_OK;
+        return !is_newer || c->check->deletes_unmatched ? put_tombstone(c, &liveness_cell)
+                                                        : BASE_OK;
     rc = base_row_put_originals(&c->out, c->found.originals);
     if (rc == BASE_OK)
-        rc = base_row_put_cell(&c->out, &place);
+        rc = base_row_put_cell(&c->out, &liveness_cell);
     return rc == BASE_OK ? compare_cells(c, cells) : rc;
 }
 
 /* Compares a row of a view without a moving column. Its row marker and its cells determine whether
  * the row is live. */
-static int compare_fixed(struct comparison *c, struct base_buf *out)
+static int compare_without_moving_column(struct comparison *c, struct base_buf *out)
 {
     const int64_t now_s = c->check->writer.now_s, marker_ts = base_row_liveness_ts(&c->found);
     c->deletes = (c->found.flags & BASE_ROW_LIVENESS) && may_delete(c, marker_ts) &&
@@ -156,8 +158,8 @@ static int compare_rows(struct base_view_check *check, struct comparison *c,
     base_buf_init_in_arena(&row, arena, w->out->len_max);
     c->is_misplaced = !base_slice_equal(c->expected.pkey, found->pkey) ||
                       !base_slice_equal(c->expected.ckey, found->ckey);
-    int rc = base_view_extra_key_column(w->only, w->table) ? compare_moving(c, &row)
-                                                           : compare_fixed(c, &row);
+    int rc = base_view_extra_key_column(w->only, w->table) ? compare_with_moving_column(c, &row)
+                                                           : compare_without_moving_column(c, &row);
     check->ahead_count += c->is_ahead;
     if (rc != BASE_OK || !c->deletes)
         return rc;
@@ -189,6 +191,6 @@ int base_view_check_row(struct base_view_check *check, const struct base_view_ro
     if (rc != BASE_OK)
         return base_err_set(err, rc, "check a row of materialized view %.*s.%.*s: %s",
                             BASE_SLICE_ARG(view->keyspace), BASE_SLICE_ARG(view->name),
-                            base_err_words(rc));
+                            base_err_describe(rc));
     return BASE_OK;
 }

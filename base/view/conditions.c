@@ -25,23 +25,25 @@ static int compare_tuple(const struct base_column *columns, const struct base_sl
 }
 
 /* Returns the order of the row's values relative to the operand of a comparison. A multi-column
- * relation covers 1 + `more_columns` consecutive columns. */
+ * relation covers 1 + `extra_column_count` consecutive columns. */
 static int compare_operand(const struct base_view_condition *condition,
                            const struct base_column *columns, const struct base_slice *values)
 {
     struct base_reader operands = base_reader(condition->value);
-    return condition->more_columns
-               ? compare_tuple(columns, values, 1 + (size_t)condition->more_columns, &operands)
+    return condition->extra_column_count
+               ? compare_tuple(columns, values, 1 + (size_t)condition->extra_column_count,
+                               &operands)
                : base_value_compare(columns->type, *values, condition->value);
 }
 
 /* Evaluates IN: returns whether the row's values equal any entry of the list. */
-static bool matches_alternative(const struct base_view_condition *condition,
-                                const struct base_column *columns, const struct base_slice *values)
+static bool matches_in_list(const struct base_view_condition *condition,
+                            const struct base_column *columns, const struct base_slice *values)
 {
     struct base_reader operands = base_reader(condition->value);
     while (base_reader_left(&operands))
-        if (compare_tuple(columns, values, 1 + (size_t)condition->more_columns, &operands) == 0)
+        if (compare_tuple(columns, values, 1 + (size_t)condition->extra_column_count, &operands) ==
+            0)
             return true;
     return false;
 }
@@ -82,7 +84,7 @@ static bool evaluate_condition(const struct base_view_condition *condition,
     case BASE_VIEW_GE:
         return compare_operand(condition, columns, values) >= 0;
     case BASE_VIEW_IN:
-        return matches_alternative(condition, columns, values);
+        return matches_in_list(condition, columns, values);
     case BASE_VIEW_CONTAINS:
     case BASE_VIEW_CONTAINS_KEY:
         return contains_operand(condition, columns->type, *values);

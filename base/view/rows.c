@@ -29,17 +29,17 @@
 
 /* The local deletion time of a removal is rounded up to a multiple of this, so that replicas that
  * remove the same row at about the same time write identical bytes. */
-#define REMOVAL_GRAIN_S 64
+#define REMOVAL_GRANULARITY_S 64
 
 /* The key of a row in a view. */
 struct place {
-    bool there; /* the row satisfies the view's WHERE clause and its key is within the limits */
+    bool exists; /* the row satisfies the view's WHERE clause and its key is within the limits */
     struct base_slice pkey, ckey, originals;
 };
 /* The state of translating one change of a base row into mutations of the current view. */
 struct change {
     struct base_view_writer *w;
-    const struct basei_view_change *of; /* the base row before and after the write */
+    const struct basei_view_change *input; /* the base row before and after the write */
     struct base_arena *arena;
     const struct base_column *moving; /* NULL if the view has no moving column */
     const struct base_table *view;
@@ -69,7 +69,7 @@ static int read_clustering(struct change *c, struct base_slice row, struct base_
     const struct base_table *table = c->w->table;
     const struct base_column *columns = table->columns + table->partition_key_count;
     struct base_row head;
-    struct base_reader in = base_reader(c->of->ckey);
+    struct base_reader in = base_reader(c->input->ckey);
     if (row.len && !base_row_decode(row, &head))
         return report_corrupt(c);
     c->originals = row.len ? head.originals : (struct base_slice){0};
@@ -101,19 +101,19 @@ static int read_keys(struct change *c)
 {
     const struct base_table *table = c->w->table;
     struct base_buf pk;
-    const struct basei_view_change *of = c->of;
+    const struct basei_view_change *input = c->input;
     c->keys = base_arena_zalloc(c->arena, (table->partition_key_count + table->clustering_count) *
                                               sizeof *c->keys);
     if (!c->keys)
         return no_memory(c);
     base_buf_init_in_arena(&pk, c->arena, BASE_PKEY_LEN_MAX);
-    int rc = base_pkey_decode(of->pkey, &pk, c->err);
+    int rc = base_pkey_decode(input->pkey, &pk, c->err);
     if (rc == BASE_OK)
         rc = base_pk_split(base_buf_view(&pk), c->keys, table->partition_key_count, c->err);
-    struct base_slice row = of->after.len       ? of->after
-                            : of->before.len    ? of->before
-                            : of->written_count ? of->written[0]
-                                                : (struct base_slice){0};
+    struct base_slice row = input->after.len       ? input->after
+                            : input->before.len    ? input->before
+                            : input->written_count ? input->written[0]
+                                                   : (struct base_slice){0};
     return rc == BASE_OK ? read_clustering(c, row, c->keys + table->partition_key_count) : rc;
 }
 
@@ -151,7 +151,7 @@ static int put_clustering(struct change *c, struct base_slice moving, struct pla
 
 /* Returns whether the view key satisfies Cassandra's limits on keys. A row whose key does not is
  * omitted from the view. */
-static bool is_writable(const struct change *c, struct base_slice moving)
+static bool is_key_within_limits(const struct change *c, struct base_slice moving)
 {
     const struct base_table *view = c->view;
     size_t partition = 0, clustering = 0;
@@ -169,9 +169,9 @@ static int find_view_key(struct change *c, struct base_slice moving, struct plac
 {
     const struct base_table *view = c->view;
     struct base_buf pk, pkey;
-    *out = (struct place){.there = basei_view_selects_row(view->view, c->w->table, c->keys) &&
-                                   is_writable(c, moving)};
-    if (!out->there)
+    *out = (struct place){.exists = basei_view_selects_row(view->view, c->w->table, c->keys) &&
+                                    is_key_within_limits(c, moving)};
+    if (!out->exists)
         return BASE_OK;
     struct base_slice *values =
         base_arena_alloc(c->arena, view->partition_key_count * sizeof *values);
@@ -231,7 +231,7 @@ static int find_latest_timestamp(struct change *c, struct base_slice version, in
     struct base_row head;
     struct base_cell cell;
     int more;
-    *ts = c->of->deletion.ts;
+    *ts = c->input->deletion.ts;
     if (version.len == 0)
         return BASE_OK;
     if (!base_row_decode(version, &head))
@@ -248,7 +248,7 @@ static int find_latest_timestamp(struct change *c, struct base_slice version, in
 /* Returns the local deletion time for the removal of a view row. */
 static int64_t get_removal_time(const struct change *c)
 {
-    return (c->w->now_s | (REMOVAL_GRAIN_S - 1)) + 1;
+    return (c->w->now_s | (REMOVAL_GRANULARITY_S - 1)) + 1;
 }
 
 /* Returns whether the cell was written before its column was dropped and added again. */
@@ -256,13 +256,13 @@ static bool is_dropped_cell(const struct change *c, const struct base_cell *cell
 {
     const struct base_table *table = c->w->table;
     for (size_t i = 0; i < table->dropped_count; i++)
-        if (table->gone[i].id == cell->column)
-            return cell->ts <= table->gone[i].ts_max;
+        if (table->drop_filters[i].id == cell->column)
+            return cell->ts <= table->drop_filters[i].ts_max;
     return false;
 }
 
 /* Finds the moving column's cell in an encoded row. Returns false if there is none. */
-static bool find_moving(const struct change *c, struct base_slice row, struct base_cell *out)
+static bool find_moving_cell(const struct change *c, struct base_slice row, struct base_cell *out)
 {
     struct base_row head;
     if (!row.len || !base_row_decode(row, &head))
@@ -285,12 +285,12 @@ static bool was_written(const struct change *c, const struct base_column *column
     return c->written[at / 8] >> at % 8 & 1;
 }
 
-/* Returns whether the cell belongs in the view row. Unless `whole` is set, only the columns that
+/* Returns whether the cell belongs in the view row. Unless `full_row` is set, only the columns that
  * the mutations wrote do. Clears the value of a cell that the view keeps only for liveness. */
-static bool take_cell(const struct change *c, bool whole, struct base_cell *cell)
+static bool select_cell(const struct change *c, bool full_row, struct base_cell *cell)
 {
     const struct base_column *column = base_table_column_by_id(c->w->table, cell->column);
-    if (!column || column == c->moving || (!whole && !was_written(c, column)) ||
+    if (!column || column == c->moving || (!full_row && !was_written(c, column)) ||
         is_dropped_cell(c, cell))
         return false;
     if (base_table_column_by_id(c->view, cell->column))
@@ -304,19 +304,19 @@ static bool take_cell(const struct change *c, bool whole, struct base_cell *cell
 /* Encodes the view row from the base row after the change, with the liveness cell `place` if there
  * is a moving column. The output is empty if the row has no content. */
 static int put_view_row(struct change *c, const struct place *to, const struct base_cell *place,
-                        bool whole, struct base_buf *out)
+                        bool full_row, struct base_buf *out)
 {
     struct base_row head = {.deletion = BASE_DELETION_NONE};
     struct base_row_builder row;
-    if (c->of->after.len && !base_row_decode(c->of->after, &head))
+    if (c->input->after.len && !base_row_decode(c->input->after, &head))
         return report_corrupt(c);
     bool live = !place && (head.flags & BASE_ROW_LIVENESS);
-    int64_t row_ts = place ? place->ts : c->of->after.len ? head.row_ts : c->of->deletion.ts;
+    int64_t row_ts = place ? place->ts : c->input->after.len ? head.row_ts : c->input->deletion.ts;
     int rc = base_row_begin(&row, out, row_ts);
     if (rc == BASE_OK && live)
         rc = base_row_put_liveness(&row, head.ttl, head.expires_s);
     if (rc == BASE_OK)
-        rc = base_row_put_deletion(&row, c->of->deletion);
+        rc = base_row_put_deletion(&row, c->input->deletion);
     if (rc == BASE_OK)
         rc = base_row_put_originals(&row, to->originals);
     if (rc == BASE_OK && place)
@@ -324,16 +324,16 @@ static int put_view_row(struct change *c, const struct place *to, const struct b
     struct base_cells it = base_cells_begin(&head);
     struct base_cell cell;
     int more = 0;
-    while (rc == BASE_OK && c->of->after.len && (more = base_cells_next(&it, &cell)) > 0)
-        if (take_cell(c, whole, &cell))
+    while (rc == BASE_OK && c->input->after.len && (more = base_cells_next(&it, &cell)) > 0)
+        if (select_cell(c, full_row, &cell))
             rc = base_row_put_cell(&row, &cell);
     if (rc == BASE_OK && more < 0)
         return report_corrupt(c);
     if (rc == BASE_OK)
         base_row_end(&row);
-    return rc == BASE_OK
-               ? rc
-               : base_err_set(c->err, rc, "build a materialized view row: %s", base_err_words(rc));
+    return rc == BASE_OK ? rc
+                         : base_err_set(c->err, rc, "build a materialized view row: %s",
+                                        base_err_describe(rc));
 }
 
 static int put_mutation(struct change *c, const struct place *at, struct base_slice row)
@@ -352,11 +352,11 @@ static int put_mutation(struct change *c, const struct place *at, struct base_sl
 
 /* Builds the view row and appends it to the output as a mutation. */
 static int put_row(struct change *c, const struct place *at, const struct base_cell *place,
-                   bool whole)
+                   bool full_row)
 {
     struct base_buf row;
     base_buf_init(&row, c->w->out->len_max);
-    int rc = put_view_row(c, at, place, whole, &row);
+    int rc = put_view_row(c, at, place, full_row, &row);
     if (rc == BASE_OK)
         rc = put_mutation(c, at, base_buf_view(&row));
     base_buf_fini(&row);
@@ -370,7 +370,8 @@ static int put_row(struct change *c, const struct place *at, const struct base_c
 enum { ORDER_LIVE = 1, ORDER_EXPIRING = 2, ORDER_DEAD = 3, ORDER_TIMESTAMP = 4 };
 /* Sets *out to the path of a liveness cell: bytes that sort as the moving column's `cell` does
  * among cells with the same timestamp. A NULL `cell` counts as a tombstone. */
-static int put_order(struct change *c, const struct base_cell *cell, struct base_slice *out)
+static int encode_tie_breakers(struct change *c, const struct base_cell *cell,
+                               struct base_slice *out)
 {
     uint8_t *p = base_arena_alloc(c->arena, 13 + (cell ? cell->value.len : 0)), *end = p;
     if (!p)
@@ -406,7 +407,7 @@ static int rank_by_latest_write(struct change *c, int64_t *ts, struct base_slice
     base_put_be64(path + 1, (uint64_t)*ts ^ (uint64_t)1 << 63);
     memcpy(path + prefix, order->data, order->len);
     *order = base_slice(path, prefix + order->len);
-    return find_latest_timestamp(c, c->of->after, ts);
+    return find_latest_timestamp(c, c->input->after, ts);
 }
 
 /* Removes the view row for `version`, whose moving column is `cell`, unless its key is the current
@@ -419,8 +420,8 @@ static int remove_stale_row(struct change *c, struct base_slice version,
     struct base_row_builder row;
     struct base_buf out;
     int rc = find_version_view_key(c, version, cell->value, &old);
-    if (rc != BASE_OK || !old.there ||
-        (now->there && base_slice_equal(old.pkey, now->pkey) &&
+    if (rc != BASE_OK || !old.exists ||
+        (now->exists && base_slice_equal(old.pkey, now->pkey) &&
          base_slice_equal(old.ckey, now->ckey)))
         return rc;
     const struct base_cell place = {.column = BASE_COLUMN_VIEW_LIVENESS,
@@ -457,15 +458,15 @@ static bool selects_written_column(const struct change *c)
 static int find_current_view_key(struct change *c, struct base_cell *now, struct place *at,
                                  int64_t *ts, struct base_slice *order)
 {
-    const bool is_there = find_moving(c, c->of->after, now);
+    const bool has_cell = find_moving_cell(c, c->input->after, now);
     int rc = BASE_OK;
     *at = (struct place){0};
     *order = (struct base_slice){0};
-    if (is_there && has_value(now))
+    if (has_cell && has_value(now))
         rc = find_view_key(c, now->value, at);
-    *ts = is_there ? now->ts : c->of->deletion.ts; /* the deletion shadowed any cell */
+    *ts = has_cell ? now->ts : c->input->deletion.ts; /* the deletion shadowed any cell */
     if (rc == BASE_OK)
-        rc = put_order(c, is_there ? now : NULL, order);
+        rc = encode_tie_breakers(c, has_cell ? now : NULL, order);
     if (rc == BASE_OK && is_partitioned_by_spelling(c))
         rc = rank_by_latest_write(c, ts, order);
     return rc;
@@ -473,26 +474,27 @@ static int find_current_view_key(struct change *c, struct base_cell *now, struct
 
 /* Updates a view with a moving column. Removes the rows for superseded values of that column, then
  * writes the row for its current value. */
-static int change_moving(struct change *c)
+static int update_with_moving_column(struct change *c)
 {
-    static const uint8_t there = 1;
-    const struct basei_view_change *of = c->of;
+    static const uint8_t exists = 1;
+    const struct basei_view_change *input = c->input;
     struct base_cell now, before, cell;
-    const bool was_there = find_moving(c, of->before, &before) && has_value(&before);
+    const bool had_value = find_moving_cell(c, input->before, &before) && has_value(&before);
     const bool by_spelling = is_partitioned_by_spelling(c);
     struct place at;
     struct base_slice order;
     int64_t ts;
     int rc = find_current_view_key(c, &now, &at, &ts, &order);
-    if (rc == BASE_OK && was_there && !of->whole)
-        rc = remove_stale_row(c, of->before, &before, &at, ts, order);
-    for (size_t i = 0; rc == BASE_OK && i < of->written_count; i++)
-        if (find_moving(c, of->written[i], &cell) && has_value(&cell))
-            rc = remove_stale_row(c, of->written[i], &cell, &at, ts, order);
-    if (rc != BASE_OK || !at.there)
+    if (rc == BASE_OK && had_value && !input->full_row)
+        rc = remove_stale_row(c, input->before, &before, &at, ts, order);
+    for (size_t i = 0; rc == BASE_OK && i < input->written_count; i++)
+        if (find_moving_cell(c, input->written[i], &cell) && has_value(&cell))
+            rc = remove_stale_row(c, input->written[i], &cell, &at, ts, order);
+    if (rc != BASE_OK || !at.exists)
         return rc;
-    bool whole = of->whole || by_spelling || !was_there || base_cell_compare(&before, &now) != 0;
-    if (!whole && !of->deletes && !selects_written_column(c))
+    bool full_row =
+        input->full_row || by_spelling || !had_value || base_cell_compare(&before, &now) != 0;
+    if (!full_row && !input->deletes && !selects_written_column(c))
         return BASE_OK;
     const struct base_cell place = {.column = BASE_COLUMN_VIEW_LIVENESS,
                                     .flags = now.flags & BASE_CELL_EXPIRING,
@@ -500,8 +502,8 @@ static int change_moving(struct change *c)
                                     .path = order,
                                     .ttl = now.ttl,
                                     .local_s = now.local_s,
-                                    .value = {&there, 1}};
-    return put_row(c, &at, &place, whole);
+                                    .value = {&exists, 1}};
+    return put_row(c, &at, &place, full_row);
 }
 
 /* Views without a moving column. */
@@ -516,7 +518,7 @@ static int delete_other_spelling(struct change *c, struct base_slice version,
     struct base_buf out;
     int64_t ts;
     int rc = find_version_view_key(c, version, (struct base_slice){0}, &old);
-    if (rc != BASE_OK || !old.there || base_slice_equal(old.pkey, now->pkey))
+    if (rc != BASE_OK || !old.exists || base_slice_equal(old.pkey, now->pkey))
         return rc;
     *moved = true;
     rc = find_latest_timestamp(c, version, &ts);
@@ -532,33 +534,33 @@ static int delete_other_spelling(struct change *c, struct base_slice version,
 
 /* Updates a view without a moving column. Writes the row, after deleting it under any other
  * spellings of its key. */
-static int change_fixed(struct change *c)
+static int update_without_moving_column(struct change *c)
 {
-    const struct basei_view_change *of = c->of;
+    const struct basei_view_change *input = c->input;
     struct place at;
     bool moved = false;
     int rc = find_view_key(c, (struct base_slice){0}, &at);
     if (rc == BASE_OK && is_partitioned_by_spelling(c)) {
-        if (of->before.len)
-            rc = delete_other_spelling(c, of->before, &at, &moved);
-        for (size_t i = 0; rc == BASE_OK && i < of->written_count; i++)
-            rc = delete_other_spelling(c, of->written[i], &at, &moved);
+        if (input->before.len)
+            rc = delete_other_spelling(c, input->before, &at, &moved);
+        for (size_t i = 0; rc == BASE_OK && i < input->written_count; i++)
+            rc = delete_other_spelling(c, input->written[i], &at, &moved);
     }
-    return rc == BASE_OK && at.there ? put_row(c, &at, NULL, of->whole || moved) : rc;
+    return rc == BASE_OK && at.exists ? put_row(c, &at, NULL, input->full_row || moved) : rc;
 }
 
 /* Entry points. */
 
 /* Fills in the bitmap c->written. */
-static int mark_written(struct change *c)
+static int mark_written_columns(struct change *c)
 {
     c->written = base_arena_zalloc(c->arena, c->w->table->column_count / 8 + 1);
     if (!c->written)
         return no_memory(c);
-    for (size_t i = 0; i < c->of->written_count; i++) {
+    for (size_t i = 0; i < c->input->written_count; i++) {
         struct base_row head;
         struct base_cell cell;
-        if (!base_row_decode(c->of->written[i], &head))
+        if (!base_row_decode(c->input->written[i], &head))
             return report_corrupt(c);
         struct base_cells it = base_cells_begin(&head);
         while (base_cells_next(&it, &cell) > 0) {
@@ -571,20 +573,20 @@ static int mark_written(struct change *c)
     return BASE_OK;
 }
 
-int basei_view_change(struct base_view_writer *w, const struct basei_view_change *of,
+int basei_view_change(struct base_view_writer *w, const struct basei_view_change *input,
                       struct base_err *err)
 {
     struct base_arena arena;
     base_arena_init(&arena);
-    struct change c = {.w = w, .of = of, .arena = &arena, .err = err};
+    struct change c = {.w = w, .input = input, .arena = &arena, .err = err};
     int rc = read_keys(&c);
     if (rc == BASE_OK)
-        rc = mark_written(&c);
+        rc = mark_written_columns(&c);
     for (size_t i = 0; rc == BASE_OK && i < w->table->view_count; i++) {
         c.view = w->table->views[i];
         c.moving = base_view_extra_key_column(c.view, w->table);
         if (!w->only || w->only == c.view)
-            rc = c.moving ? change_moving(&c) : change_fixed(&c);
+            rc = c.moving ? update_with_moving_column(&c) : update_without_moving_column(&c);
     }
     base_arena_fini(&arena);
     return rc;
@@ -595,19 +597,20 @@ int basei_view_decode_key(const struct base_table *table, const struct base_view
                           struct base_err *err)
 {
     struct base_view_writer w = {.table = table};
-    const struct basei_view_change of = {.pkey = row->pkey, .ckey = row->ckey, .after = row->row};
-    struct change c = {.w = &w, .of = &of, .arena = arena, .err = err};
+    const struct basei_view_change input = {
+        .pkey = row->pkey, .ckey = row->ckey, .after = row->row};
+    struct change c = {.w = &w, .input = &input, .arena = arena, .err = err};
     int rc = read_keys(&c);
     *values = c.keys;
     return rc;
 }
 
-int basei_view_locate_row(struct base_view_writer *w, const struct basei_view_change *of,
+int basei_view_locate_row(struct base_view_writer *w, const struct basei_view_change *input,
                           struct base_arena *arena, struct basei_view_location *out,
                           struct base_err *err)
 {
     struct change c = {.w = w,
-                       .of = of,
+                       .input = input,
                        .arena = arena,
                        .err = err,
                        .view = w->only,
@@ -619,8 +622,8 @@ int basei_view_locate_row(struct base_view_writer *w, const struct basei_view_ch
     if (rc == BASE_OK && c.moving)
         rc = find_current_view_key(&c, &now, &at, &out->ts, &out->order);
     if (rc == BASE_OK && !c.moving)
-        rc = find_latest_timestamp(&c, of->after, &out->ts);
-    if (rc == BASE_OK && !c.moving && of->after.len)
+        rc = find_latest_timestamp(&c, input->after, &out->ts);
+    if (rc == BASE_OK && !c.moving && input->after.len)
         rc = find_view_key(&c, (struct base_slice){0}, &at);
     out->pkey = at.pkey;
     out->ckey = at.ckey;

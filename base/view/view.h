@@ -30,8 +30,8 @@ struct base_view_partition {
 #define BASE_VIEW_SLOTS 256u
 /* Sets *out to the list of such partitions in `group`, in order of appearance, or to NULL if there
  * are none. Stops at the first corrupt mutation. Returns NOMEM on failure. */
-BASE_MUST int base_view_partitions(const struct base_schema *schema, struct base_slice group,
-                                   struct base_arena *arena, struct base_view_partition **out);
+BASE_MUST int base_view_find_partitions(const struct base_schema *schema, struct base_slice group,
+                                        struct base_arena *arena, struct base_view_partition **out);
 
 /* Sets the table, partition, slices and time of `cmd` to the read that must precede the
  * partition's mutations. The slices are allocated in the arena. Returns CORRUPT or NOMEM on
@@ -78,8 +78,8 @@ void base_view_scan_fini(struct base_view_scan *scan);
 /* Fills in `cmd`, whose table id is already set, with the next read of the token range (after,
  * upto]. It borrows from the scan until the next call. The time is set as by
  * base_view_prepare_read(). Returns NOMEM on failure. */
-BASE_MUST int base_view_scan_next(struct base_view_scan *scan, int64_t after, int64_t upto,
-                                  struct base_read *cmd);
+BASE_MUST int base_view_scan_prepare_read(struct base_view_scan *scan, int64_t after, int64_t upto,
+                                          struct base_read *cmd);
 /* Appends the view mutations for the rows of that read, which must include tombstones. Stops when
  * w->out holds `size_bytes`, at a limit on rows, or when the source is exhausted. Sets *end to
  * whether the whole token range has been scanned. */
@@ -104,7 +104,7 @@ struct base_view_check {
     struct base_view_writer writer; /* `only` is the view; receives the deletions */
     /* Also delete data that the base table has neither received nor superseded. If the write of
      * that data still reaches the base table later, the view will not show it. */
-    bool deletes_lost;
+    bool deletes_unmatched;
     uint64_t ahead_count; /* rows whose base row has only an older version of their data */
 };
 /* Appends a mutation that deletes the parts of `found` that its base row does not have, if there

@@ -23,7 +23,7 @@ struct basei_view_change {
     size_t written_count;
     struct base_deletion deletion; /* the latest deletion that covers the row */
     bool deletes;                  /* the mutations include a deletion of the row */
-    bool whole;                    /* emit the entire row although it is unchanged */
+    bool full_row;                 /* emit the entire row although it is unchanged */
 };
 BASE_MUST int basei_view_change(struct base_view_writer *w, const struct basei_view_change *change,
                                 struct base_err *err);

@@ -40,8 +40,8 @@ static int add_mutation(struct base_arena *arena, struct base_view_partition *sl
     return base_buf_put_slice(&p->mutations, mutation);
 }
 
-int base_view_partitions(const struct base_schema *schema, struct base_slice group,
-                         struct base_arena *arena, struct base_view_partition **out)
+int base_view_find_partitions(const struct base_schema *schema, struct base_slice group,
+                              struct base_arena *arena, struct base_view_partition **out)
 {
     struct base_view_partition *slots[BASE_VIEW_SLOTS] = {0}, **end = out;
     struct base_reader in = base_reader(group);
@@ -111,11 +111,11 @@ static int decode_mutations(struct base_slice mutations, struct written *out)
         out->pkey = m.pkey;
         out->deletion = base_deletion_max(out->deletion, m.deletion);
         for (uint64_t i = 0; i < m.range_count; i++)
-            if (!base_mutation_range(&m.ranges, &out->ranges[out->range_count++]))
+            if (!base_mutation_next_range(&m.ranges, &out->ranges[out->range_count++]))
                 return BASE_E_CORRUPT;
         for (uint64_t i = 0; i < m.row_count; i++) {
             struct base_mutation_row_part *row = &out->rows[out->row_count++];
-            if (!base_mutation_row(&m.rows, &row->ckey, &row->row))
+            if (!base_mutation_next_row(&m.rows, &row->ckey, &row->row))
                 return BASE_E_CORRUPT;
         }
     }
@@ -163,15 +163,15 @@ struct walk {
     size_t marker_count, marker_at, row_at;
     struct base_source *before; /* iterator over the old rows */
     struct base_partition partition;
-    struct base_item item;       /* the next item from `before` */
-    struct base_deletion open;   /* the existing range deletion that covers `item` */
-    struct base_buf after;       /* the current row after the write */
-    struct base_slice *versions; /* scratch array for the versions of one row */
+    struct base_item item;                   /* the next item from `before` */
+    struct base_deletion old_range_deletion; /* the existing range deletion that covers `item` */
+    struct base_buf after;                   /* the current row after the write */
+    struct base_slice *versions;             /* scratch array for the versions of one row */
     struct base_err *err;
 };
 
 /* Reads the next old row or range tombstone marker into walk->item. */
-static int next_old(struct walk *walk)
+static int read_next_old_item(struct walk *walk)
 {
     if (walk->partition.pkey.len == 0) {
         walk->item = (struct base_item){.kind = BASE_ITEM_END};
@@ -194,12 +194,13 @@ static struct base_deletion deletion_at(struct walk *walk, struct base_slice cke
 
 /* Merges the old row `before`, which may be empty, with the written versions of the row and the
  * deletions that cover it, and appends the resulting view mutations. */
-static int change_row(struct walk *walk, struct base_slice ckey, struct base_slice before)
+static int update_views_for_row(struct walk *walk, struct base_slice ckey, struct base_slice before)
 {
-    struct base_deletion brought = deletion_at(walk, ckey),
+    struct base_deletion new_deletion = deletion_at(walk, ckey),
                          covering = base_deletion_max(
-                             brought, base_deletion_max(walk->open, walk->partition.deletion));
-    bool deletes = !base_deletion_is_none(brought);
+                             new_deletion,
+                             base_deletion_max(walk->old_range_deletion, walk->partition.deletion));
+    bool deletes = !base_deletion_is_none(new_deletion);
     size_t first, n = 1; /* versions[0] is the old row */
     walk->versions[0] = before;
     for (; walk->row_at < walk->written.row_count &&
@@ -209,7 +210,7 @@ static int change_row(struct walk *walk, struct base_slice ckey, struct base_sli
         deletes |= walk->versions[n].len && (walk->versions[n].data[0] & BASE_ROW_DELETION);
         n++;
     }
-    if (n == 1 && base_deletion_is_none(brought))
+    if (n == 1 && base_deletion_is_none(new_deletion))
         return BASE_OK; /* the row was read but the write does not affect it */
     first = before.len == 0;
     base_buf_reset(&walk->after);
@@ -220,7 +221,7 @@ static int change_row(struct walk *walk, struct base_slice ckey, struct base_sli
         rc = BASE_E_CORRUPT;
     if (rc != BASE_OK)
         return base_err_set(walk->err, rc, "update materialized views for a row of table %.*s: %s",
-                            BASE_SLICE_ARG(walk->w->table->name), base_err_words(rc));
+                            BASE_SLICE_ARG(walk->w->table->name), base_err_describe(rc));
     const struct basei_view_change change = {.pkey = walk->written.pkey,
                                              .ckey = ckey,
                                              .before = before,
@@ -232,10 +233,10 @@ static int change_row(struct walk *walk, struct base_slice ckey, struct base_sli
     return basei_view_change(walk->w, &change, walk->err);
 }
 
-/* Calls change_row() for every row that is old, written or both, in clustering order. */
+/* Calls update_views_for_row() for every row that is old, written or both, in clustering order. */
 static int walk_rows(struct walk *walk)
 {
-    int rc = next_old(walk);
+    int rc = read_next_old_item(walk);
     while (rc == BASE_OK) {
         const struct written *w = &walk->written;
         bool old = walk->item.kind != BASE_ITEM_END, more = walk->row_at < w->row_count;
@@ -245,15 +246,15 @@ static int walk_rows(struct walk *walk)
                     : !more ? -1
                             : base_slice_compare(walk->item.ckey, w->rows[walk->row_at].ckey);
         if (order > 0) {
-            rc = change_row(walk, w->rows[walk->row_at].ckey, (struct base_slice){0});
+            rc = update_views_for_row(walk, w->rows[walk->row_at].ckey, (struct base_slice){0});
             continue;
         }
         if (walk->item.kind == BASE_ITEM_MARKER)
-            walk->open = walk->item.after;
+            walk->old_range_deletion = walk->item.after;
         else
-            rc = change_row(walk, walk->item.ckey, walk->item.row);
+            rc = update_views_for_row(walk, walk->item.ckey, walk->item.row);
         if (rc == BASE_OK)
-            rc = next_old(walk);
+            rc = read_next_old_item(walk);
     }
     return rc;
 }
@@ -261,7 +262,8 @@ static int walk_rows(struct walk *walk)
 int base_view_update(struct base_view_writer *w, struct base_slice mutations,
                      struct base_source *before, struct base_err *err)
 {
-    struct walk walk = {.w = w, .before = before, .open = BASE_DELETION_NONE, .err = err};
+    struct walk walk = {
+        .w = w, .before = before, .old_range_deletion = BASE_DELETION_NONE, .err = err};
     base_arena_init(&walk.written.arena);
     base_buf_init(&walk.after, w->out->len_max);
     int rc = decode_mutations(mutations, &walk.written);
@@ -274,7 +276,7 @@ int base_view_update(struct base_view_writer *w, struct base_slice mutations,
         rc = walk.versions ? BASE_OK : BASE_E_NOMEM;
     }
     if (rc != BASE_OK)
-        (void)base_err_set(err, rc, "update materialized views: %s", base_err_words(rc));
+        (void)base_err_set(err, rc, "update materialized views: %s", base_err_describe(rc));
     if (rc == BASE_OK)
         rc = before->ops->partition(before, &walk.partition, err);
     if (rc == BASE_OK && walk.partition.pkey.len == 0)
@@ -297,6 +299,6 @@ int base_view_put_row(struct base_view_writer *w, struct base_slice pkey, struct
                                              .ckey = ckey,
                                              .after = row,
                                              .deletion = base_deletion_max(head.deletion, covering),
-                                             .whole = true};
+                                             .full_row = true};
     return basei_view_change(w, &change, err);
 }

@@ -16,8 +16,8 @@
 #include "node/client.h"
 
 /* The polling interval, and the longest wait for a dead node to be reported as down. */
-enum { POLL_MS = 200, DEAD_MS = 60000 };
-enum { END_TIMEOUT_MS = 10000, END_POLL_MS = 20 };
+enum { POLL_MS = 200, DOWN_TIMEOUT_MS = 60000 };
+enum { EXIT_TIMEOUT_MS = 10000, EXIT_POLL_MS = 20 };
 enum { STOP_TIMEOUT_MS = 30000, KILL_TIMEOUT_MS = 60000, NODES_DEFAULT = 3, RF_DEFAULT = 3 };
 
 /* One invocation of a subcommand: its parsed arguments and the cluster that it acts on. */
@@ -36,7 +36,7 @@ struct job {
 
 /* Returns true if a NODE argument names the node ("node2", "2" or its address), or if there are no
  * such arguments. */
-static bool is_chosen(const struct job *job, const struct cli_cluster_node *node)
+static bool is_selected(const struct job *job, const struct cli_cluster_node *node)
 {
     for (int i = 0; i < job->name_count; i++)
         if (strcmp(job->names[i], node->name) == 0 || strcmp(job->names[i], node->name + 4) == 0 ||
@@ -54,7 +54,7 @@ static int check_names(const struct job *job)
         one.names = &job->names[i];
         one.name_count = 1;
         for (size_t n = 0; n < job->cluster->node_count; n++)
-            known = known || is_chosen(&one, &job->cluster->nodes[n]);
+            known = known || is_selected(&one, &job->cluster->nodes[n]);
         if (!known)
             return base_err_set(job->err, BASE_E_NOTFOUND,
                                 "node \"%s\" does not exist in %s; expected node1 to node%zu",
@@ -90,7 +90,7 @@ static void add_node(struct cli_cluster *cluster, unsigned number, struct base_s
     snprintf(node->rack, sizeof node->rack, "rack%u", rack);
 }
 
-static bool is_name(const char *text, size_t len)
+static bool is_valid_dc_name(const char *text, size_t len)
 {
     return len > 0 && len <= CLI_CLUSTER_DC_LEN_MAX &&
            strspn(text, "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789_-") >= len;
@@ -105,7 +105,7 @@ static int plan_dcs(struct cli_cluster *cluster, const char *dcs, struct base_er
         const char *colon = strchr(at, ':');
         char *end = NULL;
         unsigned long count = colon ? strtoul(colon + 1, &end, 10) : 0;
-        if (!colon || !is_name(at, (size_t)(colon - at)) || end == colon + 1 ||
+        if (!colon || !is_valid_dc_name(at, (size_t)(colon - at)) || end == colon + 1 ||
             (*end && *end != ',') || count == 0)
             return base_err_set(
                 err, BASE_E_INVALID,
@@ -122,7 +122,7 @@ static int plan_dcs(struct cli_cluster *cluster, const char *dcs, struct base_er
 }
 
 /* Fills in job->cluster from the options of create. Touches no files. */
-static int plan(const struct job *job)
+static int plan_cluster(const struct job *job)
 {
     struct cli_cluster *cluster = job->cluster;
     const char *base = strrchr(cluster->dir, '/');
@@ -150,16 +150,16 @@ static int plan(const struct job *job)
 /* Starting. */
 
 /* Returns the node's state. A node that is shutting down still appears to be running, so this waits
- * up to END_TIMEOUT_MS for it to exit. */
+ * up to EXIT_TIMEOUT_MS for it to exit. */
 static enum cli_node_state get_stable_state(const struct job *job,
                                             const struct cli_cluster_node *node, pid_t *pid)
 {
-    enum cli_node_state state = cli_cluster_state(job->cluster, node, pid);
-    for (unsigned waited_ms = 0; state == CLI_NODE_RUNNING && waited_ms < END_TIMEOUT_MS &&
+    enum cli_node_state state = cli_cluster_get_node_state(job->cluster, node, pid);
+    for (unsigned waited_ms = 0; state == CLI_NODE_RUNNING && waited_ms < EXIT_TIMEOUT_MS &&
                                  cli_cluster_is_stopping(job->cluster, node);
-         waited_ms += END_POLL_MS) {
-        cli_sleep_ms(END_POLL_MS);
-        state = cli_cluster_state(job->cluster, node, pid);
+         waited_ms += EXIT_POLL_MS) {
+        cli_sleep_ms(EXIT_POLL_MS);
+        state = cli_cluster_get_node_state(job->cluster, node, pid);
     }
     return state;
 }
@@ -173,18 +173,18 @@ static int start_nodes(const struct job *job)
     pid_t pid;
     int rc = BASE_OK;
     for (size_t i = 0; rc == BASE_OK && i < cluster->node_count; i++)
-        if (is_chosen(job, &cluster->nodes[i]) &&
+        if (is_selected(job, &cluster->nodes[i]) &&
             get_stable_state(job, &cluster->nodes[i], &pid) == CLI_NODE_STOPPED)
             rc = cli_cluster_check_port(cluster, &cluster->nodes[i], job->err);
     for (size_t i = 0; rc == BASE_OK && i < cluster->node_count; i++)
-        if (is_chosen(job, &cluster->nodes[i]))
+        if (is_selected(job, &cluster->nodes[i]))
             rc = cli_cluster_make_node(cluster, &cluster->nodes[i], job->err);
     for (size_t i = 0; rc == BASE_OK && i < cluster->node_count; i++) {
         struct cli_cluster_node *node = &cluster->nodes[i];
-        if (!is_chosen(job, node))
+        if (!is_selected(job, node))
             continue;
         chosen++;
-        switch (cli_cluster_state(cluster, node, &pid)) {
+        switch (cli_cluster_get_node_state(cluster, node, &pid)) {
         case CLI_NODE_RUNNING:
             break;
         case CLI_NODE_PAUSED:
@@ -230,17 +230,18 @@ static void print_next_steps(const struct job *job)
                    "  .load %s\n"
                    "  SELECT ringlet_connect('http://%s:%u');\n"
                    "  SELECT ringlet_cql('CREATE KEYSPACE lab WITH replication = {",
-                   cluster->nodes[0].address, cluster->port, cli_extension(extension),
+                   cluster->nodes[0].address, cluster->port, cli_find_extension(extension),
                    cluster->nodes[0].address, cluster->port);
-    bool many = false;
+    bool has_multiple_dcs = false;
     for (size_t i = 1; i < cluster->node_count; i++)
-        many = many || strcmp(cluster->nodes[i].dc, cluster->nodes[0].dc) != 0;
-    if (!many)
+        has_multiple_dcs =
+            has_multiple_dcs || strcmp(cluster->nodes[i].dc, cluster->nodes[0].dc) != 0;
+    if (!has_multiple_dcs)
         print_progress(job, "''class'': ''SimpleStrategy'', ''replication_factor'': %u",
                        cluster->rf);
     else
         print_progress(job, "''class'': ''NetworkTopologyStrategy''");
-    for (size_t i = 0; many && i < cluster->node_count; i++) {
+    for (size_t i = 0; has_multiple_dcs && i < cluster->node_count; i++) {
         bool first = true;
         unsigned count = 0;
         for (size_t k = 0; k < cluster->node_count; k++) {
@@ -252,7 +253,7 @@ static void print_next_steps(const struct job *job)
             print_progress(job, ", ''%s'': %u", cluster->nodes[i].dc,
                            count < cluster->rf ? count : cluster->rf);
     }
-    if (cluster->is_bound)
+    if (cluster->is_temporary)
         print_progress(job, "}');\n"
                             "to stop: press Ctrl-C\n");
     else
@@ -264,7 +265,7 @@ static void print_next_steps(const struct job *job)
 
 /* Returns EXISTS if the existing cluster differs from the requested one in its port, settings, node
  * count or data centres. */
-static int check_same(const struct job *job, const struct cli_cluster *wanted)
+static int check_matches_existing(const struct job *job, const struct cli_cluster *wanted)
 {
     const struct cli_cluster *cluster = job->cluster;
     bool same = wanted->node_count == cluster->node_count;
@@ -288,10 +289,10 @@ static int check_same(const struct job *job, const struct cli_cluster *wanted)
 
 /* Builds the plan and checks that its options agree. For a new cluster, also chooses or checks the
  * ports. Requires the lock. */
-static int check_plan(const struct job *planned)
+static int build_and_check_plan(const struct job *planned)
 {
     struct cli_cluster *cluster = planned->cluster;
-    int rc = plan(planned);
+    int rc = plan_cluster(planned);
     if (rc == BASE_OK && planned->any_port && !cli_cluster_exists(cluster))
         return cli_cluster_choose_port(cluster, planned->err);
     for (size_t i = 0; rc == BASE_OK && !cli_cluster_exists(cluster) && i < cluster->node_count;
@@ -314,29 +315,29 @@ static int run_create(const struct job *job)
     snprintf(cluster->dir, sizeof cluster->dir, "%s", wanted->dir);
     if (rc == BASE_OK)
         rc = cli_cluster_lock(cluster, job->err);
-    if (rc == BASE_OK && cluster->is_bound && cli_cluster_exists(cluster))
+    if (rc == BASE_OK && cluster->is_temporary && cli_cluster_exists(cluster))
         rc = base_err_set(job->err, BASE_E_EXISTS,
                           "%s already contains a cluster, which \"run\" would delete on exit; "
                           "specify a new --dir, or omit the option",
                           cluster->dir);
     if (rc == BASE_OK) {
-        rc = check_plan(&planned);
+        rc = build_and_check_plan(&planned);
         if (rc != BASE_OK && !cli_cluster_exists(cluster)) { /* leave nothing behind */
-            char left[256];
+            char leftover[256];
             struct base_err ignored = {0};
-            if (cli_cluster_remove(cluster, left, &ignored) != BASE_OK)
+            if (cli_cluster_remove(cluster, leftover, &ignored) != BASE_OK)
                 fprintf(stderr, "ringlet: %s\n", ignored.text);
         }
     }
     if (rc == BASE_OK) {
         rc = cli_cluster_load(cluster, job->err);
         if (rc == BASE_OK) {
-            rc = check_same(job, wanted);
+            rc = check_matches_existing(job, wanted);
         } else if (rc == BASE_E_NOTFOUND) {
             base_err_clear(job->err);
             wanted->lock_fd = cluster->lock_fd;
-            wanted->is_bound = cluster->is_bound;
-            wanted->has_pipe = cluster->has_pipe;
+            wanted->is_temporary = cluster->is_temporary;
+            wanted->stdin_is_pipe = cluster->stdin_is_pipe;
             wanted->signal_fd = cluster->signal_fd;
             *cluster = *wanted;
             rc = cli_cluster_save(cluster, job->err);
@@ -357,21 +358,22 @@ static int run_create(const struct job *job)
 static int stop_nodes(const struct job *job, int first)
 {
     struct cli_cluster *cluster = job->cluster;
-    bool ends[CLI_CLUSTER_NODES_MAX] = {false};
+    bool was_signalled[CLI_CLUSTER_NODES_MAX] = {false};
     pid_t pid;
     int rc = BASE_OK;
     for (size_t i = 0; rc == BASE_OK && i < cluster->node_count; i++) {
         const struct cli_cluster_node *node = &cluster->nodes[i];
-        if (!is_chosen(job, node) || cli_cluster_state(cluster, node, &pid) == CLI_NODE_STOPPED)
+        if (!is_selected(job, node) ||
+            cli_cluster_get_node_state(cluster, node, &pid) == CLI_NODE_STOPPED)
             continue;
-        ends[i] = true;
+        was_signalled[i] = true;
         rc = cli_cluster_signal(cluster, node, first, job->err);
         if (rc == BASE_OK && first != SIGKILL) /* a paused node must resume to handle the signal */
             rc = cli_cluster_signal(cluster, node, SIGCONT, job->err);
     }
     for (size_t i = 0; rc == BASE_OK && i < cluster->node_count; i++) {
         const struct cli_cluster_node *node = &cluster->nodes[i];
-        if (!ends[i])
+        if (!was_signalled[i])
             continue;
         bool ended = cli_cluster_wait_state(cluster, node, CLI_NODE_STOPPED,
                                             first == SIGKILL ? KILL_TIMEOUT_MS : STOP_TIMEOUT_MS);
@@ -383,7 +385,7 @@ static int stop_nodes(const struct job *job, int first)
         }
         /* a killed node cannot remove the authentication token that it published */
         if (ended && (forced || first == SIGKILL))
-            net_token_withdraw(node->address, cluster->port);
+            net_token_unregister_path(node->address, cluster->port);
         if (rc == BASE_OK && !ended)
             rc = base_err_set(job->err, BASE_E_TIMEOUT, "timed out waiting for %s to exit",
                               node->name);
@@ -408,15 +410,15 @@ static int run_kill(const struct job *job)
 
 static int run_destroy(const struct job *job)
 {
-    char left[256];
+    char leftover[256];
     struct job all = *job;
     all.name_count = 0;
     int rc = stop_nodes(&all, SIGKILL); /* the data will be deleted, so do not flush it */
     if (rc == BASE_OK)
-        rc = cli_cluster_remove(job->cluster, left, job->err);
-    if (rc == BASE_OK && left[0])
+        rc = cli_cluster_remove(job->cluster, leftover, job->err);
+    if (rc == BASE_OK && leftover[0])
         print_progress(job, "removed the cluster; kept %s because it contains %s\n",
-                       job->cluster->dir, left);
+                       job->cluster->dir, leftover);
     else if (rc == BASE_OK)
         print_progress(job, "removed %s\n", job->cluster->dir);
     job->cluster->node_count = rc == BASE_OK ? 0 : job->cluster->node_count;
@@ -433,9 +435,9 @@ static int set_paused(const struct job *job, bool paused)
     for (size_t i = 0; rc == BASE_OK && i < cluster->node_count; i++) {
         const struct cli_cluster_node *node = &cluster->nodes[i];
         enum cli_node_state wanted = paused ? CLI_NODE_PAUSED : CLI_NODE_RUNNING;
-        if (!is_chosen(job, node))
+        if (!is_selected(job, node))
             continue;
-        if (cli_cluster_state(cluster, node, &pid) == CLI_NODE_STOPPED)
+        if (cli_cluster_get_node_state(cluster, node, &pid) == CLI_NODE_STOPPED)
             return base_err_set(job->err, BASE_E_INVALID,
                                 "%s is not running; to start it, run: ringlet cluster start %s",
                                 node->name, node->name);
@@ -471,7 +473,7 @@ static int run_add(const struct job *job)
         return base_err_set(
             job->err, BASE_E_INVALID,
             "ringlet cluster add does not accept a node name; the name is assigned automatically");
-    if (!is_name(dc, strlen(dc)))
+    if (!is_valid_dc_name(dc, strlen(dc)))
         return base_err_set(job->err, BASE_E_INVALID,
                             "add --dc requires the name of one data centre, not \"%s\"", dc);
     for (size_t i = 0; i < cluster->node_count; i++) {
@@ -479,13 +481,13 @@ static int run_add(const struct job *job)
         number = n > number ? n : number;
         rack += strcmp(cluster->nodes[i].dc, dc) == 0;
     }
-    bool racks = false; /* true if the cluster uses more than one rack */
+    bool has_multiple_racks = false; /* true if the cluster uses more than one rack */
     for (size_t i = 0; i < cluster->node_count; i++)
-        racks = racks || strcmp(cluster->nodes[i].rack, "rack1") != 0;
+        has_multiple_racks = has_multiple_racks || strcmp(cluster->nodes[i].rack, "rack1") != 0;
     if (cluster->node_count + 1 >= CLI_CLUSTER_NODES_MAX || number >= CLI_CLUSTER_NODES_MAX)
         return base_err_set(job->err, BASE_E_LIMIT, "too many nodes (limit %d)",
                             CLI_CLUSTER_NODES_MAX - 1);
-    add_node(cluster, number + 1, base_slice_str(dc), racks ? rack : 1);
+    add_node(cluster, number + 1, base_slice_str(dc), has_multiple_racks ? rack : 1);
     size_t index = cluster->node_count - 1;
     char *name[] = {cluster->nodes[index].name};
     struct job one = *job;
@@ -519,21 +521,23 @@ static int remove_from_ring(const struct job *job, const struct cli_cluster_node
         return rc;
     }
     for (unsigned waited_ms = 0;; waited_ms += POLL_MS) {
-        struct cli_cluster_view view;
-        cli_cluster_view(cluster, &view);
-        const struct cli_cluster_node *by = NULL;
+        struct cli_cluster_status_report report;
+        cli_cluster_status_report(cluster, &report);
+        const struct cli_cluster_node *reporter = NULL;
         for (size_t i = 0; i < cluster->node_count; i++)
-            by = strcmp(cluster->nodes[i].name, view.by) == 0 ? &cluster->nodes[i] : by;
-        const char *seen = view.seen[node - cluster->nodes];
-        if (!by)
+            reporter = strcmp(cluster->nodes[i].name, report.reporter) == 0 ? &cluster->nodes[i]
+                                                                            : reporter;
+        const char *ring_status = report.ring_status[node - cluster->nodes];
+        if (!reporter)
             return base_err_set(job->err, BASE_E_UNAVAILABLE,
                                 "cannot remove %s: it may be a member, and no node is running to "
                                 "remove it from the ring; use ringlet cluster start or destroy",
                                 node->name);
-        if (!seen[0])
+        if (!ring_status[0])
             return BASE_OK;
-        if (seen[0] == 'D' || waited_ms > DEAD_MS)
-            return cli_cluster_run_nodetool(cluster, by, "removenode", node->address, job->err);
+        if (ring_status[0] == 'D' || waited_ms > DOWN_TIMEOUT_MS)
+            return cli_cluster_run_nodetool(cluster, reporter, "removenode", node->address,
+                                            job->err);
         cli_sleep_ms(POLL_MS);
     }
 }
@@ -545,9 +549,9 @@ static int run_remove(const struct job *job)
     int rc = BASE_OK;
     for (size_t i = cluster->node_count; rc == BASE_OK && i-- > 0;) {
         struct cli_cluster_node *node = &cluster->nodes[i];
-        if (!is_chosen(job, node))
+        if (!is_selected(job, node))
             continue;
-        enum cli_node_state state = cli_cluster_state(cluster, node, &pid);
+        enum cli_node_state state = cli_cluster_get_node_state(cluster, node, &pid);
         if (state == CLI_NODE_PAUSED || state == CLI_NODE_FOREIGN)
             return base_err_set(job->err, BASE_E_BUSY, "%s is %s", node->name,
                                 cli_node_state_name(state));
@@ -566,10 +570,10 @@ static int run_remove(const struct job *job)
 static int run_status(const struct job *job)
 {
     const struct cli_cluster *cluster = job->cluster;
-    struct cli_cluster_view view;
-    cli_cluster_view(cluster, &view);
+    struct cli_cluster_status_report report;
+    cli_cluster_status_report(cluster, &report);
     if (job->json) {
-        cli_cluster_show_json(cluster, &view);
+        cli_cluster_show_json(cluster, &report);
         return BASE_OK;
     }
     printf("Cluster: %s, port %u, in %s\n", cluster->name, cluster->port, cluster->dir);
@@ -579,32 +583,32 @@ static int run_status(const struct job *job)
         const struct cli_cluster_node *node = &cluster->nodes[i];
         char process[24] = "-";
         pid_t pid;
-        enum cli_node_state state = cli_cluster_state(cluster, node, &pid);
+        enum cli_node_state state = cli_cluster_get_node_state(cluster, node, &pid);
         if (pid > 0)
             snprintf(process, sizeof process, "%ld", (long)pid);
         printf("%-8s %-12s %8s  %-8s %-6s %-14s %s\n", node->name, node->address, process,
-               cli_node_state_name(state), view.seen[i][0] ? view.seen[i] : "-", node->dc,
-               node->rack);
+               cli_node_state_name(state), report.ring_status[i][0] ? report.ring_status[i] : "-",
+               node->dc, node->rack);
     }
-    if (view.by[0] && cluster->port == 7000)
-        printf("Status as seen by %s; for details, run: ringlet status\n", view.by);
-    else if (view.by[0])
-        printf("Status as seen by %s; for details, run: ringlet --port %u status\n", view.by,
-               cluster->port);
+    if (report.reporter[0] && cluster->port == 7000)
+        printf("Status as seen by %s; for details, run: ringlet status\n", report.reporter);
+    else if (report.reporter[0])
+        printf("Status as seen by %s; for details, run: ringlet --port %u status\n",
+               report.reporter, cluster->port);
     return BASE_OK;
 }
 
 /* Fetches the current status of the nodes and prints the cluster as JSON. */
-static void show_now(const struct cli_cluster *cluster)
+static void print_status_json(const struct cli_cluster *cluster)
 {
-    struct cli_cluster_view view;
-    cli_cluster_view(cluster, &view);
-    cli_cluster_show_json(cluster, &view);
+    struct cli_cluster_status_report report;
+    cli_cluster_status_report(cluster, &report);
+    cli_cluster_show_json(cluster, &report);
 }
 
 /* Implements `run`: creates the cluster, waits until the command should exit, and destroys it. */
 
-static int run_run(const struct job *job)
+static int run_temporary_cluster(const struct job *job)
 {
     struct cli_cluster *cluster = job->cluster;
     int rc = cli_cluster_bind_lifetime(cluster, job->err);
@@ -613,16 +617,16 @@ static int run_run(const struct job *job)
     if (rc == BASE_OK) {
         signal(SIGCHLD, SIG_IGN); /* a node that is killed must not become a zombie */
         if (job->json)
-            show_now(cluster);
+            print_status_json(cluster);
         fflush(stdout);
         cli_cluster_unlock(cluster); /* allow kill, start, add and the rest on this cluster */
         while (!cli_cluster_wait_for_shutdown(cluster, POLL_MS) && cli_cluster_exists(cluster))
             ;
-        struct base_err gone = {0};
+        struct base_err load_err = {0};
         if (!cli_cluster_exists(cluster)) /* destroyed by another command */
             return BASE_OK;
         rc = cli_cluster_lock(cluster, job->err);
-        if (rc == BASE_OK && cli_cluster_load(cluster, &gone) != BASE_OK)
+        if (rc == BASE_OK && cli_cluster_load(cluster, &load_err) != BASE_OK)
             return BASE_OK;
     }
     if (cluster->node_count == 0) /* nothing was created */
@@ -636,24 +640,24 @@ static int run_run(const struct job *job)
 
 /* Argument parsing and dispatch. */
 
-enum names { NO_NODE, ANY_NODES, SOME_NODES };
+enum names { NO_NODE, NODES_OPTIONAL, NODES_REQUIRED };
 static const struct {
     const char *name;
     enum names names;
-    bool makes;   /* does not require an existing cluster */
-    bool changes; /* takes the lock, and prints the result with --json */
+    bool creates_cluster;  /* does not require an existing cluster */
+    bool modifies_cluster; /* takes the lock, and prints the result with --json */
     int (*run)(const struct job *job);
 } subcommands[] = {
     {"create", NO_NODE, true, true, run_create},
-    {"run", NO_NODE, true, false, run_run},
-    {"start", ANY_NODES, false, true, run_start},
-    {"stop", ANY_NODES, false, true, run_stop},
+    {"run", NO_NODE, true, false, run_temporary_cluster},
+    {"start", NODES_OPTIONAL, false, true, run_start},
+    {"stop", NODES_OPTIONAL, false, true, run_stop},
     {"status", NO_NODE, false, false, run_status},
     {"add", NO_NODE, false, true, run_add},
-    {"remove", SOME_NODES, false, true, run_remove},
-    {"kill", SOME_NODES, false, true, run_kill},
-    {"pause", SOME_NODES, false, true, run_pause},
-    {"resume", SOME_NODES, false, true, run_resume},
+    {"remove", NODES_REQUIRED, false, true, run_remove},
+    {"kill", NODES_REQUIRED, false, true, run_kill},
+    {"pause", NODES_REQUIRED, false, true, run_pause},
+    {"resume", NODES_REQUIRED, false, true, run_resume},
     {"destroy", NO_NODE, false, true, run_destroy},
 };
 
@@ -665,13 +669,13 @@ static int parse_setting(struct job *job, const char *text)
     if (len == 0 || strspn(text, "abcdefghijklmnopqrstuvwxyz0123456789_.") < len)
         return cli_usage(job->command, "--set requires a node option as NAME=VALUE, not \"%s\"",
                          text);
-    static const char *const own[] = {
+    static const char *const managed_options[] = {
         "cluster_name", "cluster_secret_file",   "dc",    "data",        "listen_address", "rack",
         "rpc_address",  "native_transport_port", "seeds", "storage_port"};
-    for (size_t i = 0; i < BASE_COUNT(own); i++)
-        if (strlen(own[i]) == len && strncmp(text, own[i], len) == 0)
+    for (size_t i = 0; i < BASE_COUNT(managed_options); i++)
+        if (strlen(managed_options[i]) == len && strncmp(text, managed_options[i], len) == 0)
             return cli_usage(job->command, "cannot set %s: it is managed by ringlet cluster",
-                             own[i]);
+                             managed_options[i]);
     struct base_buf all;
     base_buf_init(&all, sizeof job->settings - 1);
     int rc = base_buf_printf(&all, "%s%.*s: ", job->settings, (int)len, text);
@@ -683,7 +687,7 @@ static int parse_setting(struct job *job, const char *text)
     base_buf_fini(&all);
     return rc == BASE_OK
                ? CLI_OK
-               : cli_usage(job->command, "--set %.*s: %s", (int)len, text, base_err_words(rc));
+               : cli_usage(job->command, "--set %.*s: %s", (int)len, text, base_err_describe(rc));
 }
 
 static int parse_count(const struct job *job, const char *option, const char *text, unsigned *out)
@@ -742,12 +746,12 @@ static int parse_arguments(struct job *job, int argc, char **argv)
 }
 
 /* Runs subcommands[which], after loading and locking the cluster as that entry requires. */
-static int perform(struct job *job, size_t which)
+static int run_subcommand(struct job *job, size_t which)
 {
     int rc = BASE_OK;
-    if (!subcommands[which].makes) {
+    if (!subcommands[which].creates_cluster) {
         rc = cli_cluster_load(job->cluster, job->err);
-        if (rc == BASE_OK && subcommands[which].changes) {
+        if (rc == BASE_OK && subcommands[which].modifies_cluster) {
             rc = cli_cluster_lock(job->cluster, job->err);
             if (rc == BASE_OK) /* reload, since the previous lock holder may have changed it */
                 rc = cli_cluster_load(job->cluster, job->err);
@@ -757,12 +761,12 @@ static int perform(struct job *job, size_t which)
     }
     if (rc == BASE_OK)
         rc = subcommands[which].run(job);
-    if (rc == BASE_OK && job->json && subcommands[which].changes)
-        show_now(job->cluster);
+    if (rc == BASE_OK && job->json && subcommands[which].modifies_cluster)
+        print_status_json(job->cluster);
     return rc;
 }
 
-static int make_temporary(char path[CLI_CLUSTER_PATH_MAX], struct base_err *err)
+static int make_temporary_dir(char path[CLI_CLUSTER_PATH_MAX], struct base_err *err)
 {
     const char *root = getenv("TMPDIR");
     snprintf(path, CLI_CLUSTER_PATH_MAX, "%.3000s/ringlet-cluster-XXXXXX",
@@ -787,9 +791,9 @@ int cli_cluster(const struct cli_options *options, const struct cli_command *com
         return rc;
     if (subcommands[which].names == NO_NODE && job.name_count)
         return cli_usage(command, "cluster %s does not accept a NODE argument", argv[0]);
-    if (subcommands[which].names == SOME_NODES && !job.name_count)
+    if (subcommands[which].names == NODES_REQUIRED && !job.name_count)
         return cli_usage(command, "cluster %s requires a NODE argument, such as node2", argv[0]);
-    if (!subcommands[which].makes && (job.any_port || job.settings[0]))
+    if (!subcommands[which].creates_cluster && (job.any_port || job.settings[0]))
         return cli_usage(command, "--any-port and --set are only valid with create and run");
     job.cluster = malloc(sizeof *job.cluster);
     if (!job.cluster) {
@@ -797,12 +801,12 @@ int cli_cluster(const struct cli_options *options, const struct cli_command *com
         return cli_fail(&err);
     }
     char temporary[CLI_CLUSTER_PATH_MAX] = "";
-    if (!job.dir && subcommands[which].run == run_run)
-        rc = make_temporary(temporary, &err);
+    if (!job.dir && subcommands[which].run == run_temporary_cluster)
+        rc = make_temporary_dir(temporary, &err);
     job.dir = !job.dir ? (temporary[0] ? temporary : "ringlet-cluster") : job.dir;
     cli_cluster_init(job.cluster, job.dir);
     if (rc == BASE_OK)
-        rc = perform(&job, which);
+        rc = run_subcommand(&job, which);
     cli_cluster_unlock(job.cluster);
     free(job.cluster);
     return rc == BASE_OK ? CLI_OK : cli_fail(&err);

@@ -43,10 +43,10 @@ struct cli_cluster {
     size_t node_count;
     int lock_fd; /* DIR/lock, or -1 if it is not held */
     int port_fd; /* socket that reserves the port against other commands, or -1 */
-    /* State of `ringlet cluster run` (run.c). If `is_bound` is set, the nodes exit with this
-     * process. `has_pipe` means that standard input is a pipe or socket, whose closing ends the
+    /* State of `ringlet cluster run` (run.c). If `is_temporary` is set, the nodes exit with this
+     * process. `stdin_is_pipe` means that standard input is a pipe or socket, whose closing ends the
      * cluster. */
-    bool is_bound, has_pipe;
+    bool is_temporary, stdin_is_pipe;
     int signal_fd; /* signalfd for SIGINT, SIGTERM and SIGHUP, or -1 */
 };
 
@@ -74,12 +74,13 @@ BASE_MUST int cli_cluster_make_node(const struct cli_cluster *cluster,
 BASE_MUST int cli_cluster_remove_node(struct cli_cluster *cluster, size_t index,
                                       struct base_err *err);
 /* Deletes everything that create made. Requires the lock. If an unrelated file prevents the removal
- * of DIR, `left` receives its name; otherwise `left` is "". */
-BASE_MUST int cli_cluster_remove(struct cli_cluster *cluster, char left[256], struct base_err *err);
+ * of DIR, `leftover` receives its name; otherwise `leftover` is "". */
+BASE_MUST int cli_cluster_remove(struct cli_cluster *cluster, char leftover[256],
+                                 struct base_err *err);
 /* Sets `path` to DIR/nodeN/NAME, or to "" if that is too long, which cli_cluster_make_dir() rules
  * out. */
-void cli_cluster_path(const struct cli_cluster *cluster, const struct cli_cluster_node *node,
-                      const char *name, char path[CLI_CLUSTER_PATH_MAX]);
+void cli_cluster_node_path(const struct cli_cluster *cluster, const struct cli_cluster_node *node,
+                           const char *name, char path[CLI_CLUSTER_PATH_MAX]);
 /* Returns true if the node has ever opened its data directory. */
 bool cli_cluster_has_data(const struct cli_cluster *cluster, const struct cli_cluster_node *node);
 
@@ -95,15 +96,15 @@ enum cli_node_state {
 const char *cli_node_state_name(enum cli_node_state state);
 /* Returns the node's state. Sets *pid to the process that holds its data directory, or 0 if none
  * does. */
-enum cli_node_state cli_cluster_state(const struct cli_cluster *cluster,
-                                      const struct cli_cluster_node *node, pid_t *pid);
+enum cli_node_state cli_cluster_get_node_state(const struct cli_cluster *cluster,
+                                               const struct cli_cluster_node *node, pid_t *pid);
 /* Starts `ringlet node` in the background and sets node->child. Does not wait for it to be
  * ready. */
 BASE_MUST int cli_cluster_spawn(const struct cli_cluster *cluster, struct cli_cluster_node *node,
                                 struct base_err *err);
 /* Reaps node->child without blocking. If it has exited, returns true and describes its exit status
  * in `how`. */
-bool cli_cluster_child_ended(struct cli_cluster_node *node, char *how, size_t size);
+bool cli_cluster_reap_child(struct cli_cluster_node *node, char *how, size_t size);
 /* Sends `signal` to the node. Does nothing if the node is stopped, and returns BUSY if it is
  * CLI_NODE_FOREIGN. */
 BASE_MUST int cli_cluster_signal(const struct cli_cluster *cluster,
@@ -118,9 +119,10 @@ void cli_cluster_show_log(const struct cli_cluster *cluster, const struct cli_cl
 void cli_sleep_ms(int ms);
 
 /* cli_cluster_show_json() (show.c) prints one line of JSON on stdout, with the cluster's ports and
- * its nodes as reported in `view`. */
-struct cli_cluster_view;
-void cli_cluster_show_json(const struct cli_cluster *cluster, const struct cli_cluster_view *view);
+ * its nodes as reported in `report`. */
+struct cli_cluster_status_report;
+void cli_cluster_show_json(const struct cli_cluster *cluster,
+                           const struct cli_cluster_status_report *report);
 
 /* Clusters that last only as long as the command (run.c). */
 
@@ -152,11 +154,12 @@ BASE_MUST int cli_cluster_check_port(const struct cli_cluster *cluster,
                                      const struct cli_cluster_node *node, struct base_err *err);
 /* The nodetool status code of every node ("UN", "DN", "UJ", or "" for a non-member), as reported by
  * the first running node that responds. */
-struct cli_cluster_view {
-    char seen[CLI_CLUSTER_NODES_MAX][3];
-    char by[20]; /* name of the reporting node, or "" if none responded */
+struct cli_cluster_status_report {
+    char ring_status[CLI_CLUSTER_NODES_MAX][3];
+    char reporter[20]; /* name of the reporting node, or "" if none responded */
 };
-void cli_cluster_view(const struct cli_cluster *cluster, struct cli_cluster_view *view);
+void cli_cluster_status_report(const struct cli_cluster *cluster,
+                               struct cli_cluster_status_report *report);
 /* Returns true if the node is draining or does not respond, which may also mean that it is still
  * starting. */
 bool cli_cluster_is_stopping(const struct cli_cluster *cluster,

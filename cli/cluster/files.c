@@ -27,19 +27,19 @@ void cli_cluster_init(struct cli_cluster *cluster, const char *dir)
 }
 
 /* Sets `path` to DIR/NAME. */
-static void path_of(const struct cli_cluster *cluster, const char *name,
-                    char path[CLI_CLUSTER_PATH_MAX])
+static void make_cluster_path(const struct cli_cluster *cluster, const char *name,
+                              char path[CLI_CLUSTER_PATH_MAX])
 {
     if (snprintf(path, CLI_CLUSTER_PATH_MAX, "%s/%s", cluster->dir, name) >= CLI_CLUSTER_PATH_MAX)
         path[0] = 0; /* the empty path names no file */
 }
 
-void cli_cluster_path(const struct cli_cluster *cluster, const struct cli_cluster_node *node,
-                      const char *name, char path[CLI_CLUSTER_PATH_MAX])
+void cli_cluster_node_path(const struct cli_cluster *cluster, const struct cli_cluster_node *node,
+                           const char *name, char path[CLI_CLUSTER_PATH_MAX])
 {
-    char below[64];
-    snprintf(below, sizeof below, "%s%s%s", node->name, name[0] ? "/" : "", name);
-    path_of(cluster, below, path);
+    char relative_path[64];
+    snprintf(relative_path, sizeof relative_path, "%s%s%s", node->name, name[0] ? "/" : "", name);
+    make_cluster_path(cluster, relative_path, path);
 }
 
 static bool exists(const char *path)
@@ -109,9 +109,9 @@ int cli_cluster_save(const struct cli_cluster *cluster, struct base_err *err)
     int rc = base_json_finish(&json);
     if (rc == BASE_OK)
         rc = base_buf_put_u8(&text, '\n');
-    path_of(cluster, "cluster.json", path);
+    make_cluster_path(cluster, "cluster.json", path);
     if (rc != BASE_OK)
-        base_err_set(err, rc, "write %s: %s", path, base_err_words(rc));
+        base_err_set(err, rc, "write %s: %s", path, base_err_describe(rc));
     else
         rc = write_file(path, text.data, text.len, 0600, err);
     base_buf_fini(&text);
@@ -211,7 +211,7 @@ int cli_cluster_load(struct cli_cluster *cluster, struct base_err *err)
     struct base_buf text;
     if (realpath(cluster->dir, real))
         snprintf(cluster->dir, sizeof cluster->dir, "%s", real);
-    path_of(cluster, "cluster.json", path);
+    make_cluster_path(cluster, "cluster.json", path);
     base_buf_init(&text, FILE_SIZE_MAX);
     int rc = read_file(path, &text, err);
     if (rc == BASE_E_NOTFOUND)
@@ -230,12 +230,12 @@ int cli_cluster_load(struct cli_cluster *cluster, struct base_err *err)
 bool cli_cluster_exists(const struct cli_cluster *cluster)
 {
     char path[CLI_CLUSTER_PATH_MAX];
-    path_of(cluster, "cluster.json", path);
+    make_cluster_path(cluster, "cluster.json", path);
     return exists(path);
 }
 
 /* Returns true if the directory contains nothing except the lock file. */
-static bool is_empty(const char *path)
+static bool is_dir_empty(const char *path)
 {
     DIR *dir = opendir(path);
     bool empty = dir != NULL;
@@ -260,7 +260,7 @@ int cli_cluster_make_dir(struct cli_cluster *cluster, struct base_err *err)
     snprintf(cluster->dir, sizeof cluster->dir, "%s", real);
     if (cli_cluster_exists(cluster))
         return BASE_OK;
-    if (!is_empty(cluster->dir))
+    if (!is_dir_empty(cluster->dir))
         return base_err_set(err, BASE_E_EXISTS,
                             "%s is not empty and does not contain a cluster; specify a new or "
                             "empty directory with --dir",
@@ -273,8 +273,8 @@ int cli_cluster_make_dir(struct cli_cluster *cluster, struct base_err *err)
 int cli_cluster_lock(struct cli_cluster *cluster, struct base_err *err)
 {
     char path[CLI_CLUSTER_PATH_MAX];
-    struct stat mine, named;
-    path_of(cluster, "lock", path);
+    struct stat locked_file, current_file;
+    make_cluster_path(cluster, "lock", path);
     for (;;) {
         int fd = open(path, O_RDWR | O_CREAT | O_CLOEXEC | O_NOFOLLOW, 0600);
         if (fd < 0)
@@ -287,8 +287,9 @@ int cli_cluster_lock(struct cli_cluster *cluster, struct base_err *err)
                 return rc;
             }
         }
-        if (fstat(fd, &mine) == 0 && stat(path, &named) == 0 && mine.st_ino == named.st_ino &&
-            mine.st_dev == named.st_dev) {
+        if (fstat(fd, &locked_file) == 0 && stat(path, &current_file) == 0 &&
+            locked_file.st_ino == current_file.st_ino &&
+            locked_file.st_dev == current_file.st_dev) {
             cluster->lock_fd = fd;
             return BASE_OK;
         }
@@ -309,13 +310,14 @@ void cli_cluster_unlock(struct cli_cluster *cluster)
 static int put_seeds(const struct cli_cluster *cluster, const struct cli_cluster_node *node,
                      struct base_buf *text)
 {
-    bool others = cluster->nodes[0].address[0] && node != &cluster->nodes[0] &&
-                  cli_cluster_has_data(cluster, &cluster->nodes[0]);
+    bool joins_existing_cluster = cluster->nodes[0].address[0] && node != &cluster->nodes[0] &&
+                                  cli_cluster_has_data(cluster, &cluster->nodes[0]);
     int rc = base_buf_printf(text, "seeds: \"");
     size_t count = 0;
-    for (size_t i = 0;
-         rc == BASE_OK && i < cluster->node_count && count < (others ? SEEDS_MAX : 1u); i++) {
-        if (others && node == &cluster->nodes[i])
+    for (size_t i = 0; rc == BASE_OK && i < cluster->node_count &&
+                       count < (joins_existing_cluster ? SEEDS_MAX : 1u);
+         i++) {
+        if (joins_existing_cluster && node == &cluster->nodes[i])
             continue;
         rc = base_buf_printf(text, "%s%s:%u", count ? "," : "", cluster->nodes[i].address,
                              cluster->port);
@@ -331,7 +333,7 @@ static int make_configuration(const struct cli_cluster *cluster,
     char path[CLI_CLUSTER_PATH_MAX];
     struct base_buf text;
     base_buf_init(&text, FILE_SIZE_MAX);
-    cli_cluster_path(cluster, node, "ringlet.yaml", path);
+    cli_cluster_node_path(cluster, node, "ringlet.yaml", path);
     int rc = base_buf_printf(
         &text,
         "# %s, made by ringlet cluster. Options: docs/operations.md\ncluster_name: ", node->name);
@@ -349,13 +351,13 @@ static int make_configuration(const struct cli_cluster *cluster,
     if (rc == BASE_OK)
         rc = base_buf_printf(&text, "cluster_secret_file: ");
     char secret[CLI_CLUSTER_PATH_MAX];
-    path_of(cluster, "secret", secret);
+    make_cluster_path(cluster, "secret", secret);
     if (rc == BASE_OK)
         rc = base_json_put_string(&text, base_slice_str(secret));
     if (rc == BASE_OK)
         rc = base_buf_printf(&text, "\n%s", cluster->settings);
     if (rc != BASE_OK)
-        base_err_set(err, rc, "write %s: %s", path, base_err_words(rc));
+        base_err_set(err, rc, "write %s: %s", path, base_err_describe(rc));
     else
         rc = write_file(path, text.data, text.len, 0600, err);
     base_buf_fini(&text);
@@ -366,17 +368,17 @@ int cli_cluster_make_node(const struct cli_cluster *cluster, const struct cli_cl
                           struct base_err *err)
 {
     char path[CLI_CLUSTER_PATH_MAX];
-    path_of(cluster, "secret", path);
+    make_cluster_path(cluster, "secret", path);
     int rc = BASE_OK;
     if (!exists(path)) {
         uint8_t bytes[NET_TOKEN_BYTES];
         node_random(bytes, sizeof bytes);
         rc = net_token_write(path, bytes, err);
     }
-    cli_cluster_path(cluster, node, "", path);
+    cli_cluster_node_path(cluster, node, "", path);
     if (rc == BASE_OK && mkdir(path, 0700) != 0 && errno != EEXIST)
         rc = base_err_errno(err, "create", path);
-    cli_cluster_path(cluster, node, "ringlet.yaml", path);
+    cli_cluster_node_path(cluster, node, "ringlet.yaml", path);
     if (rc == BASE_OK && !exists(path))
         rc = make_configuration(cluster, node, err);
     return rc;
@@ -385,7 +387,8 @@ int cli_cluster_make_node(const struct cli_cluster *cluster, const struct cli_cl
 bool cli_cluster_has_data(const struct cli_cluster *cluster, const struct cli_cluster_node *node)
 {
     char path[CLI_CLUSTER_PATH_MAX];
-    cli_cluster_path(cluster, node, "data/LOCK", path); /* the first file that a node creates */
+    cli_cluster_node_path(cluster, node, "data/LOCK",
+                          path); /* the first file that a node creates */
     return exists(path);
 }
 
@@ -413,7 +416,7 @@ int cli_cluster_remove_node(struct cli_cluster *cluster, size_t index, struct ba
 {
     BASE_ASSERT(index < cluster->node_count && cluster->lock_fd >= 0);
     char path[CLI_CLUSTER_PATH_MAX];
-    cli_cluster_path(cluster, &cluster->nodes[index], "", path);
+    cli_cluster_node_path(cluster, &cluster->nodes[index], "", path);
     remove_tree(AT_FDCWD, path);
     if (exists(path))
         return base_err_errno(err, "remove", path);
@@ -423,20 +426,20 @@ int cli_cluster_remove_node(struct cli_cluster *cluster, size_t index, struct ba
     return cli_cluster_save(cluster, err);
 }
 
-int cli_cluster_remove(struct cli_cluster *cluster, char left[256], struct base_err *err)
+int cli_cluster_remove(struct cli_cluster *cluster, char leftover[256], struct base_err *err)
 {
     static const char *const files[] = {"secret", "cluster.json.new", "cluster.json", "lock"};
     char path[CLI_CLUSTER_PATH_MAX];
     BASE_ASSERT(cluster->lock_fd >= 0);
-    left[0] = 0;
+    leftover[0] = 0;
     for (size_t i = 0; i < cluster->node_count; i++) {
-        cli_cluster_path(cluster, &cluster->nodes[i], "", path);
+        cli_cluster_node_path(cluster, &cluster->nodes[i], "", path);
         remove_tree(AT_FDCWD, path);
         if (exists(path))
             return base_err_errno(err, "remove", path);
     }
     for (size_t i = 0; i < BASE_COUNT(files); i++) {
-        path_of(cluster, files[i], path);
+        make_cluster_path(cluster, files[i], path);
         if (unlink(path) != 0 && errno != ENOENT)
             return base_err_errno(err, "remove", path);
     }
@@ -445,11 +448,11 @@ int cli_cluster_remove(struct cli_cluster *cluster, char left[256], struct base_
     int saved = errno;
     DIR *dir = opendir(cluster->dir);
     const struct dirent *entry;
-    while (dir && (entry = readdir(dir)) && !left[0])
+    while (dir && (entry = readdir(dir)) && !leftover[0])
         if (strcmp(entry->d_name, ".") != 0 && strcmp(entry->d_name, "..") != 0)
-            snprintf(left, 256, "%s", entry->d_name);
+            snprintf(leftover, 256, "%s", entry->d_name);
     if (dir)
         closedir(dir);
     errno = saved;
-    return left[0] ? BASE_OK : base_err_errno(err, "remove", cluster->dir);
+    return leftover[0] ? BASE_OK : base_err_errno(err, "remove", cluster->dir);
 }

@@ -52,12 +52,13 @@ const char *cli_node_state_name(enum cli_node_state state)
 
 /* Returns the id of the process that has locked the node's data directory, or 0 if there is
  * none. */
-static pid_t owner_of(const struct cli_cluster *cluster, const struct cli_cluster_node *node)
+static pid_t find_lock_holder(const struct cli_cluster *cluster,
+                              const struct cli_cluster_node *node)
 {
     char path[CLI_CLUSTER_PATH_MAX], text[24] = "";
     struct flock lock = {.l_type = F_WRLCK, .l_whence = SEEK_SET};
     pid_t pid = 0;
-    cli_cluster_path(cluster, node, "data/LOCK", path);
+    cli_cluster_node_path(cluster, node, "data/LOCK", path);
     int fd = open(path, O_RDWR | O_CLOEXEC | O_NOFOLLOW);
     if (fd < 0)
         return 0;
@@ -82,7 +83,7 @@ static bool is_ringlet(pid_t pid)
 }
 
 /* Returns the state letter from /proc/PID/stat, or '?' if it cannot be read. */
-static char run_state(pid_t pid)
+static char read_process_state(pid_t pid)
 {
     char path[64], text[512];
     snprintf(path, sizeof path, "/proc/%ld/stat", (long)pid);
@@ -95,15 +96,15 @@ static char run_state(pid_t pid)
     return end && end[1] == ' ' ? end[2] : '?';
 }
 
-enum cli_node_state cli_cluster_state(const struct cli_cluster *cluster,
-                                      const struct cli_cluster_node *node, pid_t *pid)
+enum cli_node_state cli_cluster_get_node_state(const struct cli_cluster *cluster,
+                                               const struct cli_cluster_node *node, pid_t *pid)
 {
-    *pid = owner_of(cluster, node);
+    *pid = find_lock_holder(cluster, node);
     if (*pid == 0)
         return CLI_NODE_STOPPED;
     if (!is_ringlet(*pid))
         return CLI_NODE_FOREIGN;
-    return run_state(*pid) == 'T' ? CLI_NODE_PAUSED : CLI_NODE_RUNNING;
+    return read_process_state(*pid) == 'T' ? CLI_NODE_PAUSED : CLI_NODE_RUNNING;
 }
 
 /* Starting. */
@@ -112,7 +113,7 @@ static int write_pid(const struct cli_cluster *cluster, const struct cli_cluster
                      pid_t pid)
 {
     char path[CLI_CLUSTER_PATH_MAX];
-    cli_cluster_path(cluster, node, "pid", path);
+    cli_cluster_node_path(cluster, node, "pid", path);
     int fd = open(path, O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC | O_NOFOLLOW, 0600);
     if (fd < 0)
         return -1;
@@ -120,9 +121,9 @@ static int write_pid(const struct cli_cluster *cluster, const struct cli_cluster
     return close(fd) == 0 && written > 0 ? 0 : -1;
 }
 
-/* Executes `ringlet node` in the forked child, or logs why it could not. If `bound_to` is not 0,
+/* Executes `ringlet node` in the forked child, or logs why it could not. If `parent_pid` is not 0,
  * the node is killed when that parent process exits. */
-_Noreturn static void become_node(const char *config, const char *data, int log_fd, pid_t bound_to)
+_Noreturn static void exec_node(const char *config, const char *data, int log_fd, pid_t parent_pid)
 {
     char exe[CLI_CLUSTER_PATH_MAX];
     struct sigaction default_action = {.sa_handler = SIG_DFL};
@@ -133,7 +134,7 @@ _Noreturn static void become_node(const char *config, const char *data, int log_
     sigaction(SIGPIPE, &default_action, NULL);
     sigaction(SIGINT, &default_action, NULL);
     setsid();
-    if (bound_to != 0 && (prctl(PR_SET_PDEATHSIG, SIGKILL) != 0 || getppid() != bound_to))
+    if (parent_pid != 0 && (prctl(PR_SET_PDEATHSIG, SIGKILL) != 0 || getppid() != parent_pid))
         _exit(127); /* the parent has already exited */
     dup2(null, STDIN_FILENO);
     dup2(log_fd, STDOUT_FILENO);
@@ -161,9 +162,9 @@ int cli_cluster_spawn(const struct cli_cluster *cluster, struct cli_cluster_node
 {
     char config[CLI_CLUSTER_PATH_MAX], data[CLI_CLUSTER_PATH_MAX], log[CLI_CLUSTER_PATH_MAX];
     struct stat st;
-    cli_cluster_path(cluster, node, "ringlet.yaml", config);
-    cli_cluster_path(cluster, node, "data", data);
-    cli_cluster_path(cluster, node, "log", log);
+    cli_cluster_node_path(cluster, node, "ringlet.yaml", config);
+    cli_cluster_node_path(cluster, node, "data", data);
+    cli_cluster_node_path(cluster, node, "log", log);
     int log_fd = open(log, O_WRONLY | O_CREAT | O_APPEND | O_CLOEXEC | O_NOFOLLOW, 0600);
     if (log_fd < 0)
         return base_err_set(err, base_err_from_errno(errno), "open %s: %s", log, strerror(errno));
@@ -171,7 +172,7 @@ int cli_cluster_spawn(const struct cli_cluster *cluster, struct cli_cluster_node
     fflush(NULL);
     pid_t self = getpid(), pid = fork();
     if (pid == 0)
-        become_node(config, data, log_fd, cluster->is_bound ? self : 0);
+        exec_node(config, data, log_fd, cluster->is_temporary ? self : 0);
     int rc = BASE_OK;
     if (pid < 0)
         rc = base_err_set(err, BASE_E_NOMEM, "start %s: %s", node->name, strerror(errno));
@@ -183,7 +184,7 @@ int cli_cluster_spawn(const struct cli_cluster *cluster, struct cli_cluster_node
     return rc;
 }
 
-bool cli_cluster_child_ended(struct cli_cluster_node *node, char *how, size_t size)
+bool cli_cluster_reap_child(struct cli_cluster_node *node, char *how, size_t size)
 {
     int status;
     if (node->child == 0 || waitpid(node->child, &status, WNOHANG) != node->child)
@@ -201,7 +202,7 @@ void cli_cluster_show_log(const struct cli_cluster *cluster, const struct cli_cl
 {
     char path[CLI_CLUSTER_PATH_MAX], text[LOG_TAIL + 1];
     struct stat st;
-    cli_cluster_path(cluster, node, "log", path);
+    cli_cluster_node_path(cluster, node, "log", path);
     int fd = open(path, O_RDONLY | O_CLOEXEC | O_NOFOLLOW);
     if (fd < 0)
         return;
@@ -226,7 +227,7 @@ int cli_cluster_signal(const struct cli_cluster *cluster, const struct cli_clust
                        int signal, struct base_err *err)
 {
     pid_t pid;
-    switch (cli_cluster_state(cluster, node, &pid)) {
+    switch (cli_cluster_get_node_state(cluster, node, &pid)) {
     case CLI_NODE_STOPPED:
         return BASE_OK;
     case CLI_NODE_FOREIGN:
@@ -248,7 +249,8 @@ bool cli_cluster_wait_state(const struct cli_cluster *cluster, const struct cli_
                             enum cli_node_state wanted, unsigned timeout_ms)
 {
     pid_t pid;
-    for (unsigned waited = 0; cli_cluster_state(cluster, node, &pid) != wanted; waited += 5) {
+    for (unsigned waited = 0; cli_cluster_get_node_state(cluster, node, &pid) != wanted;
+         waited += 5) {
         if (waited >= timeout_ms)
             return false;
         cli_sleep_ms(5);

@@ -16,22 +16,22 @@
 
 int cli_cluster_bind_lifetime(struct cli_cluster *cluster, struct base_err *err)
 {
-    BASE_ASSERT(!cluster->is_bound);
-    sigset_t ends;
+    BASE_ASSERT(!cluster->is_temporary);
+    sigset_t shutdown_signals;
     struct stat st;
-    sigemptyset(&ends);
-    sigaddset(&ends, SIGINT);
-    sigaddset(&ends, SIGTERM);
-    sigaddset(&ends, SIGHUP);
-    if (sigprocmask(SIG_BLOCK, &ends, NULL) != 0 ||
-        (cluster->signal_fd = signalfd(-1, &ends, SFD_CLOEXEC)) < 0)
+    sigemptyset(&shutdown_signals);
+    sigaddset(&shutdown_signals, SIGINT);
+    sigaddset(&shutdown_signals, SIGTERM);
+    sigaddset(&shutdown_signals, SIGHUP);
+    if (sigprocmask(SIG_BLOCK, &shutdown_signals, NULL) != 0 ||
+        (cluster->signal_fd = signalfd(-1, &shutdown_signals, SFD_CLOEXEC)) < 0)
         return base_err_set(err, base_err_from_errno(errno), "wait for signals: %s",
                             strerror(errno));
     signal(SIGPIPE, SIG_IGN); /* cleanup must finish even if stdout has no reader */
     /* A terminal, a file or /dev/null does not indicate whether the parent is alive. */
-    cluster->has_pipe =
+    cluster->stdin_is_pipe =
         fstat(STDIN_FILENO, &st) == 0 && (S_ISFIFO(st.st_mode) || S_ISSOCK(st.st_mode));
-    cluster->is_bound = true;
+    cluster->is_temporary = true;
     return BASE_OK;
 }
 
@@ -46,8 +46,9 @@ static bool is_closed(int fd)
 bool cli_cluster_wait_for_shutdown(const struct cli_cluster *cluster, int ms)
 {
     struct pollfd watched[] = {
-        {.fd = cluster->is_bound ? cluster->signal_fd : -1, .events = POLLIN},
-        {.fd = cluster->is_bound && cluster->has_pipe ? STDIN_FILENO : -1, .events = POLLIN},
+        {.fd = cluster->is_temporary ? cluster->signal_fd : -1, .events = POLLIN},
+        {.fd = cluster->is_temporary && cluster->stdin_is_pipe ? STDIN_FILENO : -1,
+         .events = POLLIN},
     };
     if (poll(watched, BASE_COUNT(watched), ms) <= 0)
         return false;

@@ -4,7 +4,8 @@
 #include "base/json.h"
 #include "cli/cluster/cluster_private.h"
 
-void cli_cluster_show_json(const struct cli_cluster *cluster, const struct cli_cluster_view *view)
+void cli_cluster_show_json(const struct cli_cluster *cluster,
+                           const struct cli_cluster_status_report *report)
 {
     struct base_json_writer json;
     struct base_buf text;
@@ -25,11 +26,14 @@ void cli_cluster_show_json(const struct cli_cluster *cluster, const struct cli_c
         const struct cli_cluster_node *node = &cluster->nodes[i];
         char address[48];
         pid_t pid;
-        enum cli_node_state state = cli_cluster_state(cluster, node, &pid);
+        enum cli_node_state state = cli_cluster_get_node_state(cluster, node, &pid);
         snprintf(address, sizeof address, "%s:%u", node->address, cluster->port);
-        const char *pairs[][2] = {
-            {"name", node->name},    {"address", address}, {"state", cli_node_state_name(state)},
-            {"code", view->seen[i]}, {"dc", node->dc},     {"rack", node->rack}};
+        const char *pairs[][2] = {{"name", node->name},
+                                  {"address", address},
+                                  {"state", cli_node_state_name(state)},
+                                  {"code", report->ring_status[i]},
+                                  {"dc", node->dc},
+                                  {"rack", node->rack}};
         base_json_open_object(&json);
         for (size_t k = 0; k < BASE_COUNT(pairs); k++) {
             base_json_key(&json, pairs[k][0]);

@@ -171,13 +171,14 @@ int cli_cluster_check_port(const struct cli_cluster *cluster, const struct cli_c
 
 /* Sets seen[i] to the nodetool status code of node i, such as "UN", from a response of
  * /api/v1/status. Returns false if the response is malformed. */
-static bool parse_status(const struct cli_cluster *cluster, struct base_slice json, char (*seen)[3])
+static bool parse_status(const struct cli_cluster *cluster, struct base_slice json,
+                         char (*ring_status)[3])
 {
     struct base_json_walk walk;
     bool more = false;
     struct base_slice nodes = base_json_member(json, "nodes");
     for (size_t i = 0; i < cluster->node_count; i++)
-        seen[i][0] = 0;
+        ring_status[i][0] = 0;
     base_json_walk_begin(&walk, nodes);
     int rc = nodes.len ? base_json_walk_next(&walk, &more, NULL) : BASE_E_INVALID;
     for (; rc == BASE_OK && more; rc = base_json_walk_next(&walk, &more, NULL)) {
@@ -187,32 +188,33 @@ static bool parse_status(const struct cli_cluster *cluster, struct base_slice js
             char own[48];
             snprintf(own, sizeof own, "\"%s:%u\"", cluster->nodes[i].address, cluster->port);
             if (base_slice_equal(address, base_slice_str(own)) && code.len == 4)
-                snprintf(seen[i], 3, "%.2s", (const char *)code.data + 1);
+                snprintf(ring_status[i], 3, "%.2s", (const char *)code.data + 1);
         }
     }
     return rc == BASE_OK;
 }
 
 static bool fetch_status(const struct cli_cluster *cluster, const struct cli_cluster_node *node,
-                         char (*seen)[3])
+                         char (*ring_status)[3])
 {
     struct base_buf response_body;
     unsigned status = 0;
     base_buf_init(&response_body, RESPONSE_SIZE_MAX);
     bool ok = http_get(cluster, node, "/api/v1/status", &response_body, &status, NULL) == BASE_OK &&
-              status == 200 && parse_status(cluster, base_buf_view(&response_body), seen);
+              status == 200 && parse_status(cluster, base_buf_view(&response_body), ring_status);
     base_buf_fini(&response_body);
     return ok;
 }
 
-void cli_cluster_view(const struct cli_cluster *cluster, struct cli_cluster_view *view)
+void cli_cluster_status_report(const struct cli_cluster *cluster,
+                               struct cli_cluster_status_report *report)
 {
     pid_t pid;
-    *view = (struct cli_cluster_view){.by = ""};
-    for (size_t i = 0; i < cluster->node_count && !view->by[0]; i++)
-        if (cli_cluster_state(cluster, &cluster->nodes[i], &pid) == CLI_NODE_RUNNING &&
-            fetch_status(cluster, &cluster->nodes[i], view->seen))
-            snprintf(view->by, sizeof view->by, "%s", cluster->nodes[i].name);
+    *report = (struct cli_cluster_status_report){.reporter = ""};
+    for (size_t i = 0; i < cluster->node_count && !report->reporter[0]; i++)
+        if (cli_cluster_get_node_state(cluster, &cluster->nodes[i], &pid) == CLI_NODE_RUNNING &&
+            fetch_status(cluster, &cluster->nodes[i], report->ring_status))
+            snprintf(report->reporter, sizeof report->reporter, "%s", cluster->nodes[i].name);
 }
 
 /* Shutdown. */
@@ -223,22 +225,22 @@ bool cli_cluster_is_stopping(const struct cli_cluster *cluster, const struct cli
     unsigned status = 0;
     base_buf_init(&response_body, RESPONSE_SIZE_MAX);
     int rc = http_get(cluster, node, "/readyz", &response_body, &status, NULL);
-    bool ending =
+    bool is_stopping =
         rc != BASE_OK || (status != 200 && base_buf_put_u8(&response_body, 0) == BASE_OK &&
                           strstr((const char *)response_body.data, "drained"));
     base_buf_fini(&response_body);
-    return ending;
+    return is_stopping;
 }
 
 /* Readiness. */
 
 /* Returns true if the node at index `at` is ready and sees all running nodes (those flagged in
- * `runs`) as UN, that is, up and normal. Otherwise writes the reason to `why`. */
-static bool is_ready(const struct cli_cluster *cluster, size_t at, const bool *runs, char *why,
-                     size_t size)
+ * `is_running`) as UN, that is, up and normal. Otherwise writes the reason to `reason`. */
+static bool is_ready(const struct cli_cluster *cluster, size_t at, const bool *is_running,
+                     char *reason, size_t size)
 {
     const struct cli_cluster_node *node = &cluster->nodes[at];
-    char seen[CLI_CLUSTER_NODES_MAX][3];
+    char ring_status[CLI_CLUSTER_NODES_MAX][3];
     struct base_buf response_body;
     struct base_err err = {0};
     unsigned status = 0;
@@ -251,21 +253,21 @@ static bool is_ready(const struct cli_cluster *cluster, size_t at, const bool *r
         (status == 200 ||
          (response_body.len && memmem(response_body.data, response_body.len, "isolated: ", 10)));
     if (rc != BASE_OK)
-        snprintf(why, size, "%s is not responding (%.300s)", node->name, err.text);
+        snprintf(reason, size, "%s is not responding (%.300s)", node->name, err.text);
     else if (!ready)
-        snprintf(why, size, "%s is not ready: %.*s", node->name,
+        snprintf(reason, size, "%s is not ready: %.*s", node->name,
                  response_body.len < 300 ? (int)response_body.len : 300,
                  (const char *)response_body.data);
     base_buf_fini(&response_body);
-    if (ready && !fetch_status(cluster, node, seen)) {
-        snprintf(why, size, "cannot fetch the status of %s", node->name);
+    if (ready && !fetch_status(cluster, node, ring_status)) {
+        snprintf(reason, size, "cannot fetch the status of %s", node->name);
         return false;
     }
     for (size_t i = 0; ready && i < cluster->node_count; i++) {
-        ready = !runs[i] || strcmp(seen[i], "UN") == 0;
+        ready = !is_running[i] || strcmp(ring_status[i], "UN") == 0;
         if (!ready)
-            snprintf(why, size, "%s sees %s as %s", node->name, cluster->nodes[i].name,
-                     seen[i][0] ? seen[i] : "a non-member");
+            snprintf(reason, size, "%s sees %s as %s", node->name, cluster->nodes[i].name,
+                     ring_status[i][0] ? ring_status[i] : "a non-member");
     }
     return ready;
 }
@@ -289,16 +291,16 @@ static int check_children(struct cli_cluster *cluster, struct base_err *err)
 {
     char how[128];
     for (size_t i = 0; i < cluster->node_count; i++) {
-        if (!cli_cluster_child_ended(&cluster->nodes[i], how, sizeof how))
+        if (!cli_cluster_reap_child(&cluster->nodes[i], how, sizeof how))
             continue;
         /* The child may have lost the data directory to a process started by an interrupted create.
          * The node is running in that case. */
         pid_t pid;
-        if (cli_cluster_state(cluster, &cluster->nodes[i], &pid) == CLI_NODE_RUNNING)
+        if (cli_cluster_get_node_state(cluster, &cluster->nodes[i], &pid) == CLI_NODE_RUNNING)
             continue;
         end_progress();
         cli_cluster_show_log(cluster, &cluster->nodes[i]);
-        if (cluster->is_bound) /* the log is about to be deleted */
+        if (cluster->is_temporary) /* the log is about to be deleted */
             return base_err_set(err, BASE_E_STOPPED, "%s %s; see its last log lines above",
                                 cluster->nodes[i].name, how);
         return base_err_set(err, BASE_E_STOPPED, "%s %s (see its log: %s/%s/log)",
@@ -317,8 +319,8 @@ static int poll_interval_ms(int64_t spent_us)
 
 int cli_cluster_wait_ready(struct cli_cluster *cluster, struct base_err *err)
 {
-    bool runs[CLI_CLUSTER_NODES_MAX], ready[CLI_CLUSTER_NODES_MAX] = {false};
-    char why[512] = "";
+    bool is_running[CLI_CLUSTER_NODES_MAX], ready[CLI_CLUSTER_NODES_MAX] = {false};
+    char reason[512] = "";
     int64_t begin_us = node_wall_us(), spent_us = 0;
     for (;;) {
         size_t wanted = 0, count = 0;
@@ -327,14 +329,15 @@ int cli_cluster_wait_ready(struct cli_cluster *cluster, struct base_err *err)
             return rc;
         for (size_t i = 0; i < cluster->node_count; i++) {
             pid_t pid;
-            runs[i] = cluster->nodes[i].child != 0 ||
-                      cli_cluster_state(cluster, &cluster->nodes[i], &pid) == CLI_NODE_RUNNING;
-            wanted += runs[i];
+            is_running[i] =
+                cluster->nodes[i].child != 0 ||
+                cli_cluster_get_node_state(cluster, &cluster->nodes[i], &pid) == CLI_NODE_RUNNING;
+            wanted += is_running[i];
         }
         for (size_t i = 0; i < cluster->node_count; i++) {
-            if (runs[i] && !ready[i])
-                ready[i] = is_ready(cluster, i, runs, why, sizeof why);
-            count += runs[i] && ready[i];
+            if (is_running[i] && !ready[i])
+                ready[i] = is_ready(cluster, i, is_running, reason, sizeof reason);
+            count += is_running[i] && ready[i];
         }
         spent_us = node_wall_us() - begin_us;
         if (count == wanted)
@@ -343,7 +346,7 @@ int cli_cluster_wait_ready(struct cli_cluster *cluster, struct base_err *err)
             end_progress();
             return base_err_set(err, BASE_E_TIMEOUT,
                                 "timed out after %d s with %zu of %zu nodes ready: %s",
-                                READY_TIMEOUT_S, count, wanted, why);
+                                READY_TIMEOUT_S, count, wanted, reason);
         }
         show_progress(count, wanted, (unsigned)(spent_us / 1000000));
         if (cli_cluster_wait_for_shutdown(cluster, poll_interval_ms(spent_us))) {

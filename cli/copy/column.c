@@ -1,7 +1,7 @@
 /* Copies one column of a row, cell by cell.
  *
  * A cell is a single value, a collection element or a UDT field. Each keeps its own write time and
- * expiry. If the target has the row already (struct cli_row_over), only the cells that differ are
+ * expiry. If the target has the row already (struct cli_row_overwrite), only the cells that differ are
  * written, and elements that the source lacks get tombstones of their own: deleting the whole
  * collection would also shadow the older elements that must stay.
  *
@@ -25,9 +25,9 @@ struct cursor {
 
 struct column_copy {
     struct cli_row_copy *copy;
-    const struct cli_row_pair *pair;
-    const struct cli_row_span *source, *target;
-    struct cli_row_over *over; /* NULL if the target was not read */
+    const struct cli_column_pair *pair;
+    const struct cli_cell_span *source, *target;
+    struct cli_row_overwrite *overwrite; /* NULL if the target was not read */
     struct base_row_builder *out;
 };
 
@@ -37,7 +37,7 @@ static void advance(struct cursor *c)
     c->left -= c->valid;
 }
 
-static struct cursor open_cursor(const struct cli_row_span *span)
+static struct cursor open_cursor(const struct cli_cell_span *span)
 {
     struct cursor c = {.cells = span->at, .left = span->count};
     advance(&c);
@@ -47,13 +47,13 @@ static struct cursor open_cursor(const struct cli_row_span *span)
 /* Comparing cells. */
 
 /* Returns true if both write times are known. A cassandra:// side does not report all of them. */
-static bool have_times(const struct base_cell *a, const struct base_cell *b)
+static bool are_write_times_known(const struct base_cell *a, const struct base_cell *b)
 {
     return a->ts != BASE_TS_UNKNOWN && b->ts != BASE_TS_UNKNOWN;
 }
 
 /* Returns true if neither cell expires, or both do within CLI_COPY_EXPIRY_SLACK_S of each other. */
-static bool expire_together(const struct base_cell *a, const struct base_cell *b)
+static bool have_same_expiry(const struct base_cell *a, const struct base_cell *b)
 {
     if (!(a->flags & b->flags & BASE_CELL_EXPIRING))
         return !((a->flags | b->flags) & BASE_CELL_EXPIRING);
@@ -66,15 +66,15 @@ static bool is_copy_of(const struct base_cell *target, const struct base_cell *s
 {
     return base_slice_equal(source->value, target->value) &&
            base_slice_equal(source->path_original, target->path_original) &&
-           (!have_times(source, target) ||
-            (target->ts >= source->ts && expire_together(source, target)));
+           (!are_write_times_known(source, target) ||
+            (target->ts >= source->ts && have_same_expiry(source, target)));
 }
 
 /* Sets over->retimed if the write times of two otherwise equal cells differ. */
 static void note_write_time(const struct base_cell *source, const struct base_cell *target,
-                            struct cli_row_over *over)
+                            struct cli_row_overwrite *overwrite)
 {
-    over->retimed |= have_times(source, target) && source->ts != target->ts;
+    overwrite->has_later_time |= are_write_times_known(source, target) && source->ts != target->ts;
 }
 
 static bool expires_by(const struct base_cell *cell, int64_t time_s)
@@ -83,34 +83,36 @@ static bool expires_by(const struct base_cell *cell, int64_t time_s)
 }
 
 bool cli_cell_needs_write(const struct base_cell *source, const struct base_cell *target,
-                          struct cli_row_over *over)
+                          struct cli_row_overwrite *overwrite)
 {
     if (!target) /* It may have expired between the two reads. */
-        return !expires_by(source, over->now_s + 1);
+        return !expires_by(source, overwrite->now_s + 1);
     if (is_copy_of(target, source)) {
-        note_write_time(source, target, over);
+        note_write_time(source, target, overwrite);
         return false;
     }
-    const bool stays = target->ts > over->floor && target->ts >= source->ts;
-    over->kept |= stays;
-    return !stays;
+    const bool keeps_target = target->ts > overwrite->floor && target->ts >= source->ts;
+    overwrite->kept |= keeps_target;
+    return !keeps_target;
 }
 
-bool cli_cell_needs_delete(const struct base_cell *target, struct cli_row_over *over)
+bool cli_cell_needs_delete(const struct base_cell *target, struct cli_row_overwrite *overwrite)
 {
-    if (!over->deletes || expires_by(target, over->now_s + CLI_COPY_EXPIRY_SLACK_S))
+    if (!overwrite->deletes || expires_by(target, overwrite->now_s + CLI_COPY_EXPIRY_SLACK_S))
         return false;
-    over->kept |= target->ts > over->floor;
-    return target->ts <= over->floor;
+    overwrite->kept |= target->ts > overwrite->floor;
+    return target->ts <= overwrite->floor;
 }
 
 /* Writing cells. */
 
-int64_t cli_row_write_time(const struct cli_row_copy *copy, const struct cli_row_over *over,
-                           int64_t ts)
+int64_t cli_row_write_time(const struct cli_row_copy *copy,
+                           const struct cli_row_overwrite *overwrite, int64_t ts)
 {
     ts = ts == BASE_TS_UNKNOWN ? copy->default_us : ts;
-    return over && over->raises && ts <= over->floor ? over->floor + 1 : ts;
+    return overwrite && overwrite->raises_timestamps && ts <= overwrite->floor
+               ? overwrite->floor + 1
+               : ts;
 }
 
 /* Appends the cell under the target's column id, and records its write time in copy->written_us. */
@@ -126,12 +128,12 @@ static int put_cell(const struct column_copy *c, struct base_cell cell)
 static int put_value(const struct column_copy *c, struct base_cell cell)
 {
     struct cli_row_copy *copy = c->copy;
-    cell.ts = cli_row_write_time(copy, c->over, cell.ts);
+    cell.ts = cli_row_write_time(copy, c->overwrite, cell.ts);
     if (c->pair->is_list) {
-        const struct base_uuid place = base_list_position(++copy->list_ticks, copy->list_node);
+        const struct base_uuid position = base_list_position(++copy->list_ticks, copy->list_node);
         base_buf_reset(&copy->scratch);
-        int rc = base_path_put(c->pair->type, base_slice(place.b, sizeof place.b), &copy->scratch,
-                               NULL, NULL);
+        int rc = base_path_put(c->pair->type, base_slice(position.b, sizeof position.b),
+                               &copy->scratch, NULL, NULL);
         if (rc != BASE_OK)
             return rc;
         cell.path = base_buf_view(&copy->scratch);
@@ -159,14 +161,15 @@ static int put_tombstone(const struct column_copy *c, const struct base_cell *el
 /* Writes every cell of the source, and deletes the elements that are older than all of them. */
 static int replace_column(const struct column_copy *c)
 {
-    bool needed = !c->over;
+    bool needed = !c->overwrite;
     int rc = BASE_OK;
     for (struct cursor s = open_cursor(c->source); s.valid && !needed; advance(&s))
-        needed = cli_cell_needs_write(&s.cell, NULL, c->over);
+        needed = cli_cell_needs_write(&s.cell, NULL, c->overwrite);
     if (!needed)
         return BASE_OK;
     if (c->pair->is_multicell)
-        rc = put_tombstone(c, NULL, cli_row_write_time(c->copy, c->over, c->source->oldest) - 1);
+        rc = put_tombstone(c, NULL,
+                           cli_row_write_time(c->copy, c->overwrite, c->source->oldest) - 1);
     for (struct cursor s = open_cursor(c->source); rc == BASE_OK && s.valid; advance(&s))
         rc = put_value(c, s.cell);
     return rc;
@@ -177,8 +180,8 @@ static int delete_column(const struct column_copy *c)
 {
     bool needed = false;
     for (struct cursor t = open_cursor(c->target); t.valid; advance(&t))
-        needed |= cli_cell_needs_delete(&t.cell, c->over);
-    return needed ? put_tombstone(c, NULL, c->over->floor) : BASE_OK;
+        needed |= cli_cell_needs_delete(&t.cell, c->overwrite);
+    return needed ? put_tombstone(c, NULL, c->overwrite->floor) : BASE_OK;
 }
 
 /* Merges the cells of both sides by path. A single value is a cell with an empty path. */
@@ -189,10 +192,10 @@ static int merge_by_path(const struct column_copy *c)
     while (rc == BASE_OK && (s.valid || t.valid)) {
         const int order =
             s.valid && t.valid ? base_slice_compare(s.cell.path, t.cell.path) : t.valid - s.valid;
-        if (order <= 0 && cli_cell_needs_write(&s.cell, order == 0 ? &t.cell : NULL, c->over))
+        if (order <= 0 && cli_cell_needs_write(&s.cell, order == 0 ? &t.cell : NULL, c->overwrite))
             rc = put_value(c, s.cell);
-        else if (order > 0 && cli_cell_needs_delete(&t.cell, c->over))
-            rc = put_tombstone(c, &t.cell, c->over->floor);
+        else if (order > 0 && cli_cell_needs_delete(&t.cell, c->overwrite))
+            rc = put_tombstone(c, &t.cell, c->overwrite->floor);
         if (order <= 0)
             advance(&s);
         if (order >= 0)
@@ -203,16 +206,17 @@ static int merge_by_path(const struct column_copy *c)
 
 /* Advances both cursors over the list elements that the target can keep. Returns true if `t` stops
  * at an element that must be deleted, and false at the end of the target's list. */
-static bool find_surplus_element(struct cursor *s, struct cursor *t, struct cli_row_over *over)
+static bool find_surplus_element(struct cursor *s, struct cursor *t,
+                                 struct cli_row_overwrite *overwrite)
 {
     for (;;) {
         if (s->valid && t->valid && is_copy_of(&t->cell, &s->cell)) {
-            note_write_time(&s->cell, &t->cell, over);
+            note_write_time(&s->cell, &t->cell, overwrite);
             advance(s);
             advance(t);
-        } else if (t->valid && expires_by(&t->cell, over->now_s + CLI_COPY_EXPIRY_SLACK_S)) {
+        } else if (t->valid && expires_by(&t->cell, overwrite->now_s + CLI_COPY_EXPIRY_SLACK_S)) {
             advance(t);
-        } else if (s->valid && !cli_cell_needs_write(&s->cell, NULL, over)) {
+        } else if (s->valid && !cli_cell_needs_write(&s->cell, NULL, overwrite)) {
             advance(s);
         } else {
             return t->valid;
@@ -221,17 +225,17 @@ static bool find_surplus_element(struct cursor *s, struct cursor *t, struct cli_
 }
 
 /* Returns true if the target's list must stay as it is, although it may differ. */
-static bool list_stays(const struct column_copy *c)
+static bool must_keep_list(const struct column_copy *c)
 {
     struct cursor s = open_cursor(c->source), t = open_cursor(c->target);
     int64_t newest = BASE_TS_UNKNOWN; /* latest write time of the surplus elements */
-    for (; find_surplus_element(&s, &t, c->over); advance(&t))
+    for (; find_surplus_element(&s, &t, c->overwrite); advance(&t))
         newest = t.cell.ts > newest ? t.cell.ts : newest;
-    if (!c->over->deletes)
-        return !s.valid || newest > cli_row_write_time(c->copy, c->over, c->source->newest);
-    const bool stays = newest > c->over->floor && newest > c->source->newest;
-    c->over->kept |= stays;
-    return stays;
+    if (!c->overwrite->deletes)
+        return !s.valid || newest > cli_row_write_time(c->copy, c->overwrite, c->source->newest);
+    const bool keeps_target = newest > c->overwrite->floor && newest > c->source->newest;
+    c->overwrite->kept |= keeps_target;
+    return keeps_target;
 }
 
 /* Makes the next new list element sort after `element` of the target. */
@@ -239,13 +243,13 @@ static int skip_past_element(const struct column_copy *c, const struct base_cell
 {
     struct cli_row_copy *copy = c->copy;
     struct base_slice bytes;
-    struct base_uuid place;
+    struct base_uuid position;
     base_buf_reset(&copy->scratch);
     int rc = base_path_get(c->pair->type, element, &copy->scratch, &bytes, NULL);
-    if (rc != BASE_OK || bytes.len != sizeof place.b)
+    if (rc != BASE_OK || bytes.len != sizeof position.b)
         return rc == BASE_OK ? BASE_E_CORRUPT : rc;
-    memcpy(place.b, bytes.data, sizeof place.b);
-    const int64_t ticks = base_list_position_ticks(place);
+    memcpy(position.b, bytes.data, sizeof position.b);
+    const int64_t ticks = base_list_position_ticks(position);
     copy->list_ticks = ticks > copy->list_ticks ? ticks : copy->list_ticks;
     return BASE_OK;
 }
@@ -255,13 +259,13 @@ static int skip_past_element(const struct column_copy *c, const struct base_cell
 static int merge_list(const struct column_copy *c)
 {
     struct cursor s = open_cursor(c->source), t = open_cursor(c->target), last = t;
-    const int64_t floor = c->over->floor;
-    if (list_stays(c))
+    const int64_t floor = c->overwrite->floor;
+    if (must_keep_list(c))
         return BASE_OK;
     while (last.left)
         advance(&last);
     int rc = BASE_OK;
-    for (; rc == BASE_OK && find_surplus_element(&s, &t, c->over); advance(&t))
+    for (; rc == BASE_OK && find_surplus_element(&s, &t, c->overwrite); advance(&t))
         rc = put_tombstone(c, &t.cell, t.cell.ts > floor ? t.cell.ts : floor);
     if (rc == BASE_OK && s.valid)
         rc = skip_past_element(c, &last.cell);
@@ -270,11 +274,11 @@ static int merge_list(const struct column_copy *c)
     return rc;
 }
 
-int cli_column_copy(struct cli_row_copy *copy, const struct cli_row_pair *pair,
-                    struct cli_row_over *over, struct base_row_builder *out)
+int cli_column_copy(struct cli_row_copy *copy, const struct cli_column_pair *pair,
+                    struct cli_row_overwrite *overwrite, struct base_row_builder *out)
 {
-    const struct column_copy c = {copy, pair, &copy->spans[pair->from], &copy->there[pair->to],
-                                  over, out};
+    const struct column_copy c = {
+        copy, pair, &copy->spans[pair->from], &copy->target_spans[pair->to], overwrite, out};
     if (!c.source->count)
         return c.target->count ? delete_column(&c) : BASE_OK;
     if (pair->is_list) {

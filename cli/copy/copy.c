@@ -26,22 +26,22 @@ struct job {
     const struct cli_options *options;
     struct cli_side from, to;
     struct cli_names names;
-    struct base_schema *before; /* the target's schema at the start of this run */
+    struct base_schema *initial_target_schema; /* the target's schema at the start of this run */
     const char *from_secret, *to_secret;
     unsigned jobs; /* number of worker threads */
     int consistency;
-    bool unchecked, follows; /* The options --no-check and --follow. */
+    bool skips_check, follows; /* The options --no-check and --follow. */
     /* The rows that this run wrote with recent timestamps, and the rows that it has found
      * different. */
     struct cli_written *written, *attempts;
     struct base_buf caveats; /* warnings about the current pass, not printed yet */
     int64_t began_us;
-    char state_path[CLI_STATE_PATH_MAX]; /* empty if there is no progress file */
-    FILE *state;                         /* the progress file, or NULL */
-    unsigned different;                  /* number of tables that differ */
+    char progress_path[CLI_STATE_PATH_MAX]; /* empty if there is no progress file */
+    FILE *state;                            /* the progress file, or NULL */
+    unsigned different;                     /* number of tables that differ */
 };
 
-static void interrupt(int signal)
+static void handle_interrupt(int signal)
 {
     (void)signal;
     cli_copy_interrupted = 1;
@@ -90,7 +90,7 @@ static void close_side(struct cli_side *side)
 /* The progress file. */
 
 /* Opens the progress file, whose name is derived from the source and the target. */
-static int open_state(struct job *job, struct base_err *err)
+static int open_progress_file(struct job *job, struct base_err *err)
 {
     char name[64];
     struct base_buf both;
@@ -100,21 +100,22 @@ static int open_state(struct job *job, struct base_err *err)
              (unsigned long long)base_checksum(both.data, both.len));
     base_buf_fini(&both);
     if (rc == BASE_OK)
-        rc = cli_state_file(name, job->state_path, err);
+        rc = cli_prepare_state_file(name, job->progress_path, err);
     if (rc != BASE_OK) {
-        job->state_path[0] = 0;
+        job->progress_path[0] = 0;
         return rc;
     }
-    job->state = fopen(job->state_path, "a+e");
+    job->state = fopen(job->progress_path, "a+e");
     return job->state ? BASE_OK : base_err_set(err, BASE_E_IO, "%s", strerror(errno));
 }
 
 /* Marks the parts (token ranges) of the table that an earlier run completed as done. */
-static void read_state(const struct job *job, struct cli_table_copy *copy)
+static void read_progress_file(const struct job *job, struct cli_table_copy *copy)
 {
     char line[256];
     size_t len = strlen(copy->name);
-    if (!job->state || !base_schema_table(job->before, copy->source->keyspace, copy->source->name))
+    if (!job->state ||
+        !base_schema_table(job->initial_target_schema, copy->source->keyspace, copy->source->name))
         return; /* A newly created table is empty, whatever an earlier run recorded. */
     rewind(job->state);
     while (fgets(line, sizeof line, job->state)) {
@@ -155,8 +156,9 @@ static const char *const caveat_texts[CLI_CAVEAT_COUNT] = {
         "does not report whether the original has one",
     [CLI_CAVEAT_TARGET_MARKER] =
         "the TTL of the row marker was not compared, because CQL does not report it",
-    [CLI_CAVEAT_RETIMED] = "the values are equal, but the target has later write times because it "
-                           "had newer data or tombstones",
+    [CLI_CAVEAT_LATER_WRITE_TIMES] =
+        "the values are equal, but the target has later write times because it "
+        "had newer data or tombstones",
 };
 
 /* Adds a warning to job->caveats for each way in which rows could not be copied or compared
@@ -184,7 +186,7 @@ static void print_table_result(const struct job *job, const struct cli_table_cop
 {
     const double seconds = (double)(node_wall_us() - copy->now_us) / 1e6;
     const unsigned long long rows = copy->rows, changed = copy->changed, deleted = copy->deleted;
-    const char *state = job->unchecked     ? "copied"
+    const char *state = job->skips_check   ? "copied"
                         : !copy->different ? "copied, equal"
                                            : "different";
     if (job->follows && job->options->json)
@@ -201,10 +203,10 @@ static void print_table_result(const struct job *job, const struct cli_table_cop
     else if (!job->follows)
         printf("%s: %llu rows in %.1f s, %s\n", copy->name, rows, seconds, state);
     (void)!fflush(stdout);
-    if (copy->other_values || copy->other_times)
+    if (copy->value_mismatches || copy->time_mismatches)
         fprintf(stderr, "%s: rows that differ: %llu in values, %llu only in write times or TTLs\n",
-                copy->name, (unsigned long long)copy->other_values,
-                (unsigned long long)copy->other_times);
+                copy->name, (unsigned long long)copy->value_mismatches,
+                (unsigned long long)copy->time_mismatches);
 }
 
 /* Compares both sides after the copy, unless --no-check or --follow was given. */
@@ -214,7 +216,7 @@ static int verify_table(const struct job *job, struct cli_table_copy *copy, stru
     copy->deletes = true;
     copy->state = NULL;
     memset(copy->done, 0, sizeof copy->done);
-    return job->unchecked || job->follows ? BASE_OK : cli_copy_parts(copy, err);
+    return job->skips_check || job->follows ? BASE_OK : cli_copy_parts(copy, err);
 }
 
 /* Returns true if the target must be read before it is written. Counters and list elements are not
@@ -259,10 +261,10 @@ static int copy_table(struct job *job, const struct base_table *source, struct p
                     job->to.name);
         return BASE_OK;
     }
-    int rc = cli_copy_target(schema, source, &copy.target, err);
+    int rc = cli_copy_find_target_table(schema, source, &copy.target, err);
     if (rc == BASE_OK && pass->number == 1) {
         cli_copy_check_column_order(&job->to, source, copy.target);
-        read_state(job, &copy);
+        read_progress_file(job, &copy);
         copy.state = job->state;
     }
     for (unsigned i = 0; i < CLI_COPY_PARTS; i++)
@@ -291,7 +293,7 @@ static int copy_table(struct job *job, const struct base_table *source, struct p
 }
 
 /* Performs one pass: copies the schema and then every selected table. */
-static int copy_all(struct job *job, struct pass *pass, struct base_err *err)
+static int run_pass(struct job *job, struct pass *pass, struct base_err *err)
 {
     struct base_schema *schema = node_schema(job->from.node);
     int rc = cli_copy_schema(&job->from, &job->to, &job->names, err);
@@ -300,7 +302,7 @@ static int copy_all(struct job *job, struct pass *pass, struct base_err *err)
     for (size_t k = 0; rc == BASE_OK && k < schema->keyspace_count; k++) {
         const struct base_keyspace *keyspace = &schema->keyspaces[k];
         for (size_t i = 0; rc == BASE_OK && i < keyspace->table_count; i++)
-            if (cli_copy_wants_table(&job->names, keyspace->tables[i]))
+            if (cli_copy_is_table_selected(&job->names, keyspace->tables[i]))
                 rc = copy_table(job, keyspace->tables[i], pass, err);
     }
     base_schema_release(schema);
@@ -333,7 +335,7 @@ static int follow_source(struct job *job, struct base_err *err)
 {
     struct pass pass = {.number = 1}, last = {0};
     int rc;
-    while ((rc = copy_all(job, &pass, err)) == BASE_OK) {
+    while ((rc = run_pass(job, &pass, err)) == BASE_OK) {
         const bool done = !pass.skipped && !pass.changed && !pass.deleted;
         if (done || (last.number > 1 && !last.first_attempts && pass.sum == last.sum)) {
             print_caveats(job);
@@ -353,7 +355,7 @@ static int follow_source(struct job *job, struct base_err *err)
 static int copy_once(struct job *job, struct base_err *err)
 {
     struct pass pass = {.number = 1};
-    return copy_all(job, &pass, err);
+    return run_pass(job, &pass, err);
 }
 
 /* Opens both sides and copies. Keeps the progress file only if a failed run can be resumed. */
@@ -365,7 +367,7 @@ static int run(struct job *job, struct base_err *err)
         rc = open_side(job, &job->to, job->to_secret, false, err);
     if (rc == BASE_OK && job->from.node == job->to.node)
         rc = base_err_set(err, BASE_E_INVALID, "the source and the target are the same");
-    if (rc == BASE_OK && open_state(job, &ignored) != BASE_OK)
+    if (rc == BASE_OK && open_progress_file(job, &ignored) != BASE_OK)
         fprintf(stderr, "warning: the copy cannot be resumed if it is interrupted: %s\n",
                 ignored.text);
     job->began_us = node_wall_us();
@@ -375,9 +377,9 @@ static int run(struct job *job, struct base_err *err)
         rc = cli_written_new(job->began_us, &job->attempts, err);
     base_buf_init(&job->caveats, 64u << 20);
     if (rc == BASE_OK) {
-        job->before = node_schema(job->to.node);
+        job->initial_target_schema = node_schema(job->to.node);
         rc = job->follows ? follow_source(job, err) : copy_once(job, err);
-        base_schema_release(job->before);
+        base_schema_release(job->initial_target_schema);
     }
     cli_written_free(job->written);
     cli_written_free(job->attempts);
@@ -387,8 +389,8 @@ static int run(struct job *job, struct base_err *err)
         fclose(job->state);
     if (can_resume)
         fprintf(stderr, "Run the same command again to resume the copy.\n");
-    else if (job->state_path[0])
-        unlink(job->state_path);
+    else if (job->progress_path[0])
+        unlink(job->progress_path);
     close_side(&job->from);
     close_side(&job->to);
     return rc;
@@ -432,13 +434,13 @@ static int parse_arguments(struct job *job, const struct cli_command *command, i
             job->follows = true;
             break;
         case 'n':
-            job->unchecked = true;
+            job->skips_check = true;
             break;
         default:
             return cli_usage(command, "unknown option %s", words[optind - 1]);
         }
     }
-    if (job->follows && job->unchecked)
+    if (job->follows && job->skips_check)
         return cli_usage(command,
                          "--no-check cannot be used with --follow, which requires the comparison");
     if (argc + 1 - optind < 2)
@@ -457,7 +459,7 @@ int cli_copy(const struct cli_options *options, const struct cli_command *comman
     int code = parse_arguments(&job, command, argc, argv);
     if (code != CLI_OK)
         return code;
-    struct sigaction action = {.sa_handler = interrupt};
+    struct sigaction action = {.sa_handler = handle_interrupt};
     sigaction(SIGINT, &action, NULL);
     sigaction(SIGTERM, &action, NULL);
     if (run(&job, &err) != BASE_OK)

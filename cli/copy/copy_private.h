@@ -38,7 +38,7 @@ struct cli_names {
  *
  * Returns true if `names` selects the table. Materialized views are never selected, because the
  * target rebuilds their rows from the base table. */
-bool cli_copy_wants_table(const struct cli_names *names, const struct base_table *table);
+bool cli_copy_is_table_selected(const struct cli_names *names, const struct base_table *table);
 /* Creates the selected keyspaces, types and tables that the target lacks. Returns NOTFOUND if a
  * name does not exist at the source. */
 BASE_MUST int cli_copy_schema(const struct cli_side *from, const struct cli_side *to,
@@ -48,8 +48,9 @@ BASE_MUST int cli_copy_schema(const struct cli_side *from, const struct cli_side
 void cli_copy_indexes(const struct cli_side *to, const struct base_table *table);
 /* Finds the table in `schema` that has the same name as `table`. Returns EXISTS if it is missing or
  * has different columns. */
-BASE_MUST int cli_copy_target(const struct base_schema *schema, const struct base_table *table,
-                              const struct base_table **out, struct base_err *err);
+BASE_MUST int cli_copy_find_target_table(const struct base_schema *schema,
+                                         const struct base_table *table,
+                                         const struct base_table **out, struct base_err *err);
 /* Prints a warning if SQL sees the columns of the two tables in different orders. */
 void cli_copy_check_column_order(const struct cli_side *to, const struct base_table *source,
                                  const struct base_table *target);
@@ -60,24 +61,24 @@ void cli_copy_check_column_order(const struct cli_side *to, const struct base_ta
 
 /* The ways in which a row could not be copied or compared exactly. */
 enum cli_copy_caveat {
-    CLI_CAVEAT_SOURCE_ELEMENTS, /* the source does not report the times of its elements */
-    CLI_CAVEAT_TARGET_ELEMENTS, /* the target does not report them */
-    CLI_CAVEAT_KEY_ONLY,        /* unknown row marker and no cells: copied as permanent */
-    CLI_CAVEAT_ALL_EXPIRE,      /* unknown row marker, assumed to expire with the last cell */
-    CLI_CAVEAT_MARKER_ASSUMED,  /* unknown row marker, assumed to exist and to be permanent */
-    CLI_CAVEAT_TARGET_MARKER,   /* the marker decides the row's life, but cannot be read back */
-    CLI_CAVEAT_RETIMED,         /* equal values, but the target has later write times */
+    CLI_CAVEAT_SOURCE_ELEMENTS,   /* the source does not report the times of its elements */
+    CLI_CAVEAT_TARGET_ELEMENTS,   /* the target does not report them */
+    CLI_CAVEAT_KEY_ONLY,          /* unknown row marker and no cells: copied as permanent */
+    CLI_CAVEAT_ALL_EXPIRE,        /* unknown row marker, assumed to expire with the last cell */
+    CLI_CAVEAT_MARKER_ASSUMED,    /* unknown row marker, assumed to exist and to be permanent */
+    CLI_CAVEAT_TARGET_MARKER,     /* the marker decides the row's life, but cannot be read back */
+    CLI_CAVEAT_LATER_WRITE_TIMES, /* equal values, but the target has later write times */
     CLI_CAVEAT_COUNT
 };
 
 /* Row conversion (row.c). */
-struct cli_row_pair { /* a non-key column and its ids at the source and the target */
+struct cli_column_pair { /* a non-key column and its ids at the source and the target */
     const struct base_type *type;
     uint32_t from, to;
     bool is_multicell;
     bool is_list; /* a multi-cell list */
 };
-struct cli_row_span { /* the cells of one column in the current row, starting at `at` */
+struct cli_cell_span { /* the cells of one column in the current row, starting at `at` */
     struct base_cells at;
     uint32_t count;
     int64_t oldest, newest; /* write times; BASE_TS_UNKNOWN if not reported */
@@ -86,12 +87,12 @@ struct cli_row_span { /* the cells of one column in the current row, starting at
 struct cli_row_copy {
     const struct base_table *to;
     int64_t now_us;
-    struct cli_row_pair *pairs; /* sorted by `to` */
+    struct cli_column_pair *pairs; /* sorted by `to` */
     size_t pair_count;
     /* The cells of each column in the source's and the target's row, indexed by that side's column
      * id. */
-    struct cli_row_span *spans, *there;
-    uint32_t span_count, there_count;
+    struct cli_cell_span *spans, *target_spans;
+    uint32_t span_count, target_span_count;
     bool has_counters;
     struct base_buf row, scratch; /* `row` holds the row being built. */
     int64_t written_us;           /* the latest write time in the last row appended */
@@ -106,48 +107,48 @@ BASE_MUST int cli_row_copy_init(struct cli_row_copy *copy, const struct base_tab
                                 const struct base_table *to, int64_t now_us, struct base_err *err);
 void cli_row_copy_fini(struct cli_row_copy *copy);
 /* The existing row at the target and the rules for overwriting it (see README.md). */
-struct cli_row_over {
-    struct base_slice row; /* the target's row; may be empty */
-    int64_t floor;         /* target data up to this write time yields to the source */
-    bool raises;           /* write source cells that are not above the floor at floor + 1 */
-    bool deletes;          /* delete the cells that only the target has */
-    int64_t now_s;         /* a time after both rows were read */
-    bool kept;             /* out: the target has a newer write of its own, which stays */
-    bool retimed;          /* out: an equal cell has a later write time at the target, and stays */
+struct cli_row_overwrite {
+    struct base_slice row;  /* the target's row; may be empty */
+    int64_t floor;          /* target data up to this write time yields to the source */
+    bool raises_timestamps; /* write source cells that are not above the floor at floor + 1 */
+    bool deletes;           /* delete the cells that only the target has */
+    int64_t now_s;          /* a time after both rows were read */
+    bool kept;              /* out: the target has a newer write of its own, which stays */
+    bool has_later_time;    /* out: an equal cell has a later write time at the target, and stays */
 };
 /* Appends a mutation to `out` that writes the source's `row`, or the static row if `ckey` is empty.
- * If `over` is not NULL, the mutation contains only the differences. Sets *put to false if there is
+ * If `overwrite` is not NULL, the mutation contains only the differences. Sets *put to false if there is
  * nothing to write. Returns CORRUPT if a row cannot be decoded. */
 BASE_MUST int cli_row_copy_put(struct cli_row_copy *copy, struct base_slice pkey,
                                struct base_slice ckey, struct base_slice row,
-                               struct cli_row_over *over, struct base_buf *out, bool *put,
+                               struct cli_row_overwrite *overwrite, struct base_buf *out, bool *put,
                                struct base_err *err);
 /* Appends a deletion at the floor for a row that only the target has. Appends nothing and sets *put
  * to false if the row is about to expire or was written entirely after the floor. */
 BASE_MUST int cli_row_copy_delete(struct cli_row_copy *copy, struct base_slice pkey,
-                                  struct base_slice ckey, struct cli_row_over *over,
+                                  struct base_slice ckey, struct cli_row_overwrite *overwrite,
                                   struct base_buf *out, bool *put, struct base_err *err);
 /* Adds a checksum of the row's key and values to *sum. Write times are ignored, so rows with equal
  * values have equal checksums on both sides. `statics` includes the static columns. */
-BASE_MUST int cli_row_sum(const struct base_table *table, const struct base_live_row *live,
-                          bool statics, struct base_buf *scratch, uint64_t *sum,
-                          struct base_err *err);
+BASE_MUST int cli_row_add_checksum(const struct base_table *table, const struct base_live_row *live,
+                                   bool statics, struct base_buf *scratch, uint64_t *sum,
+                                   struct base_err *err);
 
 /* Cells of one column (column.c). */
 /* Returns true if `source` must be written. `target` is the cell with the same path, or NULL.
  * Sets over->kept or over->retimed if a difference remains. */
 bool cli_cell_needs_write(const struct base_cell *source, const struct base_cell *target,
-                          struct cli_row_over *over);
+                          struct cli_row_overwrite *overwrite);
 /* Returns true if `target`, which the source lacks, must be deleted. May set over->kept. */
-bool cli_cell_needs_delete(const struct base_cell *target, struct cli_row_over *over);
-/* Returns the timestamp for the copy of a cell that was written at `ts`. `over` may be NULL. */
-int64_t cli_row_write_time(const struct cli_row_copy *copy, const struct cli_row_over *over,
-                           int64_t ts);
+bool cli_cell_needs_delete(const struct base_cell *target, struct cli_row_overwrite *overwrite);
+/* Returns the timestamp for the copy of a cell that was written at `ts`. `overwrite` may be NULL. */
+int64_t cli_row_write_time(const struct cli_row_copy *copy,
+                           const struct cli_row_overwrite *overwrite, int64_t ts);
 /* Appends the cells and tombstones that make the target's column equal to the source's, as
  * copy->spans and copy->there describe them. The column must not be a counter. Can fail with
  * CORRUPT, NOMEM or LIMIT. */
-BASE_MUST int cli_column_copy(struct cli_row_copy *copy, const struct cli_row_pair *pair,
-                              struct cli_row_over *over, struct base_row_builder *out);
+BASE_MUST int cli_column_copy(struct cli_row_copy *copy, const struct cli_column_pair *pair,
+                              struct cli_row_overwrite *overwrite, struct base_row_builder *out);
 
 /* The set of rows that this run wrote to the target with a timestamp at or after its start, and the
  * latest such timestamp of each (written.c). An entry takes 16 bytes. Thread-safe. */
@@ -174,7 +175,7 @@ BASE_MUST int cli_written_add_attempt(struct cli_written *attempts, const struct
 
 /* Parallel copy of one table, split into token ranges called parts (parts.c). */
 enum { CLI_COPY_PARTS = 128, CLI_COPY_JOBS_MAX = 64 };
-enum cli_copy_work {
+enum cli_copy_mode {
     CLI_COPY_ROWS,        /* write every row of the source */
     CLI_COPY_DIFFERENCES, /* read both sides, write what differs */
     CLI_COPY_CHECK,       /* read both sides, write nothing */
@@ -187,15 +188,15 @@ struct cli_table_copy {
     unsigned jobs;    /* number of worker threads */
     int consistency;
     int64_t now_us; /* when work on this table started */
-    enum cli_copy_work work;
+    enum cli_copy_mode work;
     bool done[CLI_COPY_PARTS]; /* parts to skip because an earlier run completed them */
     FILE *state;               /* receives a line for each completed part; may be NULL */
     _Atomic uint64_t rows;     /* source rows read */
     /* The numbers of parts that are complete, and of parts in which a row differed. */
-    atomic_uint parts, different;
+    atomic_uint parts_done, different;
     _Atomic uint64_t caveats[CLI_CAVEAT_COUNT]; /* affected rows in the latest cli_copy_parts() */
     /* Rows that CLI_COPY_CHECK found different in their values, or only in write times and TTLs. */
-    _Atomic uint64_t other_values, other_times;
+    _Atomic uint64_t value_mismatches, time_mismatches;
     /* State of CLI_COPY_DIFFERENCES. */
     struct cli_written *written;
     int64_t began_us; /* start of the run */

@@ -16,7 +16,7 @@ struct side {
 
 /* Consecutive target rows to be deleted. They get one range tombstone instead of one tombstone
  * each. */
-struct run {
+struct deletion_run {
     bool is_possible; /* CQL can express range deletions for this table */
     uint64_t count;
     size_t at; /* offset in w->mutations of the first row's deletion, not yet in w->count */
@@ -29,12 +29,12 @@ struct comparison {
     struct base_slice pkey;    /* the current partition; points into w->scratch */
     bool is_target_only;       /* only the target has this partition */
     bool is_partition_deleted; /* a partition tombstone dated just before the run has been queued */
-    struct run run;
+    struct deletion_run deletion_run;
     struct base_buf values; /* scratch space for checksums */
     struct base_err *err;
 };
 
-static int compare(const struct base_live_row *a, const struct base_live_row *b)
+static int compare_keys(const struct base_live_row *a, const struct base_live_row *b)
 {
     if (!a->pkey.len || !b->pkey.len) /* the end sorts after every row */
         return (a->pkey.len == 0) - (b->pkey.len == 0);
@@ -43,13 +43,13 @@ static int compare(const struct base_live_row *a, const struct base_live_row *b)
 }
 
 /* Computes the checksum of the values of a row, or of the static row if `ckey` is empty. */
-static int sum_row(struct comparison *c, const struct base_table *table, struct base_slice ckey,
-                   struct base_slice row, uint64_t *sum)
+static int checksum_row(struct comparison *c, const struct base_table *table,
+                        struct base_slice ckey, struct base_slice row, uint64_t *sum)
 {
     struct base_live_row live = {.pkey = c->pkey, .ckey = ckey};
     *(ckey.len ? &live.row : &live.static_row) = row;
     *sum = 0;
-    return cli_row_sum(table, &live, !ckey.len, &c->values, sum, c->err);
+    return cli_row_add_checksum(table, &live, !ckey.len, &c->values, sum, c->err);
 }
 
 /* Counts a differing row and adds it to the pass's checksum, which shows whether two passes found
@@ -58,7 +58,7 @@ static int count(struct comparison *c, const struct base_table *table, struct ba
                  struct base_slice row)
 {
     uint64_t sum;
-    int rc = sum_row(c, table, ckey, row, &sum);
+    int rc = checksum_row(c, table, ckey, row, &sum);
     c->w->copy->sum += sum;
     c->w->different++;
     return rc;
@@ -66,73 +66,76 @@ static int count(struct comparison *c, const struct base_table *table, struct ba
 
 /* Counts a row that the check found different, by the kind of the difference. */
 static int count_mismatch(struct comparison *c, struct base_slice ckey, struct base_slice row,
-                          struct base_slice there)
+                          struct base_slice target_row)
 {
     struct cli_table_copy *copy = c->w->copy;
     uint64_t source, target;
-    int rc = sum_row(c, copy->source, ckey, row, &source);
+    int rc = checksum_row(c, copy->source, ckey, row, &source);
     if (rc == BASE_OK)
-        rc = sum_row(c, copy->target, ckey, there, &target);
-    if (rc == BASE_OK && row.len && there.len && source == target)
-        copy->other_times++;
+        rc = checksum_row(c, copy->target, ckey, target_row, &target);
+    if (rc == BASE_OK && row.len && target_row.len && source == target)
+        copy->time_mismatches++;
     else
-        copy->other_values++;
+        copy->value_mismatches++;
     c->w->different++;
     return rc;
 }
 
-/* Returns the rules for overwriting the target's row `there`, including its floor. */
-static struct cli_row_over describe_target(const struct comparison *c, struct base_slice ckey,
-                                           struct base_slice there)
+/* Returns the rules for overwriting the target's row `target_row`, including its floor. */
+static struct cli_row_overwrite make_overwrite_rules(const struct comparison *c,
+                                                     struct base_slice ckey,
+                                                     struct base_slice target_row)
 {
     const struct cli_table_copy *copy = c->w->copy;
-    return (struct cli_row_over){.row = there,
-                                 .floor =
-                                     cli_written_floor(copy->written, copy->target, c->pkey, ckey),
-                                 .deletes = copy->deletes,
-                                 .now_s = node_wall_us() / 1000000};
+    return (struct cli_row_overwrite){
+        .row = target_row,
+        .floor = cli_written_floor(copy->written, copy->target, c->pkey, ckey),
+        .deletes = copy->deletes,
+        .now_s = node_wall_us() / 1000000};
 }
 
 /* Replaces the mutation at offset `at` by one with raised timestamps if an earlier pass has already
  * written this row, which means that newer data at the target shadows the source's cells. */
 static int raise_if_repeated(struct comparison *c, struct base_slice ckey, struct base_slice row,
-                             struct cli_row_over *over, size_t at, bool *put)
+                             struct cli_row_overwrite *overwrite, size_t at, bool *put)
 {
     struct cli_copy_worker *w = c->w;
     struct cli_table_copy *copy = w->copy;
     int rc = copy->attempts ? cli_written_add_attempt(copy->attempts, copy->target, c->pkey, ckey,
-                                                      &over->raises, c->err)
+                                                      &overwrite->raises_timestamps, c->err)
                             : BASE_OK;
-    copy->first_attempts += !over->raises;
-    if (rc != BASE_OK || !over->raises)
+    copy->first_attempts += !overwrite->raises_timestamps;
+    if (rc != BASE_OK || !overwrite->raises_timestamps)
         return rc;
     w->mutations.len = at;
-    return cli_row_copy_put(&w->row, c->pkey, ckey, row, over, &w->mutations, put, c->err);
+    return cli_row_copy_put(&w->row, c->pkey, ckey, row, overwrite, &w->mutations, put, c->err);
 }
 
-/* Makes the target's row `there` equal to the source's `row`. An empty `ckey` denotes the static
+/* Makes the target's row `target_row` equal to the source's `row`. An empty `ckey` denotes the static
  * row. With CLI_COPY_CHECK it only counts a difference. */
 static int put(struct comparison *c, struct base_slice ckey, struct base_slice row,
-               struct base_slice there)
+               struct base_slice target_row)
 {
     struct cli_copy_worker *w = c->w;
     struct cli_table_copy *copy = w->copy;
-    struct cli_row_over over = describe_target(c, ckey, there);
+    struct cli_row_overwrite overwrite = make_overwrite_rules(c, ckey, target_row);
     const size_t at = w->mutations.len;
     bool put;
-    int rc = cli_row_copy_put(&w->row, c->pkey, ckey, row, &over, &w->mutations, &put, c->err);
+    int rc = cli_row_copy_put(&w->row, c->pkey, ckey, row, &overwrite, &w->mutations, &put, c->err);
     if (rc == BASE_OK && copy->work == CLI_COPY_CHECK) {
         w->mutations.len = at;
-        return put || over.kept || over.retimed ? count_mismatch(c, ckey, row, there) : BASE_OK;
+        return put || overwrite.kept || overwrite.has_later_time
+                   ? count_mismatch(c, ckey, row, target_row)
+                   : BASE_OK;
     }
     if (rc == BASE_OK && put)
-        rc = raise_if_repeated(c, ckey, row, &over, at, &put);
-    copy->kept += rc == BASE_OK && over.kept;
-    w->row.caveats[CLI_CAVEAT_RETIMED] += over.retimed && copy->deletes;
+        rc = raise_if_repeated(c, ckey, row, &overwrite, at, &put);
+    copy->kept += rc == BASE_OK && overwrite.kept;
+    w->row.caveats[CLI_CAVEAT_LATER_WRITE_TIMES] += overwrite.has_later_time && copy->deletes;
     if (rc != BASE_OK || !put)
         return rc;
     copy->changed++;
-    rc = row.len ? count(c, copy->source, ckey, row) : count(c, copy->target, ckey, there);
+    rc = row.len ? count(c, copy->source, ckey, row) : count(c, copy->target, ckey, target_row);
     if (rc == BASE_OK)
         rc = cli_written_record(copy->written, copy->target, c->pkey, ckey, w->row.written_us,
                                 c->err);
@@ -143,41 +146,41 @@ static int put(struct comparison *c, struct base_slice ckey, struct base_slice r
 static int end_deletion_run(struct comparison *c)
 {
     struct cli_copy_worker *w = c->w;
-    struct run *run = &c->run;
+    struct deletion_run *deletion_run = &c->deletion_run;
     int rc = BASE_OK;
-    if (run->count == 0)
+    if (deletion_run->count == 0)
         return rc;
-    if (run->count > 1) {
-        run->first.data[run->first.len - 1] = BASE_KEY_BEFORE;
-        run->last.data[run->last.len - 1] = BASE_KEY_AFTER;
+    if (deletion_run->count > 1) {
+        deletion_run->first.data[deletion_run->first.len - 1] = BASE_KEY_BEFORE;
+        deletion_run->last.data[deletion_run->last.len - 1] = BASE_KEY_AFTER;
         const struct base_range_deletion range = {
-            .lo = base_buf_view(&run->first),
-            .hi = base_buf_view(&run->last),
+            .lo = base_buf_view(&deletion_run->first),
+            .hi = base_buf_view(&deletion_run->last),
             .deletion = {w->copy->began_us - 1, w->copy->now_us / 1000000}};
-        w->mutations.len = run->at;
+        w->mutations.len = deletion_run->at;
         rc = base_mutation_put(&w->mutations, w->copy->target->id, c->pkey, BASE_DELETION_NONE,
                                (struct base_slice){0}, &range, 1, NULL, 0);
     }
-    run->count = 0;
+    deletion_run->count = 0;
     return rc == BASE_OK ? cli_copy_count_mutation(w, c->err)
-                         : base_err_set(c->err, rc, "delete range: %s", base_err_words(rc));
+                         : base_err_set(c->err, rc, "delete range: %s", base_err_describe(rc));
 }
 
 /* Adds a row to the pending run of deletions. Its deletion is at offset `at` of w->mutations. */
 static int extend_deletion_run(struct comparison *c, struct base_slice ckey, size_t at)
 {
-    struct run *run = &c->run;
+    struct deletion_run *deletion_run = &c->deletion_run;
     int rc = BASE_OK;
-    if (run->count++) {
+    if (deletion_run->count++) {
         c->w->mutations.len = at;
     } else {
-        run->at = at;
-        base_buf_reset(&run->first);
-        rc = base_buf_put_slice(&run->first, ckey);
+        deletion_run->at = at;
+        base_buf_reset(&deletion_run->first);
+        rc = base_buf_put_slice(&deletion_run->first, ckey);
     }
-    base_buf_reset(&run->last);
+    base_buf_reset(&deletion_run->last);
     if (rc == BASE_OK)
-        rc = base_buf_put_slice(&run->last, ckey);
+        rc = base_buf_put_slice(&deletion_run->last, ckey);
     return rc == BASE_OK ? rc : base_err_no_memory(c->err, "key");
 }
 
@@ -190,7 +193,7 @@ static int delete_partition(struct comparison *c)
     int rc = base_mutation_put(&w->mutations, w->copy->target->id, c->pkey, before,
                                (struct base_slice){0}, NULL, 0, NULL, 0);
     return rc == BASE_OK ? cli_copy_count_mutation(w, c->err)
-                         : base_err_set(c->err, rc, "delete partition: %s", base_err_words(rc));
+                         : base_err_set(c->err, rc, "delete partition: %s", base_err_describe(rc));
 }
 
 /* Deletes a row that only the target has, as part of a range or partition tombstone where possible.
@@ -199,29 +202,31 @@ static int delete_row(struct comparison *c, const struct base_live_row *live)
 {
     struct cli_copy_worker *w = c->w;
     struct cli_table_copy *copy = w->copy;
-    struct cli_row_over over = describe_target(c, live->ckey, live->row);
+    struct cli_row_overwrite overwrite = make_overwrite_rules(c, live->ckey, live->row);
     /* This run wrote the row, so its deletion needs a timestamp of its own. */
-    const bool is_ours = over.floor >= copy->began_us;
+    const bool was_written_by_copy = overwrite.floor >= copy->began_us;
     bool put;
-    int rc = is_ours ? end_deletion_run(c) : BASE_OK;
+    int rc = was_written_by_copy ? end_deletion_run(c) : BASE_OK;
     const size_t at = w->mutations.len;
     if (rc == BASE_OK)
-        rc = cli_row_copy_delete(&w->row, c->pkey, live->ckey, &over, &w->mutations, &put, c->err);
+        rc = cli_row_copy_delete(&w->row, c->pkey, live->ckey, &overwrite, &w->mutations, &put,
+                                 c->err);
     if (rc == BASE_OK && copy->work == CLI_COPY_CHECK) {
         w->mutations.len = at;
-        return put || over.kept ? count_mismatch(c, live->ckey, (struct base_slice){0}, live->row)
-                                : BASE_OK;
+        return put || overwrite.kept
+                   ? count_mismatch(c, live->ckey, (struct base_slice){0}, live->row)
+                   : BASE_OK;
     }
-    copy->kept += rc == BASE_OK && over.kept;
+    copy->kept += rc == BASE_OK && overwrite.kept;
     if (rc != BASE_OK || !put)
         return rc;
     copy->deleted++;
     rc = count(c, copy->target, live->ckey, live->row);
-    if (rc != BASE_OK || is_ours)
+    if (rc != BASE_OK || was_written_by_copy)
         return rc == BASE_OK ? cli_copy_count_mutation(w, c->err) : rc;
     if (!c->is_target_only)
-        return c->run.is_possible ? extend_deletion_run(c, live->ckey, at)
-                                  : cli_copy_count_mutation(w, c->err);
+        return c->deletion_run.is_possible ? extend_deletion_run(c, live->ckey, at)
+                                           : cli_copy_count_mutation(w, c->err);
     w->mutations.len = at;
     return c->is_partition_deleted ? BASE_OK : delete_partition(c);
 }
@@ -231,11 +236,11 @@ static int delete_row(struct comparison *c, const struct base_live_row *live)
 static int enter_partition(struct comparison *c, const struct base_live_row *from,
                            const struct base_live_row *to)
 {
-    const bool is_here =
+    const bool is_at_source =
         from->pkey.len && (!to->pkey.len || base_slice_compare(from->pkey, to->pkey) <= 0);
-    const bool is_there =
+    const bool is_at_target =
         to->pkey.len && (!from->pkey.len || base_slice_compare(to->pkey, from->pkey) <= 0);
-    const struct base_slice pkey = is_here ? from->pkey : to->pkey, none = {0};
+    const struct base_slice pkey = is_at_source ? from->pkey : to->pkey, none = {0};
     if (base_slice_equal(pkey, c->pkey))
         return BASE_OK;
     int rc = end_deletion_run(c);
@@ -245,11 +250,11 @@ static int enter_partition(struct comparison *c, const struct base_live_row *fro
     if (base_buf_put_slice(&c->w->scratch, pkey) != BASE_OK)
         return base_err_no_memory(c->err, "key");
     c->pkey = base_buf_view(&c->w->scratch);
-    c->is_target_only = !is_here;
+    c->is_target_only = !is_at_source;
     c->is_partition_deleted = false;
-    const struct base_slice here = is_here ? from->static_row : none;
-    const struct base_slice there = is_there ? to->static_row : none;
-    return here.len || there.len ? put(c, none, here, there) : BASE_OK;
+    const struct base_slice source_row = is_at_source ? from->static_row : none;
+    const struct base_slice target_row = is_at_target ? to->static_row : none;
+    return source_row.len || target_row.len ? put(c, none, source_row, target_row) : BASE_OK;
 }
 
 /* Reads both sides in step, and handles each row that either of them has. */
@@ -260,7 +265,7 @@ static int compare_all(struct comparison *c)
     if (rc == BASE_OK)
         rc = node_read_next(c->to.read, to, c->err);
     while (rc == BASE_OK && (from->pkey.len || to->pkey.len)) {
-        const int order = compare(from, to);
+        const int order = compare_keys(from, to);
         rc = enter_partition(c, from, to);
         if (rc == BASE_OK && order <= 0)
             rc = end_deletion_run(c);
@@ -291,11 +296,12 @@ int cli_copy_differences(struct cli_copy_worker *w, const struct base_read *from
                          const struct base_read *to, struct base_err *err)
 {
     const struct cli_table_copy *copy = w->copy;
-    struct comparison c = {.w = w, .run.is_possible = can_delete_ranges(copy->target), .err = err};
+    struct comparison c = {
+        .w = w, .deletion_run.is_possible = can_delete_ranges(copy->target), .err = err};
     int rc = node_read_open(w->from, copy->source, from, copy->consistency, &w->read_from, err);
     base_buf_init(&c.values, SIZE_MAX / 2);
-    base_buf_init(&c.run.first, SIZE_MAX / 2);
-    base_buf_init(&c.run.last, SIZE_MAX / 2);
+    base_buf_init(&c.deletion_run.first, SIZE_MAX / 2);
+    base_buf_init(&c.deletion_run.last, SIZE_MAX / 2);
     if (rc == BASE_OK)
         rc = node_read_open(w->to, copy->target, to, copy->consistency, &w->read_to, err);
     c.from.read = w->read_from;
@@ -305,7 +311,7 @@ int cli_copy_differences(struct cli_copy_worker *w, const struct base_read *from
     node_read_close(w->read_from);
     node_read_close(w->read_to);
     base_buf_fini(&c.values);
-    base_buf_fini(&c.run.first);
-    base_buf_fini(&c.run.last);
+    base_buf_fini(&c.deletion_run.first);
+    base_buf_fini(&c.deletion_run.last);
     return rc;
 }

@@ -40,7 +40,7 @@ static struct base_read make_part_read(const struct base_table *table, unsigned 
     cmd.table_id = table->id;
     cmd.slices = base_slices_all;
     cmd.times = true;
-    base_token_part(part, CLI_COPY_PARTS, &cmd.token_after, &cmd.token_upto);
+    base_token_get_subrange(part, CLI_COPY_PARTS, &cmd.token_after, &cmd.token_upto);
     return cmd;
 }
 
@@ -142,12 +142,12 @@ static void close_worker(struct cli_copy_worker *w)
 }
 
 /* Claims the next part. Returns CLI_COPY_PARTS if none is left, or after an error or a signal. */
-static unsigned take_part(struct pool *pool)
+static unsigned claim_part(struct pool *pool)
 {
     pthread_mutex_lock(&pool->mutex);
     while (pool->next < CLI_COPY_PARTS && pool->copy->done[pool->next]) {
         pool->next++;
-        pool->copy->parts++;
+        pool->copy->parts_done++;
     }
     unsigned part = pool->rc != BASE_OK || cli_copy_interrupted ? CLI_COPY_PARTS : pool->next;
     pool->next += part < CLI_COPY_PARTS;
@@ -162,7 +162,7 @@ static void finish_part(struct pool *pool, unsigned part, int rc, const struct b
     struct cli_table_copy *copy = pool->copy;
     pthread_mutex_lock(&pool->mutex);
     if (rc == BASE_OK) {
-        copy->parts++;
+        copy->parts_done++;
         if (copy->state &&
             (fprintf(copy->state, "%s %u\n", copy->name, part) < 0 || fflush(copy->state) != 0))
             copy->state = NULL; /* a later run copies the unrecorded parts again */
@@ -185,7 +185,7 @@ static void *work(void *ctx)
     int rc = open_worker(&w, &err);
     if (rc != BASE_OK)
         finish_part(pool, part, rc, &err);
-    while (rc == BASE_OK && (part = take_part(pool)) < CLI_COPY_PARTS) {
+    while (rc == BASE_OK && (part = claim_part(pool)) < CLI_COPY_PARTS) {
         rc = w.copy->work == CLI_COPY_ROWS ? copy_part(&w, part, &err)
                                            : copy_differences(&w, part, &err);
         finish_part(pool, part, rc, &err);
@@ -199,10 +199,10 @@ static void *work(void *ctx)
 
 /* Waits until all workers have finished, and meanwhile shows a progress line if stderr is a
  * terminal. */
-static void show_progress(struct pool *pool)
+static void wait_showing_progress(struct pool *pool)
 {
     const struct cli_table_copy *copy = pool->copy;
-    const bool shows = isatty(STDERR_FILENO);
+    const bool is_terminal = isatty(STDERR_FILENO);
     const int64_t began_us = node_wall_us();
     for (unsigned working = 1; working;) {
         usleep(PROGRESS_INTERVAL_US);
@@ -210,13 +210,13 @@ static void show_progress(struct pool *pool)
         working = pool->working;
         pthread_mutex_unlock(&pool->mutex);
         double seconds = (double)(node_wall_us() - began_us) / 1e6;
-        if (shows)
+        if (is_terminal)
             fprintf(stderr, "\r%s: %s %u %%, %llu rows, %.0f rows/s \033[K", copy->name,
                     copy->work == CLI_COPY_ROWS ? "copied" : "compared",
-                    copy->parts * 100 / CLI_COPY_PARTS, (unsigned long long)copy->rows,
+                    copy->parts_done * 100 / CLI_COPY_PARTS, (unsigned long long)copy->rows,
                     (double)copy->rows / seconds);
     }
-    if (shows)
+    if (is_terminal)
         fputs("\r\033[K", stderr);
 }
 
@@ -226,7 +226,7 @@ int cli_copy_parts(struct cli_table_copy *copy, struct base_err *err)
     pthread_t threads[CLI_COPY_JOBS_MAX];
     unsigned count = 0;
     copy->rows = 0;
-    copy->parts = 0;
+    copy->parts_done = 0;
     copy->different = 0;
     for (int i = 0; i < CLI_CAVEAT_COUNT; i++)
         copy->caveats[i] = 0;
@@ -238,7 +238,7 @@ int cli_copy_parts(struct cli_table_copy *copy, struct base_err *err)
     pthread_mutex_unlock(&pool.mutex);
     if (count == 0)
         return base_err_no_memory(err, "thread");
-    show_progress(&pool);
+    wait_showing_progress(&pool);
     while (count)
         pthread_join(threads[--count], NULL);
     if (pool.rc == BASE_OK && cli_copy_interrupted)

@@ -4,7 +4,7 @@
  * Every cell keeps its write time and TTL (column.c). A cassandra:// source does not report the row
  * marker (node/foreign/README.md), so the copied marker gets the latest write time in the row, or
  * the time of the copy if none is known, and expires with the last cell if all cells expire. If the
- * target already has the row (struct cli_row_over), only the differences are written. The row's
+ * target already has the row (struct cli_row_overwrite), only the differences are written. The row's
  * "floor" is the latest write time at which target data yields to the source. README.md explains
  * the timestamps. */
 #include <stdlib.h>
@@ -33,26 +33,27 @@ int cli_row_copy_init(struct cli_row_copy *copy, const struct base_table *from,
                                   .now_us = now_us,
                                   .has_counters = base_table_has_counters(to),
                                   .span_count = from->next_column_id,
-                                  .there_count = to->next_column_id,
+                                  .target_span_count = to->next_column_id,
                                   .pairs = calloc(to->column_count, sizeof *copy->pairs),
                                   .spans = calloc(from->next_column_id, sizeof *copy->spans),
-                                  .there = calloc(to->next_column_id, sizeof *copy->there)};
+                                  .target_spans =
+                                      calloc(to->next_column_id, sizeof *copy->target_spans)};
     base_buf_init(&copy->row, SIZE_MAX / 2);
     base_buf_init(&copy->scratch, SIZE_MAX / 2);
     node_random(copy->list_node, sizeof copy->list_node);
-    if (!copy->pairs || !copy->spans || !copy->there)
+    if (!copy->pairs || !copy->spans || !copy->target_spans)
         return base_err_no_memory(err, "copy");
     for (size_t i = 0; i < to->column_count; i++) {
         const struct base_column *column = &to->columns[to->columns_by_id[i]];
         if (column->kind != BASE_COLUMN_STATIC && column->kind != BASE_COLUMN_REGULAR)
             continue;
         const bool is_multicell = base_type_is_multicell(column->type);
-        copy->pairs[copy->pair_count++] =
-            (struct cli_row_pair){.type = column->type,
-                                  .from = base_table_column(from, column->name)->id,
-                                  .to = column->id,
-                                  .is_multicell = is_multicell,
-                                  .is_list = is_multicell && column->type->kind == BASE_TYPE_LIST};
+        copy->pairs[copy->pair_count++] = (struct cli_column_pair){
+            .type = column->type,
+            .from = base_table_column(from, column->name)->id,
+            .to = column->id,
+            .is_multicell = is_multicell,
+            .is_list = is_multicell && column->type->kind == BASE_TYPE_LIST};
     }
     return BASE_OK;
 }
@@ -61,14 +62,14 @@ void cli_row_copy_fini(struct cli_row_copy *copy)
 {
     free(copy->pairs);
     free(copy->spans);
-    free(copy->there);
+    free(copy->target_spans);
     base_buf_fini(&copy->row);
     base_buf_fini(&copy->scratch);
 }
 
 /* Decodes a row, which may be empty, and finds each column's cells and their times. Returns false
  * if the row is corrupt. */
-static bool scan_row(struct base_slice encoded, struct base_row *row, struct cli_row_span *spans,
+static bool scan_row(struct base_slice encoded, struct base_row *row, struct cli_cell_span *spans,
                      uint32_t span_count, struct row_times *times)
 {
     *row = (struct base_row){.deletion = BASE_DELETION_NONE, .row_ts = BASE_TS_UNKNOWN};
@@ -84,7 +85,7 @@ static bool scan_row(struct base_slice encoded, struct base_row *row, struct cli
     for (; (more = base_cells_next(&it, &cell)) > 0; before = it) {
         if (cell.column >= span_count)
             return false;
-        struct cli_row_span *span = &spans[cell.column];
+        struct cli_cell_span *span = &spans[cell.column];
         if (!span->count++) {
             span->at = before;
             span->oldest = span->newest = cell.ts;
@@ -138,27 +139,29 @@ struct both_rows {
  * row must be written even when no cell differs. A marker that cannot be compared is written along
  * with any cell. */
 static int put_marker(struct cli_row_copy *copy, const struct both_rows *rows,
-                      struct cli_row_over *over, struct base_row_builder *out, bool *differs)
+                      struct cli_row_overwrite *overwrite, struct base_row_builder *out,
+                      bool *differs)
 {
     const struct base_cell source = get_marker(&rows->source, &rows->source_times);
     const struct base_cell target = get_marker(&rows->target, &rows->target_times);
     const bool at_target = has_marker(copy, &rows->target);
-    const int64_t ts = cli_row_write_time(copy, over, source.ts);
+    const int64_t ts = cli_row_write_time(copy, overwrite, source.ts);
     int rc = base_row_begin(out, &copy->row, ts);
     *differs = false;
     if (rc == BASE_OK && has_marker(copy, &rows->source)) {
-        *differs = !over || cli_cell_needs_write(&source, at_target ? &target : NULL, over);
+        *differs =
+            !overwrite || cli_cell_needs_write(&source, at_target ? &target : NULL, overwrite);
         if (!*differs && source.ts != BASE_TS_UNKNOWN && target.ts != BASE_TS_UNKNOWN)
             return BASE_OK;
         copy->written_us = ts;
         return base_row_put_liveness(out, source.ttl, source.local_s);
     }
     if (rc != BASE_OK || !at_target || target.ts == BASE_TS_UNKNOWN ||
-        !cli_cell_needs_delete(&target, over))
+        !cli_cell_needs_delete(&target, overwrite))
         return rc;
     /* Only a row deletion removes a marker, and it must not shadow the cells that stay. */
     *differs = target.ts < rows->source_times.oldest;
-    over->retimed |= !*differs;
+    overwrite->has_later_time |= !*differs;
     const struct base_deletion deletion = {target.ts, copy->now_us / 1000000};
     return *differs ? base_row_put_deletion(out, deletion) : BASE_OK;
 }
@@ -188,29 +191,29 @@ static int read_counter(struct cli_row_copy *copy, struct base_slice row, uint32
     struct base_slice value;
     bool is_null;
     base_buf_reset(&copy->scratch);
-    int rc = base_row_column(row, column, type, &copy->scratch, &value, &is_null, NULL);
+    int rc = base_row_get_column(row, column, type, &copy->scratch, &value, &is_null, NULL);
     *total = rc == BASE_OK && value.len == 8 ? base_get_be64(value.data) : 0;
     return rc;
 }
 
 /* Appends an increment by the difference between the two sides, because a counter cannot be set. */
-static int put_counter(struct cli_row_copy *copy, const struct cli_row_pair *pair,
-                       struct base_slice row, const struct cli_row_over *over,
+static int put_counter(struct cli_row_copy *copy, const struct cli_column_pair *pair,
+                       struct base_slice row, const struct cli_row_overwrite *overwrite,
                        struct base_row_builder *out)
 {
-    const bool is_new = copy->spans[pair->from].count && !copy->there[pair->to].count;
+    const bool is_new = copy->spans[pair->from].count && !copy->target_spans[pair->to].count;
     uint64_t source, target;
     uint8_t host[16];
     int rc = read_counter(copy, row, pair->from, pair->type, &source);
     if (rc == BASE_OK)
-        rc = read_counter(copy, over->row, pair->to, pair->type, &target);
+        rc = read_counter(copy, overwrite->row, pair->to, pair->type, &target);
     if (rc != BASE_OK || (source == target && !is_new))
         return rc;
     node_random(host, sizeof host);
     base_buf_reset(&copy->scratch);
     rc = base_counter_put(host, 1, (int64_t)(source - target), &copy->scratch);
     const struct base_cell cell = {.column = pair->to,
-                                   .ts = over->floor, /* counters have no write time */
+                                   .ts = overwrite->floor, /* counters have no write time */
                                    .flags = BASE_CELL_COUNTER,
                                    .value = base_buf_view(&copy->scratch)};
     return rc == BASE_OK ? base_row_put_cell(out, &cell) : rc;
@@ -220,19 +223,20 @@ static int put_counter(struct cli_row_copy *copy, const struct cli_row_pair *pai
 
 /* Builds the row in copy->row, and sets *differs if it contains anything to write. */
 static int put_row(struct cli_row_copy *copy, struct base_slice encoded,
-                   const struct both_rows *rows, struct cli_row_over *over, bool *differs)
+                   const struct both_rows *rows, struct cli_row_overwrite *overwrite, bool *differs)
 {
     struct base_row_builder out;
     base_buf_reset(&copy->row);
     copy->written_us = BASE_TS_NONE;
-    int rc = put_marker(copy, rows, over, &out, differs);
+    int rc = put_marker(copy, rows, overwrite, &out, differs);
     if (rc == BASE_OK)
         rc = base_row_put_originals(&out, rows->source.originals);
     const size_t head_len = copy->row.len;
     for (size_t i = 0; rc == BASE_OK && i < copy->pair_count; i++) {
-        const struct cli_row_pair *pair = &copy->pairs[i];
-        rc = pair->type->kind == BASE_TYPE_COUNTER ? put_counter(copy, pair, encoded, over, &out)
-                                                   : cli_column_copy(copy, pair, over, &out);
+        const struct cli_column_pair *pair = &copy->pairs[i];
+        rc = pair->type->kind == BASE_TYPE_COUNTER
+                 ? put_counter(copy, pair, encoded, overwrite, &out)
+                 : cli_column_copy(copy, pair, overwrite, &out);
     }
     *differs |= copy->row.len > head_len;
     if (rc == BASE_OK)
@@ -250,69 +254,70 @@ static int put_mutation(const struct cli_row_copy *copy, struct base_slice pkey,
 }
 
 int cli_row_copy_put(struct cli_row_copy *copy, struct base_slice pkey, struct base_slice ckey,
-                     struct base_slice encoded, struct cli_row_over *over, struct base_buf *out,
-                     bool *put, struct base_err *err)
+                     struct base_slice encoded, struct cli_row_overwrite *overwrite,
+                     struct base_buf *out, bool *put, struct base_err *err)
 {
     struct both_rows rows;
     *put = false;
     if (!scan_row(encoded, &rows.source, copy->spans, copy->span_count, &rows.source_times) ||
-        !scan_row(over ? over->row : (struct base_slice){0}, &rows.target, copy->there,
-                  copy->there_count, &rows.target_times))
+        !scan_row(overwrite ? overwrite->row : (struct base_slice){0}, &rows.target,
+                  copy->target_spans, copy->target_span_count, &rows.target_times))
         return base_err_set(err, BASE_E_CORRUPT, "corrupt row");
     copy->default_us = rows.source_times.newest;
     if (copy->default_us == BASE_TS_UNKNOWN)
-        copy->default_us = over ? over->floor : copy->now_us;
+        copy->default_us = overwrite ? overwrite->floor : copy->now_us;
     count_caveats(copy, &rows);
-    int rc = put_row(copy, encoded, &rows, over, put);
+    int rc = put_row(copy, encoded, &rows, overwrite, put);
     if (rc == BASE_OK && *put)
         rc = put_mutation(copy, pkey, ckey, out);
-    return rc == BASE_OK ? rc : base_err_set(err, rc, "copy row: %s", base_err_words(rc));
+    return rc == BASE_OK ? rc : base_err_set(err, rc, "copy row: %s", base_err_describe(rc));
 }
 
 /* Returns true if the target's row is about to expire. Its original may have expired already. */
 static bool expires_soon(const struct cli_row_copy *copy, const struct base_row *row,
-                         const struct row_times *times, const struct cli_row_over *over)
+                         const struct row_times *times, const struct cli_row_overwrite *overwrite)
 {
-    const int64_t soon_s = over->now_s + CLI_COPY_EXPIRY_SLACK_S;
+    const int64_t soon_s = overwrite->now_s + CLI_COPY_EXPIRY_SLACK_S;
     const struct base_cell marker = get_marker(row, times);
     return !times->has_permanent && times->last_to_expire.local_s <= soon_s &&
            (!has_marker(copy, row) || (marker.ttl && marker.local_s <= soon_s));
 }
 
 int cli_row_copy_delete(struct cli_row_copy *copy, struct base_slice pkey, struct base_slice ckey,
-                        struct cli_row_over *over, struct base_buf *out, bool *put,
+                        struct cli_row_overwrite *overwrite, struct base_buf *out, bool *put,
                         struct base_err *err)
 {
     struct base_row row;
     struct base_row_builder builder;
     struct row_times times;
     *put = false;
-    if (!scan_row(over->row, &row, copy->there, copy->there_count, &times))
+    if (!scan_row(overwrite->row, &row, copy->target_spans, copy->target_span_count, &times))
         return base_err_set(err, BASE_E_CORRUPT, "corrupt row");
-    if (expires_soon(copy, &row, &times, over))
+    if (expires_soon(copy, &row, &times, overwrite))
         return BASE_OK;
     if (row.flags & BASE_ROW_LIVENESS && row.row_ts != BASE_TS_UNKNOWN) {
         times.oldest = row.row_ts < times.oldest ? row.row_ts : times.oldest;
         times.newest = row.row_ts > times.newest ? row.row_ts : times.newest;
     }
-    over->kept = times.newest > over->floor;
-    *put = !over->kept || times.oldest <= over->floor;
+    overwrite->kept = times.newest > overwrite->floor;
+    *put = !overwrite->kept || times.oldest <= overwrite->floor;
     if (!*put)
         return BASE_OK;
     base_buf_reset(&copy->row);
-    int rc = base_row_begin(&builder, &copy->row, over->floor);
+    int rc = base_row_begin(&builder, &copy->row, overwrite->floor);
     if (rc == BASE_OK)
-        rc = base_row_put_deletion(&builder,
-                                   (struct base_deletion){over->floor, copy->now_us / 1000000});
+        rc = base_row_put_deletion(
+            &builder, (struct base_deletion){overwrite->floor, copy->now_us / 1000000});
     if (rc == BASE_OK) {
         base_row_end(&builder);
         rc = put_mutation(copy, pkey, ckey, out);
     }
-    return rc == BASE_OK ? rc : base_err_set(err, rc, "delete row: %s", base_err_words(rc));
+    return rc == BASE_OK ? rc : base_err_set(err, rc, "delete row: %s", base_err_describe(rc));
 }
 
-int cli_row_sum(const struct base_table *table, const struct base_live_row *live, bool statics,
-                struct base_buf *scratch, uint64_t *sum, struct base_err *err)
+int cli_row_add_checksum(const struct base_table *table, const struct base_live_row *live,
+                         bool statics, struct base_buf *scratch, uint64_t *sum,
+                         struct base_err *err)
 {
     int rc = BASE_OK;
     for (uint32_t i = 0; rc == BASE_OK && i < table->column_count; i++) {
@@ -323,7 +328,7 @@ int cli_row_sum(const struct base_table *table, const struct base_live_row *live
         if (column->kind < BASE_COLUMN_STATIC || (is_static && !statics) || !encoded.len)
             continue;
         base_buf_reset(scratch);
-        rc = base_row_column(encoded, column->id, column->type, scratch, &value, &is_null, err);
+        rc = base_row_get_column(encoded, column->id, column->type, scratch, &value, &is_null, err);
         if (rc == BASE_OK && !is_null)
             *sum += base_checksum(value.data, value.len) * (2 * i + 3);
     }

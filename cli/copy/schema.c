@@ -37,7 +37,7 @@ static bool is_selected(const struct cli_names *names, struct base_slice keyspac
     return wanted;
 }
 
-bool cli_copy_wants_table(const struct cli_names *names, const struct base_table *table)
+bool cli_copy_is_table_selected(const struct cli_names *names, const struct base_table *table)
 {
     return !table->view && is_selected(names, table->keyspace, table->name);
 }
@@ -62,18 +62,19 @@ static int check_names(const struct cli_side *from, const struct base_schema *sc
     return BASE_OK;
 }
 
-/* Executes the statement in `text` at the target and clears `text`. `described` is the result of
+/* Executes the statement in `text` at the target and clears `text`. `describe_rc` is the result of
  * generating the statement. If the object already exists, it was created in the meantime, perhaps
  * by an earlier run that was killed, and the function waits for the schema to be refreshed. */
-static int execute_ddl(const struct cli_side *to, int described, struct base_buf *text,
+static int execute_ddl(const struct cli_side *to, int describe_rc, struct base_buf *text,
                        struct base_err *err)
 {
     struct base_err own = {0};
     err = err ? err : &own; /* the error text is inspected below */
     struct base_buf result;
     base_buf_init(&result, 1u << 20);
-    int rc = described == BASE_OK ? node_cql(to->session, base_buf_view(text), &result, err)
-                                  : base_err_set(err, described, "%s", base_err_words(described));
+    int rc = describe_rc == BASE_OK
+                 ? node_cql(to->session, base_buf_view(text), &result, err)
+                 : base_err_set(err, describe_rc, "%s", base_err_describe(describe_rc));
     if (rc == BASE_E_EXISTS ||
         (rc == BASE_E_INVALID && strstr(base_err_text(err), "already exists"))) {
         usleep(SCHEMA_REFRESH_US);
@@ -94,8 +95,8 @@ static bool has_type(const struct cli_side *to, const struct base_user_type *typ
 
 /* Creates the missing user-defined types. Types can depend on each other, so the loop retries the
  * failed ones as long as it makes progress. */
-static int make_types(const struct cli_side *to, const struct base_keyspace *keyspace,
-                      struct base_buf *text, struct base_err *err)
+static int create_types(const struct cli_side *to, const struct base_keyspace *keyspace,
+                        struct base_buf *text, struct base_err *err)
 {
     int rc = BASE_OK;
     for (size_t made = 1, missing = 1; made && missing;) {
@@ -114,11 +115,12 @@ static int make_types(const struct cli_side *to, const struct base_keyspace *key
 }
 
 /* Creates the keyspace, its types and its selected tables, where the target lacks them. */
-static int make_keyspace(const struct cli_side *to, const struct base_keyspace *keyspace,
-                         const struct cli_names *names, struct base_buf *text, struct base_err *err)
+static int create_keyspace(const struct cli_side *to, const struct base_keyspace *keyspace,
+                           const struct cli_names *names, struct base_buf *text,
+                           struct base_err *err)
 {
-    struct base_schema *there = node_schema(to->node);
-    const struct base_keyspace *found = base_schema_keyspace(there, keyspace->name);
+    struct base_schema *existing = node_schema(to->node);
+    const struct base_keyspace *found = base_schema_keyspace(existing, keyspace->name);
     int rc = BASE_OK;
     if (!found) {
         rc = execute_ddl(to, cql_describe_keyspace(keyspace, text), text, err);
@@ -129,16 +131,16 @@ static int make_keyspace(const struct cli_side *to, const struct base_keyspace *
                                BASE_SLICE_ARG(keyspace->name), to->name);
     }
     if (rc == BASE_OK)
-        rc = make_types(to, keyspace, text, err);
+        rc = create_types(to, keyspace, text, err);
     for (size_t i = 0; rc == BASE_OK && i < keyspace->table_count; i++) {
         const struct base_table *table = keyspace->tables[i];
-        if (cli_copy_wants_table(names, table) &&
-            !base_schema_table(there, table->keyspace, table->name))
+        if (cli_copy_is_table_selected(names, table) &&
+            !base_schema_table(existing, table->keyspace, table->name))
             rc = execute_ddl(to, cql_describe_table_as_declared(table, text), text, err);
         if (rc == BASE_E_INVALID && base_table_has_counters(table))
             rc = BASE_OK; /* some member does not support counters; copy_table() reports it */
     }
-    base_schema_release(there);
+    base_schema_release(existing);
     return rc;
 }
 
@@ -151,7 +153,7 @@ int cli_copy_schema(const struct cli_side *from, const struct cli_side *to,
     int rc = check_names(from, schema, names, err);
     for (size_t i = 0; rc == BASE_OK && i < schema->keyspace_count; i++)
         if (is_selected(names, schema->keyspaces[i].name, (struct base_slice){0}))
-            rc = make_keyspace(to, &schema->keyspaces[i], names, &text, err);
+            rc = create_keyspace(to, &schema->keyspaces[i], names, &text, err);
     base_buf_fini(&text);
     base_schema_release(schema);
     return rc;
@@ -159,8 +161,8 @@ int cli_copy_schema(const struct cli_side *from, const struct cli_side *to,
 
 void cli_copy_indexes(const struct cli_side *to, const struct base_table *table)
 {
-    struct base_schema *there = node_schema(to->node);
-    const struct base_table *target = base_schema_table(there, table->keyspace, table->name);
+    struct base_schema *existing = node_schema(to->node);
+    const struct base_table *target = base_schema_table(existing, table->keyspace, table->name);
     struct base_buf text;
     base_buf_init(&text, 1u << 20);
     for (size_t i = 0; target && i < table->index_count; i++) {
@@ -177,26 +179,26 @@ void cli_copy_indexes(const struct cli_side *to, const struct base_table *table)
     for (size_t i = 0; target && i < table->view_count; i++) {
         const struct base_table *view = table->views[i];
         struct base_err err = {0};
-        if (!base_schema_table(there, view->keyspace, view->name) &&
+        if (!base_schema_table(existing, view->keyspace, view->name) &&
             execute_ddl(to, cql_describe_view(view, table, &text), &text, &err) != BASE_OK)
             fprintf(stderr, "cannot create materialized view %.*s in %s: %s\n",
                     BASE_SLICE_ARG(view->name), to->name, err.text);
     }
     base_buf_fini(&text);
-    base_schema_release(there);
+    base_schema_release(existing);
 }
 
-int cli_copy_target(const struct base_schema *schema, const struct base_table *table,
-                    const struct base_table **out, struct base_err *err)
+int cli_copy_find_target_table(const struct base_schema *schema, const struct base_table *table,
+                               const struct base_table **out, struct base_err *err)
 {
-    const struct base_table *there = base_schema_table(schema, table->keyspace, table->name);
-    bool same = there && there->column_count == table->column_count;
+    const struct base_table *existing = base_schema_table(schema, table->keyspace, table->name);
+    bool same = existing && existing->column_count == table->column_count;
     for (size_t i = 0; same && i < table->column_count; i++) {
-        const struct base_column *a = &table->columns[i], *b = &there->columns[i];
+        const struct base_column *a = &table->columns[i], *b = &existing->columns[i];
         same = a->kind == b->kind && a->descending == b->descending &&
                base_slice_equal(a->name, b->name) && base_type_equal(a->type, b->type);
     }
-    *out = there;
+    *out = existing;
     return same ? BASE_OK
                 : base_err_set(
                       err, BASE_E_EXISTS,

@@ -47,8 +47,8 @@ void cli_written_free(struct cli_written *w)
 }
 
 /* Returns a nonzero checksum of the table id and the row's key. */
-static uint64_t key_of(const struct base_table *table, struct base_slice pkey,
-                       struct base_slice ckey)
+static uint64_t hash_row_key(const struct base_table *table, struct base_slice pkey,
+                             struct base_slice ckey)
 {
     uint64_t key = base_checksum(table->id.b, sizeof table->id.b);
     key = base_checksum_seeded(pkey.data, pkey.len, key);
@@ -57,7 +57,7 @@ static uint64_t key_of(const struct base_table *table, struct base_slice pkey,
 }
 
 /* Returns the slot that holds `key`, or the free slot where it belongs. */
-static struct written_row *find(struct written_row *rows, size_t size, uint64_t key)
+static struct written_row *find_slot(struct written_row *rows, size_t size, uint64_t key)
 {
     size_t at = key & (size - 1);
     while (rows[at].key && rows[at].key != key)
@@ -78,7 +78,7 @@ static int grow(struct cli_written *w, struct base_err *err)
         return base_err_no_memory(err, "copy");
     for (size_t i = 0; i < w->size; i++)
         if (w->rows[i].key)
-            *find(rows, size, w->rows[i].key) = w->rows[i];
+            *find_slot(rows, size, w->rows[i].key) = w->rows[i];
     free(w->rows);
     w->rows = rows;
     w->size = size;
@@ -90,9 +90,9 @@ int64_t cli_written_floor(struct cli_written *w, const struct base_table *table,
 {
     if (!atomic_load(&w->count)) /* the common case */
         return w->began_us - 1;
-    const uint64_t key = key_of(table, pkey, ckey);
+    const uint64_t key = hash_row_key(table, pkey, ckey);
     pthread_mutex_lock(&w->mutex);
-    const struct written_row *row = find(w->rows, w->size, key);
+    const struct written_row *row = find_slot(w->rows, w->size, key);
     const int64_t floor = row->key ? row->newest_us : w->began_us - 1;
     pthread_mutex_unlock(&w->mutex);
     return floor;
@@ -104,11 +104,11 @@ static int insert(struct cli_written *w, uint64_t key, int64_t ts, bool *found,
 {
     int rc = BASE_OK;
     pthread_mutex_lock(&w->mutex);
-    struct written_row *row = find(w->rows, w->size, key);
+    struct written_row *row = find_slot(w->rows, w->size, key);
     *found = row->key != 0;
     if (!row->key && w->count >= w->size / 2) {
         rc = grow(w, err);
-        row = find(w->rows, w->size, key);
+        row = find_slot(w->rows, w->size, key);
     }
     if (rc == BASE_OK) {
         w->count += !row->key;
@@ -123,12 +123,12 @@ int cli_written_record(struct cli_written *w, const struct base_table *table,
                        struct base_err *err)
 {
     bool found;
-    return ts < w->began_us ? BASE_OK : insert(w, key_of(table, pkey, ckey), ts, &found, err);
+    return ts < w->began_us ? BASE_OK : insert(w, hash_row_key(table, pkey, ckey), ts, &found, err);
 }
 
 int cli_written_add_attempt(struct cli_written *attempts, const struct base_table *table,
                             struct base_slice pkey, struct base_slice ckey, bool *repeated,
                             struct base_err *err)
 {
-    return insert(attempts, key_of(table, pkey, ckey), 0, repeated, err);
+    return insert(attempts, hash_row_key(table, pkey, ckey), 0, repeated, err);
 }

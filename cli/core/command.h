@@ -35,12 +35,13 @@ struct cli_command {
                char **argv);
 };
 
-/* cli_state_file() sets `path` to the per-user state file $XDG_STATE_HOME/ringlet/NAME (by default
+/* cli_prepare_state_file() sets `path` to the per-user state file $XDG_STATE_HOME/ringlet/NAME (by default
  * under ~/.local/state) and creates it with mode 0600 if it is missing. Returns NOTFOUND if there
  * is no home directory, LIMIT if the path is too long, and IO if the file cannot be opened, is a
  * link, or is not a regular file owned by the user. */
 enum { CLI_STATE_PATH_MAX = 4096 };
-BASE_MUST int cli_state_file(const char *name, char path[CLI_STATE_PATH_MAX], struct base_err *err);
+BASE_MUST int cli_prepare_state_file(const char *name, char path[CLI_STATE_PATH_MAX],
+                                     struct base_err *err);
 
 /* These two print "ringlet: …" on stderr and return the exit code, CLI_FAILED or CLI_USAGE.
  * cli_usage() appends the usage line of `command`, or a pointer to the help if it is NULL. */
@@ -58,6 +59,6 @@ BASE_MUST int cli_put_url(const struct cli_options *options, struct base_buf *ur
 
 /* Returns the argument for sqlite3's .load: the path of the extension next to this program or in
  * its installation, stored in `path`, or "ringlet" if it is in neither. */
-const char *cli_extension(char path[4096]);
+const char *cli_find_extension(char path[4096]);
 
 #endif

@@ -7,7 +7,7 @@
 #include "base/err.h"
 #include "cli/core/command.h"
 
-const char *cli_extension(char path[4096])
+const char *cli_find_extension(char path[4096])
 {
     /* Locations in a build tree and in an installation. */
     static const char *const places[] = {"", "../lib/ringlet/"};

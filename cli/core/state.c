@@ -9,14 +9,14 @@
 #include "base/err.h"
 #include "cli/core/command.h"
 
-int cli_state_file(const char *name, char path[CLI_STATE_PATH_MAX], struct base_err *err)
+int cli_prepare_state_file(const char *name, char path[CLI_STATE_PATH_MAX], struct base_err *err)
 {
     const char *state = getenv("XDG_STATE_HOME"), *home = getenv("HOME");
-    bool given = state && *state;
-    if (!given && !(home && *home))
+    bool has_state_home = state && *state;
+    if (!has_state_home && !(home && *home))
         return base_err_set(err, BASE_E_NOTFOUND, "neither XDG_STATE_HOME nor HOME is set");
-    int n = snprintf(path, CLI_STATE_PATH_MAX, "%s%s/ringlet/%s", given ? state : home,
-                     given ? "" : "/.local/state", name);
+    int n = snprintf(path, CLI_STATE_PATH_MAX, "%s%s/ringlet/%s", has_state_home ? state : home,
+                     has_state_home ? "" : "/.local/state", name);
     if (n < 0 || n >= CLI_STATE_PATH_MAX)
         return base_err_set(err, BASE_E_LIMIT, "the path is too long");
     for (char *slash = path + 1; (slash = strchr(slash, '/')) != NULL; slash++) {
@@ -26,12 +26,12 @@ int cli_state_file(const char *name, char path[CLI_STATE_PATH_MAX], struct base_
     }
     struct stat st;
     int fd = open(path, O_RDWR | O_CREAT | O_CLOEXEC | O_NOFOLLOW | O_NONBLOCK, 0600);
-    bool ours = fd >= 0 && fstat(fd, &st) == 0 && S_ISREG(st.st_mode) && st.st_uid == geteuid() &&
-                st.st_nlink == 1 && fchmod(fd, 0600) == 0;
-    int rc = ours ? BASE_OK
-                  : base_err_set(err, BASE_E_IO, "%s %s", path,
-                                 fd < 0 ? strerror(errno)
-                                        : "is not a regular file that belongs only to you");
+    bool is_private = fd >= 0 && fstat(fd, &st) == 0 && S_ISREG(st.st_mode) &&
+                      st.st_uid == geteuid() && st.st_nlink == 1 && fchmod(fd, 0600) == 0;
+    int rc = is_private ? BASE_OK
+                        : base_err_set(err, BASE_E_IO, "%s %s", path,
+                                       fd < 0 ? strerror(errno)
+                                              : "is not a regular file that belongs only to you");
     if (fd >= 0)
         close(fd);
     return rc;

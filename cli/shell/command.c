@@ -20,7 +20,7 @@ struct words {
     struct base_slice rest; /* text after the first word */
 };
 
-static struct words split(struct base_slice statement)
+static struct words split_command(struct base_slice statement)
 {
     struct words w = {0};
     struct cli_token token;
@@ -52,7 +52,8 @@ static void show_switch(const char *name, bool on)
 }
 
 /* Handles "NAME [ON|OFF]": prints the setting, or changes it. */
-static void do_switch(struct cli_shell *shell, const struct words *w, const char *name, bool *value)
+static void handle_on_off(struct cli_shell *shell, const struct words *w, const char *name,
+                          bool *value)
 {
     bool on = w->count == 2 && cli_token_is(&w->at[1], "on");
     if (w->count == 1) {
@@ -67,17 +68,17 @@ static void do_switch(struct cli_shell *shell, const struct words *w, const char
     }
 }
 
-static void do_tracing(struct cli_shell *shell, const struct words *w)
+static void handle_tracing(struct cli_shell *shell, const struct words *w)
 {
-    do_switch(shell, w, "TRACING", &shell->tracing);
+    handle_on_off(shell, w, "TRACING", &shell->tracing);
 }
 
-static void do_expand(struct cli_shell *shell, const struct words *w)
+static void handle_expand(struct cli_shell *shell, const struct words *w)
 {
-    do_switch(shell, w, "EXPAND", &shell->expand);
+    handle_on_off(shell, w, "EXPAND", &shell->expand);
 }
 
-static void do_paging(struct cli_shell *shell, const struct words *w)
+static void handle_paging(struct cli_shell *shell, const struct words *w)
 {
     if (w->count == 2 && w->at[1].kind == CLI_TOKEN_NUMBER) {
         char text[16];
@@ -90,7 +91,7 @@ static void do_paging(struct cli_shell *shell, const struct words *w)
         shell->paging = true;
         shell->page_size = size;
     } else {
-        do_switch(shell, w, "PAGING", &shell->paging);
+        handle_on_off(shell, w, "PAGING", &shell->paging);
     }
     if (shell->paging)
         printf("Page size: %d\n", shell->page_size);
@@ -99,14 +100,15 @@ static void do_paging(struct cli_shell *shell, const struct words *w)
 }
 
 /* Prints `*level` if the command has only `at` words. Otherwise sets it to the consistency level
- * named by word `at`. `name` labels the level in the confirmation, and `current` labels it when it
+ * named by word `at`. `name` labels the level in the confirmation, and `lowercase_name` labels it when it
  * is only printed. If `serial` is true, only SERIAL and LOCAL_SERIAL are accepted. */
-static void set_level(struct cli_shell *shell, const struct words *w, size_t at, const char *name,
-                      const char *current, bool serial, int *level)
+static void show_or_set_consistency(struct cli_shell *shell, const struct words *w, size_t at,
+                                    const char *name, const char *lowercase_name, bool serial,
+                                    int *level)
 {
     char upper[32];
     if (w->count == at) {
-        printf("Current %s is %s.\n", current, base_consistency_name(*level));
+        printf("Current %s is %s.\n", lowercase_name, base_consistency_name(*level));
         return;
     }
     int code = w->count == at + 1 ? base_consistency_parse(w->at[at].text) : -1;
@@ -119,18 +121,19 @@ static void set_level(struct cli_shell *shell, const struct words *w, size_t at,
     printf("%s set to %s.\n", name, upper);
 }
 
-static void do_consistency(struct cli_shell *shell, const struct words *w)
+static void handle_consistency(struct cli_shell *shell, const struct words *w)
 {
-    set_level(shell, w, 1, "Consistency level", "consistency level", false, &shell->consistency);
+    show_or_set_consistency(shell, w, 1, "Consistency level", "consistency level", false,
+                            &shell->consistency);
 }
 
-static void do_serial(struct cli_shell *shell, const struct words *w)
+static void handle_serial_consistency(struct cli_shell *shell, const struct words *w)
 {
     if (w->count < 2 || !cli_token_is(&w->at[1], "consistency"))
         report_improper_command(shell, w);
     else
-        set_level(shell, w, 2, "Serial consistency level", "serial consistency level", true,
-                  &shell->serial_consistency);
+        show_or_set_consistency(shell, w, 2, "Serial consistency level", "serial consistency level",
+                                true, &shell->serial_consistency);
 }
 
 /* SHOW. */
@@ -197,7 +200,7 @@ static void show_replicas(struct cli_shell *shell, const struct words *w)
     if (rc == BASE_E_INVALID) { /* server error; the connection is still usable */
         cli_shell_fail(shell, "%s", err.text);
     } else if (rc != BASE_OK) {
-        cli_shell_fail_call(shell, rc, &err);
+        cli_shell_report_request_failure(shell, rc, &err);
     } else if (replication.kind == DRIVER_REPLICATION_NONE) {
         cli_shell_fail(shell, "SHOW REPLICAS: keyspace %s does not exist or has no replicas", name);
     } else {
@@ -210,7 +213,7 @@ static void show_replicas(struct cli_shell *shell, const struct words *w)
     base_arena_fini(&arena);
 }
 
-static void do_show(struct cli_shell *shell, const struct words *w)
+static void handle_show(struct cli_shell *shell, const struct words *w)
 {
     struct base_uuid id;
     struct base_slice text;
@@ -239,7 +242,7 @@ static void do_show(struct cli_shell *shell, const struct words *w)
 
 /* Returns the unquoted path, with a leading ~ expanded to $HOME. The caller must free it. Returns
  * NULL if the token is not a string literal. */
-static char *path_of(const struct cli_token *token)
+static char *parse_path(const struct cli_token *token)
 {
     struct base_buf text, path;
     const char *home = getenv("HOME");
@@ -263,10 +266,10 @@ static char *path_of(const struct cli_token *token)
 }
 
 /* Handles "SOURCE 'file'": executes the statements of the file. */
-static void do_source(struct cli_shell *shell, const struct words *w)
+static void handle_source(struct cli_shell *shell, const struct words *w)
 {
     struct cli_shell_input input = {0};
-    char *path = w->count == 2 ? path_of(&w->at[1]) : NULL;
+    char *path = w->count == 2 ? parse_path(&w->at[1]) : NULL;
     if (!path) {
         report_improper_command(shell, w);
         return;
@@ -294,9 +297,9 @@ bool cli_shell_end_capture(struct cli_shell *shell)
 {
     BASE_ASSERT(shell->capture && shell->out != stdout);
     /* An earlier flush may have failed. Its errno has been overwritten since. */
-    bool before = ferror(shell->out);
+    bool had_error = ferror(shell->out);
     errno = 0;
-    bool good = fclose(shell->out) == 0 && !before;
+    bool good = fclose(shell->out) == 0 && !had_error;
     if (!good)
         cli_shell_fail(shell, "'%s': %s", shell->capture,
                        errno ? strerror(errno) : "incomplete write");
@@ -307,7 +310,7 @@ bool cli_shell_end_capture(struct cli_shell *shell)
 }
 
 /* Handles "CAPTURE ['file'|OFF]", which appends query results to a file. */
-static void do_capture(struct cli_shell *shell, const struct words *w)
+static void handle_capture(struct cli_shell *shell, const struct words *w)
 {
     if (w->count == 1) {
         if (shell->capture)
@@ -329,7 +332,7 @@ static void do_capture(struct cli_shell *shell, const struct words *w)
                        shell->capture);
         return;
     }
-    char *path = w->count == 2 ? path_of(&w->at[1]) : NULL;
+    char *path = w->count == 2 ? parse_path(&w->at[1]) : NULL;
     FILE *file = path ? fopen(path, "ae") : NULL;
     if (!path) {
         report_improper_command(shell, w);
@@ -347,7 +350,7 @@ static void do_capture(struct cli_shell *shell, const struct words *w)
 
 /* Handles "LOGIN user ['password']". If the login fails, reconnects with the previous
  * credentials. */
-static void do_login(struct cli_shell *shell, const struct words *w)
+static void handle_login(struct cli_shell *shell, const struct words *w)
 {
     struct base_buf text;
     struct base_err err = {0};
@@ -384,48 +387,56 @@ out:
     base_buf_fini(&text);
 }
 
-static void do_exit(struct cli_shell *shell, const struct words *w)
+static void handle_exit(struct cli_shell *shell, const struct words *w)
 {
     (void)w;
     shell->stop = true;
 }
 
-static void do_clear(struct cli_shell *shell, const struct words *w)
+static void handle_clear(struct cli_shell *shell, const struct words *w)
 {
     (void)shell, (void)w;
     fputs("\033[H\033[2J\033[3J", stdout);
 }
 
-static void do_history(struct cli_shell *shell, const struct words *w)
+static void handle_history(struct cli_shell *shell, const struct words *w)
 {
     char text[16] = "50";
     if (w->count == 2)
         snprintf(text, sizeof text, "%.*s", BASE_SLICE_ARG(w->at[1].text));
     if (shell->editor)
-        cli_editor_history(shell->editor, stdout, atoi(text));
+        cli_editor_print_history(shell->editor, stdout, atoi(text));
 }
 
-static void do_help(struct cli_shell *shell, const struct words *w)
+static void handle_help(struct cli_shell *shell, const struct words *w)
 {
     cli_shell_help(shell, w->rest);
 }
 
-bool cli_shell_command(struct cli_shell *shell, struct base_slice statement)
+bool cli_shell_try_command(struct cli_shell *shell, struct base_slice statement)
 {
     static const struct {
         const char *name;
         void (*run)(struct cli_shell *shell, const struct words *words);
     } commands[] = {
-        {"capture", do_capture}, {"clear", do_clear},
-        {"cls", do_clear},       {"consistency", do_consistency},
-        {"exit", do_exit},       {"expand", do_expand},
-        {"help", do_help},       {"?", do_help},
-        {"history", do_history}, {"login", do_login},
-        {"paging", do_paging},   {"quit", do_exit},
-        {"serial", do_serial},   {"show", do_show},
-        {"source", do_source},   {"tracing", do_tracing},
+        {"capture", handle_capture},
+        {"clear", handle_clear},
+        {"cls", handle_clear},
+        {"consistency", handle_consistency},
+        {"exit", handle_exit},
+        {"expand", handle_expand},
+        {"help", handle_help},
+        {"?", handle_help},
+        {"history", handle_history},
+        {"login", handle_login},
+        {"paging", handle_paging},
+        {"quit", handle_exit},
+        {"serial", handle_serial_consistency},
+        {"show", handle_show},
+        {"source", handle_source},
+        {"tracing", handle_tracing},
     };
-    struct words w = split(statement);
+    struct words w = split_command(statement);
     if (w.count == 0)
         return true;
     if (cli_token_is(&w.at[0], "describe") || cli_token_is(&w.at[0], "desc")) {

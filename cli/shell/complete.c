@@ -22,7 +22,7 @@ struct context {
 };
 
 /* Adds `word` to the sorted completions if it starts with the prefix, ignoring case. */
-static void offer(struct context *c, struct base_slice word)
+static void offer_word(struct context *c, struct base_slice word)
 {
     struct cli_completions *out = c->out;
     size_t at = 0;
@@ -44,7 +44,7 @@ static void offer_words(struct context *c, const char *words)
 {
     while (*words) {
         size_t len = strcspn(words, " ");
-        offer(c, base_slice(words, len));
+        offer_word(c, base_slice(words, len));
         words += len + (words[len] == ' ');
     }
 }
@@ -55,13 +55,15 @@ static void offer_words(struct context *c, const char *words)
 static void offer_name(struct context *c, struct base_slice name, const char *suffix)
 {
     struct base_buf text;
-    bool plain = name.len > 0 && (islower(name.data[0]) != 0);
+    bool is_unquoted = name.len > 0 && (islower(name.data[0]) != 0);
     for (size_t i = 0; i < name.len; i++)
-        plain = plain && (islower(name.data[i]) || isdigit(name.data[i]) || name.data[i] == '_');
+        is_unquoted =
+            is_unquoted && (islower(name.data[i]) || isdigit(name.data[i]) || name.data[i] == '_');
     base_buf_init(&text, 65536);
-    int rc = base_buf_printf(&text, plain ? "%.*s%s" : "\"%.*s\"%s", BASE_SLICE_ARG(name), suffix);
+    int rc =
+        base_buf_printf(&text, is_unquoted ? "%.*s%s" : "\"%.*s\"%s", BASE_SLICE_ARG(name), suffix);
     if (rc == BASE_OK)
-        offer(c, base_buf_view(&text));
+        offer_word(c, base_buf_view(&text));
     base_buf_fini(&text);
 }
 
@@ -72,7 +74,8 @@ static void offer_query(struct context *c, const char *query, const char *suffix
     struct driver_reply reply;
     struct cql_value cell;
     base_arena_init(&arena);
-    if (!c->shell->lost && driver_simple(&c->shell->cql, &arena, query, &reply, NULL) == BASE_OK &&
+    if (!c->shell->lost &&
+        driver_simple_query(&c->shell->cql, &arena, query, &reply, NULL) == BASE_OK &&
         reply.result.column_count == 1) {
         struct base_reader rows = base_reader(reply.result.rows);
         while (cql_next_row(&rows, &cell, 1))
@@ -87,32 +90,32 @@ static void offer_keyspaces(struct context *c, const char *suffix)
     offer_query(c, "SELECT keyspace_name FROM system_virtual_schema.keyspaces", suffix);
 }
 
-/* Offers the values of column `what` of the schema table `from`, for the rows of one keyspace. */
-static void offer_of_keyspace(struct context *c, const char *what, const char *from,
-                              const char *keyspace)
+/* Offers the values of column `column` of the schema table `schema_table`, for the rows of one keyspace. */
+static void offer_keyspace_objects(struct context *c, const char *column, const char *schema_table,
+                                   const char *keyspace)
 {
     char query[512];
     if (strchr(keyspace, '\''))
         return;
-    snprintf(query, sizeof query, "SELECT %s FROM %s WHERE keyspace_name = '%s'", what, from,
-             keyspace);
+    snprintf(query, sizeof query, "SELECT %s FROM %s WHERE keyspace_name = '%s'", column,
+             schema_table, keyspace);
     offer_query(c, query, "");
 }
 
 static void offer_tables(struct context *c, const char *keyspace)
 {
-    offer_of_keyspace(c, "table_name", "system_schema.tables", keyspace);
-    offer_of_keyspace(c, "table_name", "system_virtual_schema.tables", keyspace);
-    offer_of_keyspace(c, "view_name", "system_schema.views", keyspace);
+    offer_keyspace_objects(c, "table_name", "system_schema.tables", keyspace);
+    offer_keyspace_objects(c, "table_name", "system_virtual_schema.tables", keyspace);
+    offer_keyspace_objects(c, "view_name", "system_schema.views", keyspace);
 }
 
 /* Copies the identifier in `token` to `out`. Returns false if the token is not an identifier or is
  * too long. */
-static bool name_of(const struct cli_token *token, char out[256])
+static bool copy_identifier(const struct cli_token *token, char out[256])
 {
     struct base_buf text;
     base_buf_init(&text, 250);
-    bool good = (token->kind == CLI_TOKEN_WORD || token->kind == CLI_TOKEN_NAME) &&
+    bool good = (token->kind == CLI_TOKEN_WORD || token->kind == CLI_TOKEN_QUOTED_NAME) &&
                 cli_token_identifier(token, &text) == BASE_OK;
     if (good)
         memcpy(out, text.data, text.len + 1);
@@ -126,7 +129,7 @@ static void offer_table_names(struct context *c)
 {
     char keyspace[256];
     if (c->count >= 2 && cli_token_is(&c->tokens[c->count - 1], ".")) {
-        if (name_of(&c->tokens[c->count - 2], keyspace))
+        if (copy_identifier(&c->tokens[c->count - 2], keyspace))
             offer_tables(c, keyspace);
         return;
     }
@@ -145,11 +148,11 @@ static bool offer_columns(struct context *c)
         char keyspace[256] = "", table[256], query[1024];
         for (size_t b = 0; b < BASE_COUNT(before); b++)
             found = found || cli_token_is(&c->tokens[i], before[b]);
-        if (!found || !name_of(&c->tokens[i + 1], table))
+        if (!found || !copy_identifier(&c->tokens[i + 1], table))
             continue;
         if (i + 3 < c->count && cli_token_is(&c->tokens[i + 2], ".")) {
             memcpy(keyspace, table, sizeof keyspace);
-            if (!name_of(&c->tokens[i + 3], table))
+            if (!copy_identifier(&c->tokens[i + 3], table))
                 continue;
         } else if (c->shell->keyspace) {
             snprintf(keyspace, sizeof keyspace, "%s", c->shell->keyspace);
@@ -255,7 +258,7 @@ static const struct rule {
 static const struct {
     const char *first, *words;
     bool columns;
-} follow[] = {
+} fallback_rules[] = {
     {"select", "FROM WHERE AND AS IN CONTAINS KEY ORDER GROUP BY ASC DESC LIMIT PER ALLOW", true},
     {"insert", "VALUES ( JSON IF USING AND DEFAULT", true},
     {"update", "USING SET WHERE AND IF IN", true},
@@ -305,7 +308,7 @@ static void offer_names(struct context *c, enum names names)
         break;
     case TYPES_OF_KEYSPACE:
         if (c->shell->keyspace)
-            offer_of_keyspace(c, "type_name", "system_schema.types", c->shell->keyspace);
+            offer_keyspace_objects(c, "type_name", "system_schema.types", c->shell->keyspace);
         break;
     case COLUMNS:
         offer_columns(c);
@@ -314,7 +317,7 @@ static void offer_names(struct context *c, enum names names)
 }
 
 /* Offers the completions of the first matching rule, or of the fallback table. */
-static void complete(struct context *c)
+static void offer_completions(struct context *c)
 {
     if (c->count == 0) {
         offer_words(c, "SELECT INSERT UPDATE DELETE BEGIN CREATE ALTER DROP TRUNCATE USE LIST "
@@ -334,11 +337,11 @@ static void complete(struct context *c)
             return;
         }
     }
-    for (size_t i = 0; i < BASE_COUNT(follow); i++) {
-        if (!cli_token_is(&c->tokens[0], follow[i].first))
+    for (size_t i = 0; i < BASE_COUNT(fallback_rules); i++) {
+        if (!cli_token_is(&c->tokens[0], fallback_rules[i].first))
             continue;
-        offer_words(c, follow[i].words);
-        if (follow[i].columns)
+        offer_words(c, fallback_rules[i].words);
+        if (fallback_rules[i].columns)
             offer_columns(c);
     }
 }
@@ -364,13 +367,13 @@ void cli_shell_complete(struct cli_shell *shell, struct base_slice text,
     c->prefix = base_slice(rest.data + at, rest.len - at);
     struct base_slice before = base_slice(rest.data, at);
     struct cli_token token;
-    bool open = false;
+    bool is_unterminated = false;
     while ((token = cli_token_next(&before)).kind != CLI_TOKEN_END && c->count < TOKENS_MAX) {
         c->tokens[c->count++] = token;
-        open = token.kind == CLI_TOKEN_OPEN;
+        is_unterminated = token.kind == CLI_TOKEN_UNTERMINATED;
     }
-    if (!open && c->count < TOKENS_MAX)
-        complete(c);
+    if (!is_unterminated && c->count < TOKENS_MAX)
+        offer_completions(c);
     out->prefix_len = c->prefix.len;
     free(c);
 }

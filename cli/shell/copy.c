@@ -20,7 +20,7 @@ uint64_t cli_copy_now_ns(void)
 
 /* Progress. */
 
-double cli_copy_seconds(const struct cli_copy *c)
+double cli_copy_elapsed_seconds(const struct cli_copy *c)
 {
     double s = (double)(cli_copy_now_ns() - c->started_ns) / 1e9;
     return s > 0.0005 ? s : 0.0005;
@@ -32,24 +32,24 @@ void cli_copy_format_elapsed(const struct cli_copy *c, char text[96])
         unsigned seconds;
         const char *name;
     } units[] = {{86400, "day"}, {3600, "hour"}, {60, "minute"}};
-    double s = cli_copy_seconds(c);
-    unsigned long whole = (unsigned long)s;
+    double s = cli_copy_elapsed_seconds(c);
+    unsigned long whole_seconds = (unsigned long)s;
     size_t n = 0;
     for (size_t i = 0; i < BASE_COUNT(units); i++) {
-        unsigned long count = whole / units[i].seconds;
-        whole %= units[i].seconds;
+        unsigned long count = whole_seconds / units[i].seconds;
+        whole_seconds %= units[i].seconds;
         if (count)
             n += (size_t)snprintf(text + n, 96 - n, "%lu %s%s, ", count, units[i].name,
                                   count == 1 ? "" : "s");
     }
     snprintf(text + n, 96 - n, "%s%.3f seconds", n ? "and " : "",
-             s - (double)((unsigned long)s - whole));
+             s - (double)((unsigned long)s - whole_seconds));
 }
 
 void cli_copy_print_status(const struct cli_copy *c, const char *fmt, ...)
 {
     va_list ap;
-    if (c->to && !c->path)
+    if (c->is_export && !c->path)
         return;
     va_start(ap, fmt);
     vprintf(fmt, ap);
@@ -57,19 +57,20 @@ void cli_copy_print_status(const struct cli_copy *c, const char *fmt, ...)
     fflush(stdout);
 }
 
-void cli_copy_progress(struct cli_copy *c, uint64_t rows, bool last)
+void cli_copy_report_progress(struct cli_copy *c, uint64_t rows, bool last)
 {
     uint64_t now_ns = cli_copy_now_ns();
-    double span = (double)(now_ns - c->shown_ns) / 1e9,
-           average = (double)rows / cli_copy_seconds(c);
+    double span = (double)(now_ns - c->reported_ns) / 1e9,
+           average = (double)rows / cli_copy_elapsed_seconds(c);
     if (!last && span < c->report_s)
         return;
-    c->rate_now =
-        c->shown_rows ? (double)(rows - c->shown_rows) / (span > 0.001 ? span : 0.001) : average;
-    if (last && rows == c->shown_rows)
+    c->rate_now = c->reported_rows
+                      ? (double)(rows - c->reported_rows) / (span > 0.001 ? span : 0.001)
+                      : average;
+    if (last && rows == c->reported_rows)
         c->rate_now = average;
-    c->shown_ns = now_ns;
-    c->shown_rows = rows;
+    c->reported_ns = now_ns;
+    c->reported_rows = rows;
     if (last)
         cli_copy_print_status(
             c, "%sProcessed: %llu rows; Rate: %7.0f rows/s; Avg. rate: %7.0f rows/s\n",
@@ -81,33 +82,33 @@ void cli_copy_progress(struct cli_copy *c, uint64_t rows, bool last)
 
 /* Options. */
 
-#define ONE_PROCESS                                                                                \
+#define SINGLE_PROCESS_REASON                                                                      \
     "COPY uses one process and one connection, with up to MAXINFLIGHTMESSAGES rows in flight"
 /* The syntax of an option's value. FIXED marks a cqlsh option that cannot be varied here. */
-enum form { TEXT, LETTER, NUMBER, FLAG, SECONDS, BOOLSTYLE, FIXED };
+enum syntax { TEXT, CHARACTER, NUMBER, FLAG, SECONDS, BOOLSTYLE, FIXED };
 enum direction { BOTH, TO, FROM };
 static const struct option {
     const char *name;
-    enum form form;
+    enum syntax syntax;
     enum direction direction;
     size_t at; /* offset of the field in struct cli_copy */
     /* Used for FIXED options, which cqlsh has but which cannot be varied here. `words` lists the
      * accepted values, separated by spaces, and `why` explains why others are rejected. */
     const char *words, *why;
 } options[] = {
-    {"delimiter", LETTER, BOTH, offsetof(struct cli_copy, dialect.delimiter), NULL, NULL},
-    {"quote", LETTER, BOTH, offsetof(struct cli_copy, dialect.quote), NULL, NULL},
-    {"escape", LETTER, BOTH, offsetof(struct cli_copy, dialect.escape), NULL, NULL},
+    {"delimiter", CHARACTER, BOTH, offsetof(struct cli_copy, dialect.delimiter), NULL, NULL},
+    {"quote", CHARACTER, BOTH, offsetof(struct cli_copy, dialect.quote), NULL, NULL},
+    {"escape", CHARACTER, BOTH, offsetof(struct cli_copy, dialect.escape), NULL, NULL},
     {"header", FLAG, BOTH, offsetof(struct cli_copy, header), NULL, NULL},
     {"null", TEXT, BOTH, offsetof(struct cli_copy, null), NULL, NULL},
     {"datetimeformat", TEXT, BOTH, offsetof(struct cli_copy, date_time_format), NULL, NULL},
-    {"decimalsep", LETTER, BOTH, offsetof(struct cli_copy, decimal_separator), NULL, NULL},
+    {"decimalsep", CHARACTER, BOTH, offsetof(struct cli_copy, decimal_separator), NULL, NULL},
     {"thousandssep", TEXT, BOTH, offsetof(struct cli_copy, thousands), NULL, NULL},
     {"boolstyle", BOOLSTYLE, BOTH, 0, NULL, NULL},
     {"reportfrequency", SECONDS, BOTH, offsetof(struct cli_copy, report_s), NULL, NULL},
     {"ratefile", TEXT, BOTH, offsetof(struct cli_copy, rate_file), NULL, NULL},
     {"maxattempts", NUMBER, BOTH, offsetof(struct cli_copy, attempts_max), NULL, NULL},
-    {"numprocesses", FIXED, BOTH, 0, "1", ONE_PROCESS},
+    {"numprocesses", FIXED, BOTH, 0, "1", SINGLE_PROCESS_REASON},
     {"encoding", FIXED, BOTH, 0, "utf8 utf-8", "files are read and written in UTF-8"},
     {"configfile", FIXED, BOTH, 0, "", "specify options in the statement"},
     {"pagesize", NUMBER, TO, offsetof(struct cli_copy, page_size), NULL, NULL},
@@ -118,14 +119,14 @@ static const struct option {
     {"maxoutputsize", NUMBER, TO, offsetof(struct cli_copy, output_size_max), NULL, NULL},
     {"floatprecision", NUMBER, TO, offsetof(struct cli_copy, float_digits), NULL, NULL},
     {"doubleprecision", NUMBER, TO, offsetof(struct cli_copy, double_digits), NULL, NULL},
-    {"chunksize", FIXED, FROM, 0, "", ONE_PROCESS},
+    {"chunksize", FIXED, FROM, 0, "", SINGLE_PROCESS_REASON},
     {"minbatchsize", FIXED, FROM, 0, "1", "each row is sent in its own request"},
     {"maxbatchsize", FIXED, FROM, 0, "1", "each row is sent in its own request"},
     {"maxbackoffattempts", NUMBER, FROM, offsetof(struct cli_copy, backoff_attempts_max), NULL,
      NULL},
-    {"maxpendingchunks", FIXED, FROM, 0, "", ONE_PROCESS},
+    {"maxpendingchunks", FIXED, FROM, 0, "", SINGLE_PROCESS_REASON},
     {"requesttimeout", SECONDS, FROM, offsetof(struct cli_copy, request_timeout_s), NULL, NULL},
-    {"childtimeout", FIXED, FROM, 0, "", ONE_PROCESS},
+    {"childtimeout", FIXED, FROM, 0, "", SINGLE_PROCESS_REASON},
     {"preparedstatements", FIXED, FROM, 0, "true",
      "rows are always sent with a prepared statement"},
     {"maxinflightmessages", NUMBER, FROM, offsetof(struct cli_copy, in_flight_max), NULL, NULL},
@@ -145,16 +146,17 @@ static bool set_bool_style(struct cli_copy *c, const char *value)
     const char *comma = strchr(value, ',');
     if (!comma || comma == value || !comma[1] || strchr(comma + 1, ','))
         return false;
-    const char *no = comma + 1;
-    while (*no == ' ')
-        no++;
-    c->yes = base_arena_strdup(&c->arena, base_slice(value, (size_t)(comma - value)));
-    c->no = base_arena_strdup(&c->arena, base_slice_str(no));
-    return c->yes && c->no && *c->no && strcasecmp(c->yes, c->no) != 0;
+    const char *false_text = comma + 1;
+    while (*false_text == ' ')
+        false_text++;
+    c->true_text = base_arena_strdup(&c->arena, base_slice(value, (size_t)(comma - value)));
+    c->false_text = base_arena_strdup(&c->arena, base_slice_str(false_text));
+    return c->true_text && c->false_text && *c->false_text &&
+           strcasecmp(c->true_text, c->false_text) != 0;
 }
 
 /* Returns true if `value` is one of the space-separated `words`, ignoring case. */
-static bool is_word(const char *words, const char *value)
+static bool is_allowed_value(const char *words, const char *value)
 {
     for (size_t len; *words; words += len + (words[len] == ' ')) {
         len = strcspn(words, " ");
@@ -167,30 +169,30 @@ static bool is_word(const char *words, const char *value)
 /* Parses `value` into the option's field of `c`. Returns false if the value is invalid. */
 static bool set_option(struct cli_copy *c, const struct option *o, const char *value)
 {
-    void *place = (char *)c + o->at;
+    void *field = (char *)c + o->at;
     char *end;
-    switch (o->form) {
+    switch (o->syntax) {
     case TEXT:
-        *(const char **)place = value;
+        *(const char **)field = value;
         return true;
-    case LETTER:
+    case CHARACTER:
         if (strcmp(value, "\\t") == 0)
             value = "\t";
-        *(char *)place = value[0];
+        *(char *)field = value[0];
         return value[0] && !value[1];
     case NUMBER:
-        *(int64_t *)place = strtoll(value, &end, 10);
+        *(int64_t *)field = strtoll(value, &end, 10);
         return *value && !*end;
     case FLAG:
-        *(bool *)place = strcasecmp(value, "true") == 0;
-        return *(bool *)place || strcasecmp(value, "false") == 0;
+        *(bool *)field = strcasecmp(value, "true") == 0;
+        return *(bool *)field || strcasecmp(value, "false") == 0;
     case SECONDS:
-        *(double *)place = strtod(value, &end);
-        return *value && !*end && *(double *)place > 0;
+        *(double *)field = strtod(value, &end);
+        return *value && !*end && *(double *)field > 0;
     case BOOLSTYLE:
         return set_bool_style(c, value);
     case FIXED:
-        return is_word(o->words, value);
+        return is_allowed_value(o->words, value);
     }
     return false;
 }
@@ -199,19 +201,21 @@ static bool set_option(struct cli_copy *c, const struct option *o, const char *v
 static const struct option *find_option(const struct cli_copy *c, const struct cli_token *name)
 {
     for (size_t i = 0; i < BASE_COUNT(options); i++)
-        if (cli_token_is(name, options[i].name) && options[i].direction != (c->to ? FROM : TO))
+        if (cli_token_is(name, options[i].name) &&
+            options[i].direction != (c->is_export ? FROM : TO))
             return &options[i];
     return NULL;
 }
 
-static void refuse_option(const struct cli_copy *c, const struct option *o, const char *value)
+static void report_invalid_option(const struct cli_copy *c, const struct option *o,
+                                  const char *value)
 {
     char name[32];
     size_t i = 0;
     for (; o->name[i] && i + 1 < sizeof name; i++)
         name[i] = (char)toupper((unsigned char)o->name[i]);
     name[i] = 0;
-    if (o->form != FIXED)
+    if (o->syntax != FIXED)
         cli_shell_fail(c->shell, "COPY: %s cannot be '%s'", name, value);
     else if (*o->words)
         cli_shell_fail(c->shell, "COPY: %s cannot be '%s', only %.*s: %s", name, value,
@@ -230,7 +234,7 @@ static bool parse_option(struct cli_copy *c, struct base_slice *rest)
     if (name.kind != CLI_TOKEN_WORD || !cli_token_is(&equals, "=") || value.kind == CLI_TOKEN_END)
         return false;
     if (!o) {
-        cli_shell_fail(c->shell, "Unrecognized COPY %s options: %.*s", c->to ? "TO" : "FROM",
+        cli_shell_fail(c->shell, "Unrecognized COPY %s options: %.*s", c->is_export ? "TO" : "FROM",
                        BASE_SLICE_ARG(name.text));
         return false;
     }
@@ -238,13 +242,13 @@ static bool parse_option(struct cli_copy *c, struct base_slice *rest)
     if (value.kind == CLI_TOKEN_SYMBOL && value.text.data[0] == '-')
         value = cli_token_next(rest);
     base_buf_init(&text, 1 << 20);
-    const char *kept = cli_token_unquote(&value, &text) == BASE_OK
-                           ? base_arena_strdup(&c->arena, base_buf_view(&text))
-                           : NULL;
+    const char *unquoted = cli_token_unquote(&value, &text) == BASE_OK
+                               ? base_arena_strdup(&c->arena, base_buf_view(&text))
+                               : NULL;
     base_buf_fini(&text);
-    if (kept && set_option(c, o, kept))
+    if (unquoted && set_option(c, o, unquoted))
         return true;
-    refuse_option(c, o, kept ? kept : "");
+    report_invalid_option(c, o, unquoted ? unquoted : "");
     return false;
 }
 
@@ -298,7 +302,7 @@ static bool load_columns(struct cli_copy *c, struct cli_copy_column *all, size_t
              "SELECT column_name, kind, position, type FROM system_schema.columns WHERE "
              "keyspace_name = '%s' AND table_name = '%s'",
              c->keyspace, c->table);
-    int rc = driver_simple(&c->shell->cql, &c->arena, text, &reply, &err);
+    int rc = driver_simple_query(&c->shell->cql, &c->arena, text, &reply, &err);
     if (rc != BASE_OK) {
         cli_shell_fail(c->shell, "%s", err.text);
         return false;
@@ -366,11 +370,11 @@ static bool choose_columns(struct cli_copy *c, const char *const *names, size_t 
         }
         struct cli_copy_column *column = &c->columns[c->column_count++];
         *column = all[at];
-        column->skip = !c->to && is_listed(c->skip_columns, column->name);
+        column->skip = !c->is_export && is_listed(c->skip_columns, column->name);
         used += !column->skip;
         c->keys_given += !column->skip && column->kind != CLI_COPY_REGULAR;
     }
-    for (size_t i = 0; !c->to && i < count && all[i].kind != CLI_COPY_REGULAR; i++) {
+    for (size_t i = 0; !c->is_export && i < count && all[i].kind != CLI_COPY_REGULAR; i++) {
         bool given = false;
         for (size_t k = 0; k < c->column_count; k++)
             given = given || (!c->columns[k].skip && strcmp(c->columns[k].name, all[i].name) == 0);
@@ -387,11 +391,11 @@ static bool choose_columns(struct cli_copy *c, const char *const *names, size_t 
 /* Parsing and execution. */
 
 /* Returns the identifier in `token`, allocated in the arena, or NULL if the token is not one. */
-static const char *identifier(struct cli_copy *c, const struct cli_token *token)
+static const char *parse_identifier(struct cli_copy *c, const struct cli_token *token)
 {
     struct base_buf text;
     const char *name = NULL;
-    if (token->kind != CLI_TOKEN_WORD && token->kind != CLI_TOKEN_NAME)
+    if (token->kind != CLI_TOKEN_WORD && token->kind != CLI_TOKEN_QUOTED_NAME)
         return NULL;
     base_buf_init(&text, 65536);
     if (cli_token_identifier(token, &text) == BASE_OK)
@@ -408,13 +412,13 @@ static bool parse_copy(struct cli_copy *c, struct base_slice *rest, const char *
     struct base_buf text;
     struct cli_token token = cli_token_next(rest);
     token = cli_token_next(rest);
-    c->table = identifier(c, &token);
+    c->table = parse_identifier(c, &token);
     c->keyspace = c->shell->keyspace;
     token = cli_token_next(rest);
     if (cli_token_is(&token, ".")) {
         c->keyspace = c->table;
         token = cli_token_next(rest);
-        c->table = identifier(c, &token);
+        c->table = parse_identifier(c, &token);
         token = cli_token_next(rest);
     }
     if (!c->table)
@@ -422,7 +426,7 @@ static bool parse_copy(struct cli_copy *c, struct base_slice *rest, const char *
     if (cli_token_is(&token, "(")) {
         do {
             token = cli_token_next(rest);
-            names[*name_count] = identifier(c, &token);
+            names[*name_count] = parse_identifier(c, &token);
             if (!names[*name_count] || ++*name_count == CLI_COPY_COLUMNS_MAX)
                 return false;
             token = cli_token_next(rest);
@@ -431,11 +435,11 @@ static bool parse_copy(struct cli_copy *c, struct base_slice *rest, const char *
             return false;
         token = cli_token_next(rest);
     }
-    c->to = cli_token_is(&token, "to");
-    if (!c->to && !cli_token_is(&token, "from"))
+    c->is_export = cli_token_is(&token, "to");
+    if (!c->is_export && !cli_token_is(&token, "from"))
         return false;
     token = cli_token_next(rest);
-    if (cli_token_is(&token, c->to ? "stdout" : "stdin"))
+    if (cli_token_is(&token, c->is_export ? "stdout" : "stdin"))
         return true;
     if (token.kind != CLI_TOKEN_STRING)
         return false;
@@ -447,12 +451,12 @@ static bool parse_copy(struct cli_copy *c, struct base_slice *rest, const char *
 }
 
 /* Writes the final row count and average rate to RATEFILE, if that option is set. */
-static void write_rate(const struct cli_copy *c, uint64_t rows)
+static void write_rate_file(const struct cli_copy *c, uint64_t rows)
 {
     FILE *file = c->rate_file ? fopen(c->rate_file, "we") : NULL;
     if (file)
         fprintf(file, "Processed: %llu rows; Avg. rate: %.0f rows/s\n", (unsigned long long)rows,
-                (double)rows / cli_copy_seconds(c));
+                (double)rows / cli_copy_elapsed_seconds(c));
     if (c->rate_file && (!file || fclose(file) != 0))
         cli_shell_fail(c->shell, "COPY: RATEFILE: %s: %s", c->rate_file, strerror(errno));
 }
@@ -467,8 +471,8 @@ void cli_shell_copy(struct cli_shell *shell, struct base_slice statement)
     *c = (struct cli_copy){.shell = shell,
                            .dialect = {',', '"', '\\'},
                            .null = "",
-                           .yes = "True",
-                           .no = "False",
+                           .true_text = "True",
+                           .false_text = "False",
                            .thousands = "",
                            .decimal_separator = '.',
                            .page_size = 1000,
@@ -510,12 +514,12 @@ void cli_shell_copy(struct cli_shell *shell, struct base_slice statement)
             first = false;
         }
         cli_copy_print_status(c, "].\n");
-        c->started_ns = c->shown_ns = cli_copy_now_ns();
-        if (c->to)
+        c->started_ns = c->reported_ns = cli_copy_now_ns();
+        if (c->is_export)
             cli_copy_to(c);
         else
             cli_copy_from(c);
-        write_rate(c, c->shown_rows);
+        write_rate_file(c, c->reported_rows);
     }
     shell->failed = shell->failed || failed;
     base_arena_fini(&c->arena);

@@ -20,7 +20,7 @@ enum { IN_FLIGHT_MAX = 2048, ERRORS_SHOWN = 20 };
 #define BACKOFF_NS UINT64_C(10000000) /* doubles with each attempt, up to a factor of 128 */
 
 /* A slot for one row in flight. The slot's index determines the request's stream id. */
-struct flight {
+struct row_slot {
     /* `values` holds the serialized values for EXECUTE, concatenated. `raw` holds the original
      * fields as a CSV line. */
     struct base_buf values, raw;
@@ -37,11 +37,11 @@ struct import {
     struct base_slice id, metadata_id; /* ids of the prepared statement and its result metadata */
     const struct cql_column_spec *binds;
     size_t bind_count;
-    size_t *column_of; /* index of the file column for each bind marker */
+    size_t *bind_columns; /* index of the file column for each bind marker */
     bool has_counter;
-    struct flight *flights;
+    struct row_slot *slots;
     /* The number of slots, of those in use, and of those in use that wait for a retry. */
-    size_t flight_count, in_flight, backoff_count;
+    size_t slot_count, in_flight, backoff_count;
     int16_t *free_list; /* stack of the indexes of unused slots */
     size_t free_count;
     struct cli_csv_record record;
@@ -49,12 +49,12 @@ struct import {
     char error_path[4096];
     int error_errno; /* errno of a failure to open or write error_file, or 0 */
     glob_t paths;
-    size_t path_at; /* index in `paths` of the next file to open */
-    /* `stopped` means that Ctrl-C or an error ended the reading early. `header_due` means that the
+    size_t next_path; /* index in `paths` of the next file to open */
+    /* `stopped` means that Ctrl-C or an error ended the reading early. `expects_header` means that the
      * next record is a header line. */
-    bool at_end, is_stdin, stopped, header_due;
-    /* Totals for the report. `read` counts records, and `shown` counts rejected rows. */
-    uint64_t files, read, imported, skipped, parse_errors, insert_errors, shown;
+    bool at_end, is_stdin, stopped, expects_header;
+    /* Totals for the report. `read` counts records, and `rejected` counts rejected rows. */
+    uint64_t files, read, imported, skipped, parse_errors, insert_errors, rejected;
 };
 
 /* Rejected rows. */
@@ -78,7 +78,7 @@ static void open_error_file(struct import *im)
 }
 
 /* Writes a row to the error file. Prints the error for the first ERRORS_SHOWN rows only. */
-static void reject(struct import *im, const char *kind, const char *why, struct base_slice raw)
+static void reject_row(struct import *im, const char *kind, const char *why, struct base_slice raw)
 {
     struct cli_copy *c = im->copy;
     if (!im->error_file && !im->error_errno)
@@ -87,7 +87,7 @@ static void reject(struct import *im, const char *kind, const char *why, struct 
         fwrite(raw.data, 1, raw.len, im->error_file);
         putc('\n', im->error_file);
     }
-    if (im->shown++ < ERRORS_SHOWN)
+    if (im->rejected++ < ERRORS_SHOWN)
         cli_shell_fail(c->shell, "Failed to import 1 rows: %s - %s,  given up without retries",
                        kind, why);
     c->shell->failed = true;
@@ -112,7 +112,7 @@ static void report_rejected_rows(struct import *im, uint64_t failed)
 static void count_parse_error(struct import *im, const char *why, struct base_slice raw)
 {
     im->parse_errors++;
-    reject(im, "ParseError", why, raw);
+    reject_row(im, "ParseError", why, raw);
     if (im->copy->parse_errors_max >= 0 &&
         im->parse_errors > (uint64_t)im->copy->parse_errors_max) {
         cli_shell_fail(im->copy->shell, "Exceeded maximum number of parse errors %lld",
@@ -126,7 +126,7 @@ static void count_insert_error(struct import *im, const char *kind, const char *
                                struct base_slice raw)
 {
     im->insert_errors++;
-    reject(im, kind, why, raw);
+    reject_row(im, kind, why, raw);
     if (im->copy->insert_errors_max >= 0 &&
         im->insert_errors > (uint64_t)im->copy->insert_errors_max && !im->stopped) {
         cli_shell_fail(im->copy->shell, "Exceeded maximum number of insert errors %lld",
@@ -137,7 +137,7 @@ static void count_insert_error(struct import *im, const char *kind, const char *
 
 /* The prepared statement. */
 
-/* Builds the INSERT statement, or an UPDATE for a counter table, and fills `column_of`. */
+/* Builds the INSERT statement, or an UPDATE for a counter table, and fills `bind_columns`. */
 static int make_statement(struct import *im, struct base_buf *text)
 {
     const struct cli_copy *c = im->copy;
@@ -150,7 +150,7 @@ static int make_statement(struct import *im, struct base_buf *text)
             if (c->columns[i].skip)
                 continue;
             rc = base_buf_printf(text, "%s%s", marker ? ", " : "", c->columns[i].cql);
-            im->column_of[marker++] = i;
+            im->bind_columns[marker++] = i;
         }
         for (size_t i = 0; rc == BASE_OK && i < marker; i++)
             rc = base_buf_printf(text, "%s?", i ? ", " : ") VALUES (");
@@ -169,7 +169,7 @@ static int make_statement(struct import *im, struct base_buf *text)
             const char *before = first ? (keys ? " WHERE" : " SET") : keys ? " AND" : ",";
             rc = keys ? base_buf_printf(text, "%s %s = ?", before, column->cql)
                       : base_buf_printf(text, "%s %s = %s + ?", before, column->cql, column->cql);
-            im->column_of[marker++] = i;
+            im->bind_columns[marker++] = i;
             first = false;
         }
     }
@@ -183,8 +183,8 @@ static int prepare_insert(struct import *im, struct base_err *err)
     struct driver_reply reply;
     for (size_t i = 0; i < c->column_count; i++)
         im->has_counter = im->has_counter || c->columns[i].is_counter;
-    im->column_of = base_arena_zalloc(&im->arena, c->column_count * sizeof *im->column_of);
-    if (!im->column_of)
+    im->bind_columns = base_arena_zalloc(&im->arena, c->column_count * sizeof *im->bind_columns);
+    if (!im->bind_columns)
         return base_err_set(err, BASE_E_NOMEM, "columns");
     base_buf_init(&text, 1 << 20);
     int rc = make_statement(im, &text);
@@ -212,19 +212,19 @@ static int prepare_insert(struct import *im, struct base_err *err)
 static int alloc_slots(struct import *im, struct base_err *err)
 {
     int64_t wanted = im->copy->in_flight_max;
-    im->flight_count = wanted < 1 ? 1 : wanted > IN_FLIGHT_MAX ? IN_FLIGHT_MAX : (size_t)wanted;
-    im->flights = base_arena_zalloc(&im->arena, im->flight_count * sizeof *im->flights);
-    im->free_list = base_arena_alloc(&im->arena, im->flight_count * sizeof *im->free_list);
+    im->slot_count = wanted < 1 ? 1 : wanted > IN_FLIGHT_MAX ? IN_FLIGHT_MAX : (size_t)wanted;
+    im->slots = base_arena_zalloc(&im->arena, im->slot_count * sizeof *im->slots);
+    im->free_list = base_arena_alloc(&im->arena, im->slot_count * sizeof *im->free_list);
     size_t *ends =
-        base_arena_zalloc(&im->arena, im->flight_count * (im->bind_count + 1) * sizeof *ends);
-    if (!im->flights || !im->free_list || !ends) {
-        im->flights = NULL;
+        base_arena_zalloc(&im->arena, im->slot_count * (im->bind_count + 1) * sizeof *ends);
+    if (!im->slots || !im->free_list || !ends) {
+        im->slots = NULL;
         return base_err_set(err, BASE_E_NOMEM, "requests");
     }
-    for (size_t i = 0; i < im->flight_count; i++) {
-        base_buf_init(&im->flights[i].values, CLI_CSV_RECORD_SIZE_MAX);
-        base_buf_init(&im->flights[i].raw, CLI_CSV_RECORD_SIZE_MAX);
-        im->flights[i].ends = ends + i * (im->bind_count + 1);
+    for (size_t i = 0; i < im->slot_count; i++) {
+        base_buf_init(&im->slots[i].values, CLI_CSV_RECORD_SIZE_MAX);
+        base_buf_init(&im->slots[i].raw, CLI_CSV_RECORD_SIZE_MAX);
+        im->slots[i].ends = ends + i * (im->bind_count + 1);
         im->free_list[im->free_count++] = (int16_t)i;
     }
     return BASE_OK;
@@ -275,7 +275,7 @@ static int skip_byte_order_mark(FILE *file)
 }
 
 /* Closes the current file and opens the next. Sets `*more` to false if there is none. */
-static int next_file(struct import *im, bool *more, struct base_err *err)
+static int open_next_file(struct import *im, bool *more, struct base_err *err)
 {
     struct cli_shell *shell = im->copy->shell;
     *more = true;
@@ -283,17 +283,17 @@ static int next_file(struct import *im, bool *more, struct base_err *err)
         fclose(im->file);
     bool was_open = im->file != NULL;
     im->file = NULL;
-    im->header_due = im->copy->header;
+    im->expects_header = im->copy->header;
     im->record.lines = 0;
     if (im->is_stdin) {
         *more = !was_open;
         im->file = was_open ? NULL : shell->input->file ? shell->input->file : stdin;
         if (!was_open && shell->tty)
             puts("[Use . on a line by itself to end input]");
-    } else if (im->path_at == im->paths.gl_pathc) {
+    } else if (im->next_path == im->paths.gl_pathc) {
         *more = false;
     } else {
-        const char *path = im->paths.gl_pathv[im->path_at++];
+        const char *path = im->paths.gl_pathv[im->next_path++];
         im->file = fopen(path, "re");
         if (!im->file)
             return base_err_set(err, BASE_E_NOTFOUND, "Can't open '%s' for reading: %s", path,
@@ -307,26 +307,27 @@ static int next_file(struct import *im, bool *more, struct base_err *err)
 
 /* Reads the next record into `im->record`, moving on to the next file as needed and skipping
  * headers and SKIPROWS. Sets `*more` to false at the end of the input. */
-static int next_record(struct import *im, bool *more, struct base_err *err)
+static int read_next_record(struct import *im, bool *more, struct base_err *err)
 {
     struct cli_copy *c = im->copy;
     for (;;) {
         *more = im->file != NULL;
         int rc = im->file ? cli_csv_read(&c->dialect, im->file, &im->record, more, err) : BASE_OK;
         if (rc != BASE_OK)
-            return im->is_stdin ? rc
-                                : base_err_wrap(err, rc, "%s", im->paths.gl_pathv[im->path_at - 1]);
+            return im->is_stdin
+                       ? rc
+                       : base_err_wrap(err, rc, "%s", im->paths.gl_pathv[im->next_path - 1]);
         if (*more && im->is_stdin && im->record.count == 1 &&
             base_slice_equal(cli_csv_field(&im->record, 0), BASE_SLICE_LIT(".")))
             *more = false;
         if (!*more) {
-            rc = next_file(im, more, err);
+            rc = open_next_file(im, more, err);
             if (rc != BASE_OK || !*more)
                 return rc;
             continue;
         }
-        if (im->header_due) {
-            im->header_due = false;
+        if (im->expects_header) {
+            im->expects_header = false;
             continue;
         }
         if (c->skip_rows > 0) {
@@ -341,7 +342,7 @@ static int next_record(struct import *im, bool *more, struct base_err *err)
 /* Rows. */
 
 /* Formats the current record as a CSV line in `raw`, for the error file. */
-static int put_raw(struct import *im, struct base_buf *raw)
+static int format_raw_record(struct import *im, struct base_buf *raw)
 {
     int rc = BASE_OK;
     base_buf_reset(raw);
@@ -352,17 +353,17 @@ static int put_raw(struct import *im, struct base_buf *raw)
 
 /* Converts the field for marker `bind` and appends it to `f->values`. The value is null if the
  * field equals the NULL option, or if it is empty and the type has no empty representation. */
-static int convert_field(struct import *im, struct flight *f, size_t bind, struct base_err *err)
+static int convert_field(struct import *im, struct row_slot *f, size_t bind, struct base_err *err)
 {
     struct cli_copy *c = im->copy;
-    const struct cli_copy_column *column = &c->columns[im->column_of[bind]];
-    struct base_slice field = cli_csv_field(&im->record, im->column_of[bind]);
-    struct cli_csv_formats forms = {.decimal_separator = c->decimal_separator,
-                                    .thousands_separator = c->thousands,
-                                    .yes = c->yes,
-                                    .no = c->no,
-                                    .null = c->null,
-                                    .date_time_format = c->date_time_format};
+    const struct cli_copy_column *column = &c->columns[im->bind_columns[bind]];
+    struct base_slice field = cli_csv_field(&im->record, im->bind_columns[bind]);
+    struct cli_csv_formats formats = {.decimal_separator = c->decimal_separator,
+                                      .thousands_separator = c->thousands,
+                                      .true_text = c->true_text,
+                                      .false_text = c->false_text,
+                                      .null = c->null,
+                                      .date_time_format = c->date_time_format};
     bool null = base_slice_equal(field, base_slice_str(c->null));
     size_t at = f->values.len;
     f->ends[bind] = SIZE_MAX;
@@ -376,7 +377,7 @@ static int convert_field(struct import *im, struct flight *f, size_t bind, struc
         field = BASE_SLICE_LIT("0");
     else if (null)
         return BASE_OK;
-    int rc = cli_csv_value(&forms, im->binds[bind].type, field, &f->values, err);
+    int rc = cli_csv_parse_value(&formats, im->binds[bind].type, field, &f->values, err);
     if (rc != BASE_OK && field.len == 0 && column->kind == CLI_COPY_REGULAR) {
         f->values.len = at;
         return BASE_OK;
@@ -391,7 +392,7 @@ static int convert_field(struct import *im, struct flight *f, size_t bind, struc
 /* Queues the EXECUTE request for the row in slot `index`, and counts the attempt. */
 static int send_row(struct import *im, int16_t index, struct base_err *err)
 {
-    struct flight *f = &im->flights[index];
+    struct row_slot *f = &im->slots[index];
     struct driver_connection *cql = &im->copy->shell->cql;
     struct cql_value values[CLI_COPY_COLUMNS_MAX];
     size_t at = 0;
@@ -429,9 +430,9 @@ static void submit_record(struct import *im)
     BASE_ASSERT(im->free_count > 0);
     struct cli_copy *c = im->copy;
     int16_t index = im->free_list[im->free_count - 1];
-    struct flight *f = &im->flights[index];
+    struct row_slot *f = &im->slots[index];
     struct base_err err = {0};
-    int rc = put_raw(im, &f->raw);
+    int rc = format_raw_record(im, &f->raw);
     base_buf_reset(&f->values);
     f->attempts = 0;
     if (rc == BASE_OK && im->record.count != c->column_count)
@@ -442,7 +443,8 @@ static void submit_record(struct import *im)
     if (rc == BASE_OK)
         rc = send_row(im, index, &err);
     if (rc != BASE_OK) {
-        count_parse_error(im, err.text[0] ? err.text : base_err_words(rc), base_buf_view(&f->raw));
+        count_parse_error(im, err.text[0] ? err.text : base_err_describe(rc),
+                          base_buf_view(&f->raw));
         return;
     }
     f->busy = true;
@@ -452,7 +454,7 @@ static void submit_record(struct import *im)
 
 static void release_slot(struct import *im, int16_t index)
 {
-    im->flights[index].busy = false;
+    im->slots[index].busy = false;
     im->free_list[im->free_count++] = index;
     im->in_flight--;
 }
@@ -472,9 +474,9 @@ static int handle_response(struct import *im, struct cql_message *m, struct base
     struct cql_prefix prefix;
     struct cql_error error;
     int index = m->stream - (DRIVER_CALL_STREAM_MAX + 1);
-    if (index < 0 || (size_t)index >= im->flight_count || !im->flights[index].busy)
+    if (index < 0 || (size_t)index >= im->slot_count || !im->slots[index].busy)
         return BASE_OK; /* an event, or a late response to an abandoned request */
-    struct flight *f = &im->flights[index];
+    struct row_slot *f = &im->slots[index];
     base_arena_reset(&im->reply);
     int rc = cql_get_prefix(m, &im->reply, &prefix, err);
     if (rc != BASE_OK || m->opcode != CQL_OPCODE_ERROR) {
@@ -509,12 +511,12 @@ static int handle_response(struct import *im, struct cql_message *m, struct base
 static int submit_rows(struct import *im, struct base_err *err)
 {
     struct cli_copy *c = im->copy;
-    double allowed = c->rate > 0 ? (double)c->rate * (cli_copy_seconds(c) + 0.1) : 1e300;
+    double allowed = c->rate > 0 ? (double)c->rate * (cli_copy_elapsed_seconds(c) + 0.1) : 1e300;
     while (!im->at_end && !im->stopped && im->free_count > 0 && (double)im->read < allowed) {
         bool more = true;
         if (c->rows_max >= 0 && im->read >= (uint64_t)c->rows_max)
             more = false;
-        int rc = more ? next_record(im, &more, err) : BASE_OK;
+        int rc = more ? read_next_record(im, &more, err) : BASE_OK;
         if (rc != BASE_OK)
             return rc;
         if (!more) {
@@ -532,8 +534,8 @@ static int resend_due_rows(struct import *im, struct base_err *err)
 {
     uint64_t now_ns = im->backoff_count ? cli_copy_now_ns() : 0;
     int rc = BASE_OK;
-    for (size_t i = 0; rc == BASE_OK && im->backoff_count && i < im->flight_count; i++) {
-        struct flight *f = &im->flights[i];
+    for (size_t i = 0; rc == BASE_OK && im->backoff_count && i < im->slot_count; i++) {
+        struct row_slot *f = &im->slots[i];
         if (!f->busy || !f->retry_at_ns || f->retry_at_ns > now_ns)
             continue;
         im->backoff_count--;
@@ -546,9 +548,9 @@ static int resend_due_rows(struct import *im, struct base_err *err)
  * arrived. */
 static int poll_connection(struct import *im, struct base_err *err)
 {
-    int woken = resend_due_rows(im, err);
-    if (woken != BASE_OK)
-        return woken;
+    int resend_rc = resend_due_rows(im, err);
+    if (resend_rc != BASE_OK)
+        return resend_rc;
     struct driver_connection *cql = &im->copy->shell->cql;
     int rc = driver_write(cql, err);
     if (rc != BASE_OK && rc != BASE_E_BUSY)
@@ -563,7 +565,7 @@ static int poll_connection(struct import *im, struct base_err *err)
     rc = driver_read(cql, err);
     while (rc == BASE_OK) {
         struct cql_message message;
-        enum cql_wire_step step = driver_next(cql, &message, err);
+        enum cql_wire_step step = driver_next_message(cql, &message, err);
         if (step == CQL_WIRE_MORE)
             return BASE_OK;
         rc = step == CQL_WIRE_BAD ? BASE_E_INVALID : handle_response(im, &message, err);
@@ -575,12 +577,12 @@ static int poll_connection(struct import *im, struct base_err *err)
  * row completes within REQUESTTIMEOUT. */
 static int import_rows(struct import *im, struct base_err *err)
 {
-    uint64_t moved_ns = cli_copy_now_ns(), moved = 0;
+    uint64_t last_progress_ns = cli_copy_now_ns(), last_completed = 0;
     bool more;
     struct base_err input_err = {0};
-    int input_rc = BASE_OK, rc = next_file(im, &more, err);
+    int input_rc = BASE_OK, rc = open_next_file(im, &more, err);
     while (rc == BASE_OK && (!(im->at_end || im->stopped) || im->in_flight > 0)) {
-        if (cli_shell_interrupted(im->copy->shell))
+        if (cli_shell_is_interrupted(im->copy->shell))
             im->stopped = true;
         if (input_rc == BASE_OK)
             input_rc = submit_rows(im, &input_err);
@@ -588,16 +590,16 @@ static int import_rows(struct import *im, struct base_err *err)
             im->stopped = true;
         if (im->in_flight > 0 || !(im->at_end || im->stopped))
             rc = poll_connection(im, err);
-        uint64_t landed = im->imported + im->insert_errors + im->parse_errors;
-        if (landed != moved || im->in_flight == 0) {
-            moved = landed;
-            moved_ns = cli_copy_now_ns();
+        uint64_t completed = im->imported + im->insert_errors + im->parse_errors;
+        if (completed != last_completed || im->in_flight == 0) {
+            last_completed = completed;
+            last_progress_ns = cli_copy_now_ns();
         }
         if (rc == BASE_OK &&
-            (double)(cli_copy_now_ns() - moved_ns) / 1e9 > im->copy->request_timeout_s)
+            (double)(cli_copy_now_ns() - last_progress_ns) / 1e9 > im->copy->request_timeout_s)
             rc = base_err_set(err, BASE_E_TIMEOUT, "No records inserted in %g seconds, aborting",
                               im->copy->request_timeout_s);
-        cli_copy_progress(im->copy, landed, false);
+        cli_copy_report_progress(im->copy, completed, false);
     }
     return input_rc == BASE_OK ? rc : base_err_set(err, input_rc, "%s", input_err.text);
 }
@@ -606,30 +608,30 @@ static int import_rows(struct import *im, struct base_err *err)
 static void report_import(struct import *im, int rc, const struct base_err *err)
 {
     struct cli_copy *c = im->copy;
-    char took[96];
-    for (size_t i = 0; im->flights && i < im->flight_count;
+    char elapsed[96];
+    for (size_t i = 0; im->slots && i < im->slot_count;
          i++) { /* The connection is lost, so the outcome of the rows still in flight is unknown. */
-        if (im->flights[i].busy) {
+        if (im->slots[i].busy) {
             im->insert_errors++;
-            reject(im, "Error", "no response received", base_buf_view(&im->flights[i].raw));
+            reject_row(im, "Error", "no response received", base_buf_view(&im->slots[i].raw));
             c->shell->lost = true;
         }
-        base_buf_fini(&im->flights[i].values);
-        base_buf_fini(&im->flights[i].raw);
+        base_buf_fini(&im->slots[i].values);
+        base_buf_fini(&im->slots[i].raw);
     }
     uint64_t failed = im->parse_errors + im->insert_errors;
-    cli_copy_progress(c, im->imported + failed, true);
+    cli_copy_report_progress(c, im->imported + failed, true);
     if (rc != BASE_OK)
         cli_shell_fail(c->shell, "%s%s", base_err_text(err),
                        im->file && !im->at_end ? "; the rest of the file was not read" : "");
-    if (im->shown > ERRORS_SHOWN)
+    if (im->rejected > ERRORS_SHOWN)
         cli_shell_fail(c->shell, "… and %llu more similar errors",
-                       (unsigned long long)(im->shown - ERRORS_SHOWN));
+                       (unsigned long long)(im->rejected - ERRORS_SHOWN));
     if (failed)
         report_rejected_rows(im, failed);
-    cli_copy_format_elapsed(c, took);
+    cli_copy_format_elapsed(c, elapsed);
     cli_copy_print_status(c, "%llu rows imported from %llu files in %s (%llu skipped).\n",
-                          (unsigned long long)im->imported, (unsigned long long)im->files, took,
+                          (unsigned long long)im->imported, (unsigned long long)im->files, elapsed,
                           (unsigned long long)im->skipped);
 }
 

@@ -23,7 +23,7 @@ struct cli_copy {
     struct cli_shell *shell;
     struct base_arena arena;
     const char *keyspace, *table, *path; /* path is NULL for STDIN and STDOUT */
-    bool to;                             /* true for COPY TO, false for COPY FROM */
+    bool is_export;                      /* true for COPY TO, false for COPY FROM */
     struct cli_copy_column columns[CLI_COPY_COLUMNS_MAX]; /* the file's columns, in order */
     size_t column_count;
     const struct cli_copy_column *keys; /* the table's primary key columns, in key order */
@@ -31,8 +31,8 @@ struct cli_copy {
     struct cli_csv_dialect dialect;
     bool header; /* the first line holds the column names */
     /* Values of the text options, which are described in help.c. */
-    const char *null, *yes, *no, *date_time_format, *thousands, *skip_columns, *error_file,
-        *rate_file, *begin_token, *end_token;
+    const char *null, *true_text, *false_text, *date_time_format, *thousands, *skip_columns,
+        *error_file, *rate_file, *begin_token, *end_token;
     char decimal_separator;
     /* Values of the numeric options. A negative limit means no limit. */
     int64_t page_size, output_size_max, rows_max, skip_rows, parse_errors_max, insert_errors_max,
@@ -41,18 +41,18 @@ struct cli_copy {
     double report_s, page_timeout_s, request_timeout_s; /* seconds; 0 if not given */
     /* Progress reporting: the monotonic times of the start and of the last report, and the row
      * count of that report. */
-    uint64_t started_ns, shown_ns, shown_rows;
+    uint64_t started_ns, reported_ns, reported_rows;
     double rate_now; /* rows per second between the last two reports */
 };
 
 /* Prints "Processed: N rows; Rate: ..." to stderr if that is a terminal, at most once every
  * `report_s` seconds. If `last` is true, prints the final line to stdout instead, regardless of the
  * interval. */
-void cli_copy_progress(struct cli_copy *copy, uint64_t rows, bool last);
+void cli_copy_report_progress(struct cli_copy *copy, uint64_t rows, bool last);
 /* Prints a status message to stdout. Does nothing if the rows are being exported to stdout. */
 void cli_copy_print_status(const struct cli_copy *copy, const char *fmt, ...) BASE_PRINTF(2, 3);
 /* Returns the seconds elapsed since the copy started. The result is always positive. */
-double cli_copy_seconds(const struct cli_copy *copy);
+double cli_copy_elapsed_seconds(const struct cli_copy *copy);
 /* Formats the elapsed time, for example as "2 minutes, and 3.100 seconds". */
 void cli_copy_format_elapsed(const struct cli_copy *copy, char text[96]);
 /* Exports the table as CSV. Reports errors through cli_shell_fail(). */

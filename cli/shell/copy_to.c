@@ -13,7 +13,7 @@ struct output {
 };
 
 /* Closes the current output file and opens the next: PATH, then PATH.1, PATH.2 and so on. */
-static int open_next(struct cli_copy *c, struct output *out, struct base_err *err)
+static int open_next_file(struct cli_copy *c, struct output *out, struct base_err *err)
 {
     char path[4096];
     out->rows_in_file = 0;
@@ -38,7 +38,7 @@ static int open_next(struct cli_copy *c, struct output *out, struct base_err *er
 }
 
 /* Writes `out->line` and a newline to the file. */
-static int put_line(struct output *out, struct base_err *err)
+static int write_line(struct output *out, struct base_err *err)
 {
     int rc = base_buf_put_u8(&out->line, '\n');
     if (rc == BASE_OK && fwrite(out->line.data, 1, out->line.len, out->file) != out->line.len)
@@ -56,27 +56,27 @@ static int put_field(const struct cli_copy *c, struct output *out, struct base_s
     return cli_csv_put(&c->dialect, field, first, &out->line);
 }
 
-static int put_header(const struct cli_copy *c, struct output *out, struct base_err *err)
+static int write_header(const struct cli_copy *c, struct output *out, struct base_err *err)
 {
     base_buf_reset(&out->line);
     int rc = BASE_OK;
     for (size_t i = 0; rc == BASE_OK && i < c->column_count; i++)
         rc = put_field(c, out, base_slice_str(c->columns[i].name), i == 0);
-    return rc == BASE_OK ? put_line(out, err) : base_err_set(err, rc, "the header is too long");
+    return rc == BASE_OK ? write_line(out, err) : base_err_set(err, rc, "the header is too long");
 }
 
 /* Writes the rows of one page, starting a new file after every MAXOUTPUTSIZE rows. */
-static int put_rows(struct cli_copy *c, const struct cql_result_info *result,
-                    const struct cli_format *format, struct output *out, struct base_err *err)
+static int write_rows(struct cli_copy *c, const struct cql_result_info *result,
+                      const struct cli_format *format, struct output *out, struct base_err *err)
 {
     struct cql_value cells[CLI_COPY_COLUMNS_MAX];
     struct base_reader rows = base_reader(result->rows);
     int rc = BASE_OK;
     while (rc == BASE_OK && cql_next_row(&rows, cells, result->column_count)) {
         if (c->output_size_max > 0 && out->rows_in_file == (uint64_t)c->output_size_max) {
-            rc = open_next(c, out, err);
+            rc = open_next_file(c, out, err);
             if (rc == BASE_OK && c->header)
-                rc = put_header(c, out, err);
+                rc = write_header(c, out, err);
         }
         base_buf_reset(&out->line);
         for (size_t i = 0; rc == BASE_OK && i < result->column_count; i++) {
@@ -87,7 +87,7 @@ static int put_rows(struct cli_copy *c, const struct cql_result_info *result,
                 rc = put_field(c, out, base_buf_view(&out->value), i == 0);
         }
         if (rc == BASE_OK)
-            rc = put_line(out, err);
+            rc = write_line(out, err);
         else if (!base_err_text(err)[0])
             base_err_set(err, rc, "a row is too long");
         out->rows += rc == BASE_OK;
@@ -133,10 +133,10 @@ static int fetch_page(struct cli_copy *c, struct base_arena *arena, const struct
             return BASE_OK;
         if (rc == BASE_OK)
             base_err_set(err, BASE_E_INVALID, "%.*s", BASE_SLICE_ARG(reply->error.message));
-        bool passing =
+        bool is_transient =
             rc == BASE_E_TIMEOUT || (rc == BASE_OK && reply->error.code >= CQL_ERROR_UNAVAILABLE &&
                                      reply->error.code < CQL_ERROR_SYNTAX);
-        if (!passing || attempt >= c->attempts_max)
+        if (!is_transient || attempt >= c->attempts_max)
             return rc == BASE_OK ? BASE_E_INVALID : rc;
         const bool failed = c->shell->failed;
         cli_shell_fail(c->shell, "%s (retrying, attempt %lld of %lld)", base_err_text(err),
@@ -148,20 +148,20 @@ static int fetch_page(struct cli_copy *c, struct base_arena *arena, const struct
 static int copy_pages(struct cli_copy *c, struct output *out, struct base_err *err)
 {
     struct base_arena arena;
-    struct base_buf text, state;
+    struct base_buf text, paging_state_copy;
     struct driver_reply reply;
     struct cli_format format = cli_format_copy;
     format.float_digits = (unsigned)c->float_digits;
     format.double_digits = (unsigned)c->double_digits;
-    format.yes = c->yes;
-    format.no = c->no;
+    format.true_text = c->true_text;
+    format.false_text = c->false_text;
     format.null = c->null;
     format.decimal_separator = c->decimal_separator;
     format.thousands = c->thousands;
     format.date_time_format = c->date_time_format;
     base_arena_init(&arena);
     base_buf_init(&text, 1 << 20);
-    base_buf_init(&state, 1 << 20);
+    base_buf_init(&paging_state_copy, 1 << 20);
     int rc = make_query(c, &text), timeout_ms = c->shell->cql.config.request_timeout_ms;
     c->shell->cql.config.request_timeout_ms = (int)(c->page_timeout_s * 1000);
     struct cql_query query = cli_shell_make_query(c->shell, base_buf_view(&text));
@@ -170,19 +170,19 @@ static int copy_pages(struct cli_copy *c, struct output *out, struct base_err *e
     while (rc == BASE_OK) {
         rc = fetch_page(c, &arena, &query, &reply, err);
         if (rc == BASE_OK)
-            rc = put_rows(c, &reply.result, &format, out, err);
-        cli_copy_progress(c, out->rows, false);
+            rc = write_rows(c, &reply.result, &format, out, err);
+        cli_copy_report_progress(c, out->rows, false);
         if (rc != BASE_OK || !reply.result.has_more)
             break;
-        base_buf_reset(&state);
-        rc = base_buf_put_slice(&state, reply.result.paging_state);
-        query.options.paging_state = base_buf_view(&state);
-        if (cli_shell_interrupted(c->shell))
+        base_buf_reset(&paging_state_copy);
+        rc = base_buf_put_slice(&paging_state_copy, reply.result.paging_state);
+        query.options.paging_state = base_buf_view(&paging_state_copy);
+        if (cli_shell_is_interrupted(c->shell))
             rc = base_err_set(err, BASE_E_INTERRUPTED,
                               "interrupted; the file contains only the rows read so far");
     }
     c->shell->cql.config.request_timeout_ms = timeout_ms;
-    base_buf_fini(&state);
+    base_buf_fini(&paging_state_copy);
     base_buf_fini(&text);
     base_arena_fini(&arena);
     return rc;
@@ -192,14 +192,14 @@ void cli_copy_to(struct cli_copy *c)
 {
     struct output out = {0};
     struct base_err err = {0};
-    char took[96];
+    char elapsed[96];
     base_buf_init(&out.line, CLI_CSV_RECORD_SIZE_MAX);
     base_buf_init(&out.value, CLI_CSV_RECORD_SIZE_MAX);
     int rc = c->page_size > 0
-                 ? open_next(c, &out, &err)
+                 ? open_next_file(c, &out, &err)
                  : base_err_set(&err, BASE_E_INVALID, "the page size must be at least 1");
     if (rc == BASE_OK && c->header)
-        rc = put_header(c, &out, &err);
+        rc = write_header(c, &out, &err);
     if (rc == BASE_OK)
         rc = copy_pages(c, &out, &err);
     if (c->path && out.file && fclose(out.file) != 0 && rc == BASE_OK)
@@ -209,10 +209,10 @@ void cli_copy_to(struct cli_copy *c)
     if (rc != BASE_OK)
         cli_shell_fail(c->shell, "%s", err.text);
     if (out.file) { /* otherwise the export never started */
-        cli_copy_progress(c, out.rows, true);
-        cli_copy_format_elapsed(c, took);
+        cli_copy_report_progress(c, out.rows, true);
+        cli_copy_format_elapsed(c, elapsed);
         cli_copy_print_status(c, "%llu rows exported to %u files in %s.\n",
-                              (unsigned long long)out.rows, out.files, took);
+                              (unsigned long long)out.rows, out.files, elapsed);
     }
     if (rc == BASE_E_CLOSED)
         c->shell->lost = true;

@@ -78,9 +78,9 @@ static void describe_cluster(const struct driver_reply *reply, const struct cql_
     putc('\n', stdout);
 }
 
-/* Prints the result in the layout for `what`, the word that follows DESCRIBE. */
+/* Prints the result in the layout for `object_kind`, the word that follows DESCRIBE. */
 static void show_rows(struct cli_shell *shell, struct base_arena *arena,
-                      const struct cli_token *what, const struct driver_reply *reply)
+                      const struct cli_token *object_kind, const struct driver_reply *reply)
 {
     const struct cql_result_info *r = &reply->result;
     size_t columns = r->column_count, count = 0;
@@ -94,18 +94,18 @@ static void show_rows(struct cli_shell *shell, struct base_arena *arena,
     }
     while (cql_next_row(&rows, cells + count * columns, columns))
         count++;
-    if (cli_token_is(what, "cluster") && columns >= 3) {
+    if (cli_token_is(object_kind, "cluster") && columns >= 3) {
         if (count)
             describe_cluster(reply, cells);
         return;
     }
     if (columns < 3)
         return;
-    if (cli_token_is(what, "keyspaces")) {
+    if (cli_token_is(object_kind, "keyspaces")) {
         describe_keyspaces(cells, columns, count, names);
-    } else if (cli_token_is(what, "tables") || cli_token_is(what, "columnfamilies") ||
-               cli_token_is(what, "types") || cli_token_is(what, "functions") ||
-               cli_token_is(what, "aggregates")) {
+    } else if (cli_token_is(object_kind, "tables") || cli_token_is(object_kind, "columnfamilies") ||
+               cli_token_is(object_kind, "types") || cli_token_is(object_kind, "functions") ||
+               cli_token_is(object_kind, "aggregates")) {
         describe_list(shell, cells, columns, count, names);
     } else {
         for (size_t i = 0; i < count && columns >= 4; i++)
@@ -120,8 +120,8 @@ void cli_shell_describe(struct cli_shell *shell, struct base_slice statement)
     struct base_err err = {0};
     struct base_slice rest = statement;
     cli_token_next(&rest);
-    struct cli_token what = cli_token_next(&rest);
-    if (what.kind == CLI_TOKEN_END) {
+    struct cli_token object_kind = cli_token_next(&rest);
+    if (object_kind.kind == CLI_TOKEN_END) {
         cli_shell_fail(shell, "Improper DESCRIBE command.");
         return;
     }
@@ -131,12 +131,12 @@ void cli_shell_describe(struct cli_shell *shell, struct base_slice statement)
     base_arena_init(&arena);
     int rc = driver_query(&shell->cql, &arena, &query, false, &reply, &err);
     if (rc != BASE_OK)
-        cli_shell_fail_call(shell, rc, &err);
+        cli_shell_report_request_failure(shell, rc, &err);
     else if (reply.is_error)
         cli_shell_fail(shell, "%.*s", BASE_SLICE_ARG(reply.error.message));
     else if (reply.result.kind == CQL_RESULT_ROWS && reply.result.columns) {
-        show_rows(shell, &arena, &what, &reply);
-        cli_shell_warnings(shell, &reply.prefix);
+        show_rows(shell, &arena, &object_kind, &reply);
+        cli_shell_print_warnings(shell, &reply.prefix);
     }
     fflush(shell->out);
     base_arena_fini(&arena);

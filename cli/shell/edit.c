@@ -24,7 +24,7 @@ struct cli_editor {
     bool interrupted;
 };
 
-static const char *prompt_of(EditLine *line)
+static const char *get_prompt(EditLine *line)
 {
     struct cli_editor *e;
     el_get(line, EL_CLIENTDATA, &e);
@@ -54,7 +54,7 @@ static unsigned char on_suspend(EditLine *line, int key)
 }
 
 /* Returns the length of the longest common prefix of the completions, ignoring case. */
-static size_t common_length(const struct cli_completions *c)
+static size_t common_prefix_length(const struct cli_completions *c)
 {
     size_t len = strlen(c->words[0]);
     for (size_t i = 1; i < c->count; i++) {
@@ -67,7 +67,7 @@ static size_t common_length(const struct cli_completions *c)
     return len;
 }
 
-static void list_words(const struct cli_completions *c)
+static void print_completions(const struct cli_completions *c)
 {
     struct base_slice *names = calloc(c->count, sizeof *names);
     for (size_t i = 0; names && i < c->count; i++)
@@ -96,7 +96,7 @@ static unsigned char on_complete(EditLine *line, int key)
         return CC_ERROR;
     }
     cli_shell_complete(e->shell, base_buf_view(&text), &c);
-    size_t common = c.count ? common_length(&c) : 0;
+    size_t common = c.count ? common_prefix_length(&c) : 0;
     if (c.count && (common > c.prefix_len || c.count == 1)) {
         char *word = cli_shell_strdup(base_slice(c.words[0], common));
         const char *blank = c.count == 1 && !strpbrk(word, "('.") ? " " : "";
@@ -107,7 +107,7 @@ static unsigned char on_complete(EditLine *line, int key)
         free(word);
         action = CC_REFRESH;
     } else if (c.count > 1) {
-        list_words(&c);
+        print_completions(&c);
         action = CC_REDISPLAY;
     }
     cli_completions_fini(&c);
@@ -120,7 +120,7 @@ static char *history_path(void)
 {
     char path[CLI_STATE_PATH_MAX];
     struct base_err err = {0};
-    int rc = cli_state_file("shell_history", path, &err);
+    int rc = cli_prepare_state_file("shell_history", path, &err);
     if (rc == BASE_OK)
         return cli_shell_strdup(base_slice_str(path));
     if (rc != BASE_E_NOTFOUND)
@@ -128,7 +128,7 @@ static char *history_path(void)
     return NULL;
 }
 
-int cli_editor_open(struct cli_shell *shell, bool keep, struct cli_editor **out,
+int cli_editor_open(struct cli_shell *shell, bool save_history, struct cli_editor **out,
                     struct base_err *err)
 {
     struct cli_editor *e = calloc(1, sizeof *e);
@@ -144,7 +144,7 @@ int cli_editor_open(struct cli_shell *shell, bool keep, struct cli_editor **out,
         return base_err_set(err, BASE_E_NOMEM, "cannot initialize the line editor");
     }
     el_set(e->line, EL_CLIENTDATA, e);
-    el_set(e->line, EL_PROMPT, prompt_of);
+    el_set(e->line, EL_PROMPT, get_prompt);
     el_set(e->line, EL_EDITOR, "emacs");
     el_set(e->line, EL_HIST, history, e->history);
     el_set(e->line, EL_ADDFN, "shell-interrupt", "Drop the statement", on_interrupt);
@@ -157,7 +157,7 @@ int cli_editor_open(struct cli_shell *shell, bool keep, struct cli_editor **out,
     el_set(e->line, EL_SETTY, "-d", "-isig", NULL); /* no terminal signals while editing */
     history(e->history, &event, H_SETSIZE, HISTORY_SIZE);
     history(e->history, &event, H_SETUNIQUE, 1);
-    e->path = keep ? history_path() : NULL;
+    e->path = save_history ? history_path() : NULL;
     if (e->path)
         history(e->history, &event, H_LOAD, e->path);
     *out = e;
@@ -179,7 +179,8 @@ void cli_editor_close(struct cli_editor *e)
     free(e);
 }
 
-enum cli_edit cli_editor_line(struct cli_editor *e, const char *prompt, struct base_slice *line)
+enum cli_edit cli_editor_read_line(struct cli_editor *e, const char *prompt,
+                                   struct base_slice *line)
 {
     int len = 0;
     e->prompt = prompt;
@@ -191,8 +192,8 @@ enum cli_edit cli_editor_line(struct cli_editor *e, const char *prompt, struct b
     if (e->interrupted)
         return CLI_EDIT_INTERRUPT;
     if (!text || len <= 0)
-        return errno == EINTR && cli_shell_interrupted(e->shell) ? CLI_EDIT_INTERRUPT
-                                                                 : CLI_EDIT_END;
+        return errno == EINTR && cli_shell_is_interrupted(e->shell) ? CLI_EDIT_INTERRUPT
+                                                                    : CLI_EDIT_END;
     *line = base_slice(text, (size_t)len);
     return CLI_EDIT_LINE;
 }
@@ -208,13 +209,13 @@ void cli_editor_add_history(struct cli_editor *e, struct base_slice statement)
     for (size_t i = 0; i < statement.len; i++)
         if (text[i] == '\n')
             text[i] = ' ';
-    bool ends_itself = cli_statement_is_shell_word(base_slice(text, strcspn(text, " ;")));
-    strcpy(text + statement.len, ends_itself ? "" : ";");
+    bool is_shell_command = cli_statement_is_shell_command(base_slice(text, strcspn(text, " ;")));
+    strcpy(text + statement.len, is_shell_command ? "" : ";");
     history(e->history, &event, H_ENTER, text);
     free(text);
 }
 
-void cli_editor_history(struct cli_editor *e, FILE *out, int count)
+void cli_editor_print_history(struct cli_editor *e, FILE *out, int count)
 {
     HistEvent event;
     int at = 0;

@@ -21,7 +21,7 @@ struct cql_query cli_shell_make_query(const struct cli_shell *shell, struct base
                     .serial_consistency = (uint16_t)shell->serial_consistency}};
 }
 
-void cli_shell_warnings(struct cli_shell *shell, const struct cql_prefix *prefix)
+void cli_shell_print_warnings(struct cli_shell *shell, const struct cql_prefix *prefix)
 {
     if (prefix->warning_count == 0)
         return;
@@ -107,7 +107,7 @@ static void format_error_info(const struct cql_error *error, char text[256])
                  level ? level : "?", o->required, o->received, o->failures);
 }
 
-void cli_shell_fail_error(struct cli_shell *shell, const struct cql_error *error)
+void cli_shell_report_server_error(struct cli_shell *shell, const struct cql_error *error)
 {
     char info[256];
     format_error_info(error, info);
@@ -146,8 +146,8 @@ static const char *colour_of_column(struct base_reader kinds, struct base_slice 
 
 /* Queries the (column_name, kind) rows of the table. Returns an empty reader if colours are off or
  * the query fails, in which case all headers get the default colour. */
-static struct base_reader kinds_of_columns(struct cli_shell *shell, struct base_arena *arena,
-                                           const struct cql_column_spec *spec)
+static struct base_reader query_column_kinds(struct cli_shell *shell, struct base_arena *arena,
+                                             const struct cql_column_spec *spec)
 {
     char text[256];
     struct driver_reply reply;
@@ -157,7 +157,7 @@ static struct base_reader kinds_of_columns(struct cli_shell *shell, struct base_
              "SELECT column_name, kind FROM system_schema.columns WHERE keyspace_name = '%.*s' AND "
              "table_name = '%.*s'",
              BASE_SLICE_ARG(spec->keyspace), BASE_SLICE_ARG(spec->table));
-    if (driver_simple(&shell->cql, arena, text, &reply, NULL) != BASE_OK ||
+    if (driver_simple_query(&shell->cql, arena, text, &reply, NULL) != BASE_OK ||
         reply.result.column_count != 2)
         return base_reader((struct base_slice){0});
     return base_reader(reply.result.rows);
@@ -169,7 +169,7 @@ static int fill_table(struct cli_shell *shell, struct base_arena *arena,
 {
     struct cql_value *cells = base_arena_alloc(arena, result->column_count * sizeof *cells);
     struct base_reader rows = base_reader(result->rows),
-                       kinds = kinds_of_columns(shell, arena, &result->columns[0]);
+                       kinds = query_column_kinds(shell, arena, &result->columns[0]);
     int rc = cells ? BASE_OK : BASE_E_NOMEM;
     for (size_t i = 0; rc == BASE_OK && i < result->column_count; i++)
         rc = cli_table_add_name(table, result->columns[i].name,
@@ -193,7 +193,7 @@ static void show_page(struct cli_shell *shell, struct base_arena *arena,
     if (rc == BASE_OK)
         rc = fill_table(shell, arena, result, &table);
     if (rc != BASE_OK)
-        cli_shell_fail(shell, "the page is too large to show: %s", base_err_words(rc));
+        cli_shell_fail(shell, "the page is too large to show: %s", base_err_describe(rc));
     else if (shell->expand && result->row_count)
         cli_table_print_expanded(&table, shell->out, rows_before);
     else
@@ -215,7 +215,7 @@ static bool prompt_next_page(struct cli_shell *shell)
     while (c != '\n' && c != EOF);
     if (c == EOF)
         clearerr(stdin);
-    return !cli_shell_interrupted(shell);
+    return !cli_shell_is_interrupted(shell);
 }
 
 /* Prints all pages of a result. `reply` holds the first page on entry. */
@@ -232,7 +232,7 @@ static void show_rows(struct cli_shell *shell, struct base_arena *arena, struct 
         rows += reply->result.row_count;
         first = false;
         fflush(shell->out);
-        if (!reply->result.has_more || cli_shell_interrupted(shell) || !prompt_next_page(shell))
+        if (!reply->result.has_more || cli_shell_is_interrupted(shell) || !prompt_next_page(shell))
             break;
         char *state = malloc(reply->result.paging_state.len + 1); /* must survive the arena reset */
         if (!state)
@@ -243,11 +243,11 @@ static void show_rows(struct cli_shell *shell, struct base_arena *arena, struct 
         int rc = driver_query(&shell->cql, arena, query, false, reply, &err);
         free(state);
         if (rc != BASE_OK) {
-            cli_shell_fail_call(shell, rc, &err);
+            cli_shell_report_request_failure(shell, rc, &err);
             return;
         }
         if (reply->is_error) {
-            cli_shell_fail_error(shell, &reply->error);
+            cli_shell_report_server_error(shell, &reply->error);
             return;
         }
     }
@@ -274,9 +274,9 @@ void cli_shell_query(struct cli_shell *shell, struct base_slice statement)
         shell->tracing && !in_traces && !memmem(statement.data, statement.len, "system_traces", 13);
     int rc = driver_query(&shell->cql, &arena, &query, tracing, &reply, &err);
     if (rc != BASE_OK) {
-        cli_shell_fail_call(shell, rc, &err);
+        cli_shell_report_request_failure(shell, rc, &err);
     } else if (reply.is_error) {
-        cli_shell_fail_error(shell, &reply.error);
+        cli_shell_report_server_error(shell, &reply.error);
     } else {
         struct cql_prefix prefix = reply.prefix;
         if (reply.result.kind == CQL_RESULT_SET_KEYSPACE) {
@@ -284,25 +284,25 @@ void cli_shell_query(struct cli_shell *shell, struct base_slice statement)
             shell->keyspace = cli_shell_strdup(reply.result.keyspace);
         } else if (reply.result.kind == CQL_RESULT_ROWS &&
                    (begins_with(statement, "select") || begins_with(statement, "list"))) {
-            struct base_arena kept; /* the warnings must outlive the pages */
-            base_arena_init(&kept);
+            struct base_arena warning_arena; /* the warnings must outlive the pages */
+            base_arena_init(&warning_arena);
             struct base_slice *warnings =
-                base_arena_alloc(&kept, (prefix.warning_count + 1) * sizeof *warnings);
+                base_arena_alloc(&warning_arena, (prefix.warning_count + 1) * sizeof *warnings);
             for (size_t i = 0; warnings && i < prefix.warning_count; i++)
-                if (base_arena_copy(&kept, prefix.warnings[i], &warnings[i]) != BASE_OK)
+                if (base_arena_copy(&warning_arena, prefix.warnings[i], &warnings[i]) != BASE_OK)
                     warnings[i] = (struct base_slice){0};
             prefix.warnings = warnings;
             prefix.warning_count = warnings ? prefix.warning_count : 0;
             show_rows(shell, &arena, &query, &reply);
-            cli_shell_warnings(shell, &prefix);
+            cli_shell_print_warnings(shell, &prefix);
             prefix.warning_count = 0;
-            base_arena_fini(&kept);
+            base_arena_fini(&warning_arena);
         } else if (reply.result.kind == CQL_RESULT_ROWS &&
                    reply.result.row_count) { /* result of a lightweight transaction */
             putc('\n', shell->out);
             show_page(shell, &arena, &reply.result, true, 0);
         }
-        cli_shell_warnings(shell, &prefix);
+        cli_shell_print_warnings(shell, &prefix);
         if (prefix.has_tracing_id && !shell->lost)
             cli_shell_show_trace(shell, prefix.tracing_id, true);
     }

@@ -24,7 +24,7 @@ static void on_interrupt(int number)
     interrupted = 1;
 }
 
-bool cli_shell_interrupted(const struct cli_shell *shell)
+bool cli_shell_is_interrupted(const struct cli_shell *shell)
 {
     (void)shell;
     return interrupted != 0;
@@ -60,7 +60,7 @@ void cli_shell_fail(struct cli_shell *shell, const char *fmt, ...)
     fputs(shell->colours ? CLI_PLAIN "\n" : "\n", stderr);
 }
 
-void cli_shell_fail_call(struct cli_shell *shell, int rc, const struct base_err *err)
+void cli_shell_report_request_failure(struct cli_shell *shell, int rc, const struct base_err *err)
 {
     if (rc == BASE_E_INTERRUPTED) {
         shell->failed = true;
@@ -113,7 +113,7 @@ static int query_versions(struct cli_shell *shell, struct base_err *err)
     struct driver_reply reply;
     struct cql_value cells[3];
     base_arena_init(&arena);
-    int rc = driver_simple(
+    int rc = driver_simple_query(
         &shell->cql, &arena,
         "SELECT cluster_name, release_version, cql_version FROM system.local WHERE key = 'local'",
         &reply, err);
@@ -142,7 +142,7 @@ static int use_keyspace(struct cli_shell *shell, struct base_err *err)
     base_buf_init(&text, 65536);
     int rc = base_buf_printf(&text, "USE \"%s\"%c", shell->keyspace, 0);
     if (rc == BASE_OK)
-        rc = driver_simple(&shell->cql, &arena, (const char *)text.data, &reply, err);
+        rc = driver_simple_query(&shell->cql, &arena, (const char *)text.data, &reply, err);
     base_buf_fini(&text);
     base_arena_fini(&arena);
     return rc;
@@ -191,20 +191,20 @@ void cli_shell_execute(struct cli_shell *shell, struct base_slice statement)
             return;
         }
     }
-    if (!cli_shell_command(shell, statement))
+    if (!cli_shell_try_command(shell, statement))
         cli_shell_query(shell, statement);
     fflush(stdout);
 }
 
-/* Formats the prompt. `more` selects the continuation prompt of an unfinished statement. */
-static void make_prompt(const struct cli_shell *shell, bool more, char *out, size_t size)
+/* Formats the prompt. `is_continuation` selects the continuation prompt of an unfinished statement. */
+static void make_prompt(const struct cli_shell *shell, bool is_continuation, char *out, size_t size)
 {
     char user_prefix[64] = "";
     if (shell->user)
         snprintf(user_prefix, sizeof user_prefix, "%.60s@", shell->user);
-    if (!more && shell->keyspace)
+    if (!is_continuation && shell->keyspace)
         snprintf(out, size, "%scqlsh:%s> ", user_prefix, shell->keyspace);
-    else if (!more)
+    else if (!is_continuation)
         snprintf(out, size, "%scqlsh> ", user_prefix);
     else
         snprintf(out, size, "%*s... ",
@@ -214,7 +214,7 @@ static void make_prompt(const struct cli_shell *shell, bool more, char *out, siz
 
 /* Appends the next line, with its newline, to `input->pending`. Returns CLI_EDIT_END at the end of
  * the input and CLI_EDIT_INTERRUPT on Ctrl-C. */
-static enum cli_edit next_line(struct cli_shell *shell, struct cli_shell_input *input)
+static enum cli_edit read_next_line(struct cli_shell *shell, struct cli_shell_input *input)
 {
     struct base_slice line = {0};
     char prompt[256], *text = NULL;
@@ -241,7 +241,7 @@ static enum cli_edit next_line(struct cli_shell *shell, struct cli_shell_input *
         input->text = base_slice(input->text.data + line.len, input->text.len - line.len);
     } else {
         make_prompt(shell, input->pending.len > 0, prompt, sizeof prompt);
-        enum cli_edit step = cli_editor_line(shell->editor, prompt, &line);
+        enum cli_edit step = cli_editor_read_line(shell->editor, prompt, &line);
         if (step != CLI_EDIT_LINE)
             return step;
     }
@@ -258,7 +258,7 @@ static enum cli_edit next_line(struct cli_shell *shell, struct cli_shell_input *
 }
 
 /* Returns `rest` without leading and trailing whitespace and comments. */
-static struct base_slice last_statement(struct base_slice rest)
+static struct base_slice trim_statement(struct base_slice rest)
 {
     struct base_slice all = rest;
     struct cli_token token = cli_token_next(&rest);
@@ -282,26 +282,27 @@ static void skip_rest_of_line(struct cli_shell *shell, struct base_slice *rest)
 
 /* Executes the complete statements in `input->pending` and removes them. If `at_end` is true, an
  * unterminated statement is executed if it came from -e and is an error otherwise. */
-static void run_pending(struct cli_shell *shell, struct cli_shell_input *input, bool at_end)
+static void run_pending_statements(struct cli_shell *shell, struct cli_shell_input *input,
+                                   bool at_end)
 {
     struct base_slice rest = base_buf_view(&input->pending), statement;
     enum cli_statement_step step = CLI_STATEMENT_NONE;
     /* After a misplaced quote, the following statements may be the rest of a password. */
-    bool remember = shell->editor && !input->name;
+    bool add_to_history = shell->editor && !input->name;
     while (!shell->stop && !interrupted &&
            (step = cli_statement_next(&rest, &statement)) == CLI_STATEMENT_READY) {
-        remember = remember && !base_has_secret(statement);
-        if (remember)
+        add_to_history = add_to_history && !base_has_secret(statement);
+        if (add_to_history)
             cli_editor_add_history(shell->editor, statement);
         cli_shell_execute(shell, statement);
         if (shell->has_syntax_error && base_has_secret(statement))
             skip_rest_of_line(shell, &rest);
     }
-    if (!shell->stop && !interrupted && step == CLI_STATEMENT_OPEN && at_end) {
+    if (!shell->stop && !interrupted && step == CLI_STATEMENT_INCOMPLETE && at_end) {
         if (input->file || !input->name)
             cli_shell_fail(shell, "Incomplete statement at end of file");
         else /* -e needs no semicolon */
-            cli_shell_execute(shell, last_statement(rest));
+            cli_shell_execute(shell, trim_statement(rest));
         rest.len = 0;
     }
     if (step == CLI_STATEMENT_NONE || shell->stop || interrupted)
@@ -317,11 +318,11 @@ void cli_shell_run(struct cli_shell *shell, struct cli_shell_input *input)
     shell->input = input;
     base_buf_init(&input->pending, 256 << 20);
     while (!shell->stop) {
-        enum cli_edit step = next_line(shell, input);
+        enum cli_edit step = read_next_line(shell, input);
         if (step == CLI_EDIT_LINE)
-            run_pending(shell, input, false);
+            run_pending_statements(shell, input, false);
         else if (step == CLI_EDIT_END)
-            run_pending(shell, input, true);
+            run_pending_statements(shell, input, true);
         bool was_interrupted = interrupted || step == CLI_EDIT_INTERRUPT;
         if (was_interrupted && input->name) { /* Ctrl-C aborts a non-interactive input */
             shell->failed = true;
@@ -506,19 +507,19 @@ static int parse_arguments(struct cli_shell *shell, struct arguments *a,
         {"encoding", required_argument, NULL, 'E'},
         {NULL, 0, NULL, 0},
     };
-    int option, rc = CLI_OK, place = 0;
+    int option, rc = CLI_OK, position = 0;
     char **words = argv - 1; /* getopt skips the first element, the program name */
     opterr = 0;
     optind = 0;
     while (rc == CLI_OK &&
            (option = getopt_long(argc + 1, words, "e:f:u:p:k:Ct", options, NULL)) != -1)
         rc = apply_option(shell, a, command, option, words);
-    for (; rc == CLI_OK && optind < argc + 1; optind++, place++) {
+    for (; rc == CLI_OK && optind < argc + 1; optind++, position++) {
         if (is_url(words[optind]))
             rc = refuse_url(command);
-        else if (place == 0)
+        else if (position == 0)
             shell->config.host = words[optind];
-        else if (place == 1)
+        else if (position == 1)
             rc = set_port(command, words[optind], shell);
         else
             rc = cli_usage(command, "unexpected argument \"%s\"", words[optind]);

@@ -60,12 +60,12 @@ BASE_MUST int cli_shell_connect(struct cli_shell *shell, struct base_err *err);
  * and line number if the input has them. */
 void cli_shell_fail(struct cli_shell *shell, const char *fmt, ...) BASE_PRINTF(2, 3);
 /* Reports an error response from the server in the format of the Python driver. */
-void cli_shell_fail_error(struct cli_shell *shell, const struct cql_error *error);
+void cli_shell_report_server_error(struct cli_shell *shell, const struct cql_error *error);
 /* Reports a request that received no response. Marks the connection as lost unless `rc` is a
  * timeout or an interrupt. */
-void cli_shell_fail_call(struct cli_shell *shell, int rc, const struct base_err *err);
+void cli_shell_report_request_failure(struct cli_shell *shell, int rc, const struct base_err *err);
 /* Returns true if SIGINT has arrived since the interrupt flag was last cleared. */
-bool cli_shell_interrupted(const struct cli_shell *shell);
+bool cli_shell_is_interrupted(const struct cli_shell *shell);
 void cli_shell_clear_interrupt(void);
 /* Reads a password from the terminal without echo. Returns a string that the caller must free, or
  * NULL if there is no terminal or nothing could be read. */
@@ -81,7 +81,7 @@ void cli_shell_query(struct cli_shell *shell, struct base_slice statement);
  * `statement` without copying it. */
 struct cql_query cli_shell_make_query(const struct cli_shell *shell, struct base_slice statement);
 /* Prints the server warnings in `prefix`, if any, to `shell->out`. */
-void cli_shell_warnings(struct cli_shell *shell, const struct cql_prefix *prefix);
+void cli_shell_print_warnings(struct cli_shell *shell, const struct cql_prefix *prefix);
 
 /* Traces, DESCRIBE and HELP (trace.c, describe.c, help.c). */
 
@@ -97,7 +97,7 @@ void cli_shell_help(struct cli_shell *shell, struct base_slice topics);
 
 /* Executes `statement` and returns true if it is a shell command or empty. Otherwise returns false,
  * and the caller should send it to the server. */
-bool cli_shell_command(struct cli_shell *shell, struct base_slice statement);
+bool cli_shell_try_command(struct cli_shell *shell, struct base_slice statement);
 /* Closes the CAPTURE file, which must be open, and sends results to stdout again. Reports an error
  * and returns false if some output could not be written. */
 bool cli_shell_end_capture(struct cli_shell *shell);
@@ -115,12 +115,12 @@ void cli_editor_close(struct cli_editor *editor);
 enum cli_edit { CLI_EDIT_LINE, CLI_EDIT_END, CLI_EDIT_INTERRUPT };
 /* Prompts for one line. Returns CLI_EDIT_LINE and sets `*line`, which is valid until the next call.
  * Returns CLI_EDIT_END at the end of input and CLI_EDIT_INTERRUPT on Ctrl-C. */
-enum cli_edit cli_editor_line(struct cli_editor *editor, const char *prompt,
-                              struct base_slice *line);
+enum cli_edit cli_editor_read_line(struct cli_editor *editor, const char *prompt,
+                                   struct base_slice *line);
 /* Adds `statement` to the history. The caller must not pass statements that contain secrets. */
 void cli_editor_add_history(struct cli_editor *editor, struct base_slice statement);
 /* Prints the last `count` history entries, oldest first. */
-void cli_editor_history(struct cli_editor *editor, FILE *out, int count);
+void cli_editor_print_history(struct cli_editor *editor, FILE *out, int count);
 
 #define CLI_COMPLETIONS_MAX 512
 struct cli_completions {

@@ -19,18 +19,18 @@ struct session {
 };
 
 /* Selects `columns` from system_traces.`table` for session `id`. */
-static int query_by_id(struct cli_shell *shell, struct base_arena *arena, const char *columns,
-                       const char *table, struct base_uuid id, struct driver_reply *reply,
-                       struct base_err *err)
+static int query_trace_table(struct cli_shell *shell, struct base_arena *arena, const char *columns,
+                             const char *table, struct base_uuid id, struct driver_reply *reply,
+                             struct base_err *err)
 {
     char text[256], name[37];
     base_uuid_print(id, name);
     snprintf(text, sizeof text, "SELECT %s FROM system_traces.%s WHERE session_id = %s", columns,
              table, name);
-    return driver_simple(&shell->cql, arena, text, reply, err);
+    return driver_simple_query(&shell->cql, arena, text, reply, err);
 }
 
-static void copy_inet(struct base_slice value, char out[64])
+static void format_inet(struct base_slice value, char out[64])
 {
     struct base_buf text;
     base_buf_init(&text, 256);
@@ -45,16 +45,16 @@ static int load_session(struct cli_shell *shell, struct base_arena *arena, struc
 {
     struct driver_reply reply;
     struct cql_value cells[5];
-    int rc = query_by_id(shell, arena, "client, coordinator, duration, request, started_at",
-                         "sessions", id, &reply, err);
+    int rc = query_trace_table(shell, arena, "client, coordinator, duration, request, started_at",
+                               "sessions", id, &reply, err);
     if (rc != BASE_OK)
         return rc;
     struct base_reader rows = base_reader(reply.result.rows);
     s->found = reply.result.column_count == 5 && cql_next_row(&rows, cells, 5);
     if (!s->found)
         return BASE_OK;
-    copy_inet(cells[0].bytes, s->client);
-    copy_inet(cells[1].bytes, s->coordinator);
+    format_inet(cells[0].bytes, s->client);
+    format_inet(cells[1].bytes, s->coordinator);
     s->complete = cells[2].bytes.len == 4;
     s->duration_us = s->complete ? (int32_t)base_get_be32(cells[2].bytes.data) : 0;
     s->request = cells[3].bytes;
@@ -63,7 +63,7 @@ static int load_session(struct cli_shell *shell, struct base_arena *arena, struc
 }
 
 /* Formats Unix microseconds as local time, in the format of Python's datetime. */
-static void print_time(int64_t us, char out[48])
+static void format_time(int64_t us, char out[48])
 {
     time_t s = (time_t)(us / 1000000);
     struct tm tm;
@@ -87,7 +87,7 @@ static int add_row(struct cli_shell *shell, struct cli_table *table, struct base
                    int64_t us, const char *source, const char *elapsed, const char *client)
 {
     char when[48];
-    print_time(us, when);
+    format_time(us, when);
     int rc = cli_table_add_name(table, activity, CLI_YELLOW, shell->colours);
     if (rc == BASE_OK)
         rc = cli_table_add_name(table, base_slice_str(when), CLI_YELLOW, shell->colours);
@@ -107,8 +107,8 @@ static int add_events(struct cli_shell *shell, struct base_arena *arena, struct 
 {
     struct driver_reply reply;
     struct cql_value cells[5];
-    int rc = query_by_id(shell, arena, "activity, event_id, source, source_elapsed, thread",
-                         "events", id, &reply, err);
+    int rc = query_trace_table(shell, arena, "activity, event_id, source, source_elapsed, thread",
+                               "events", id, &reply, err);
     if (rc != BASE_OK)
         return rc;
     struct base_reader rows = base_reader(reply.result.rows);
@@ -117,7 +117,7 @@ static int add_events(struct cli_shell *shell, struct base_arena *arena, struct 
         char source[64], elapsed[16] = "--";
         struct base_buf activity;
         base_buf_init(&activity, 1 << 20);
-        copy_inet(cells[2].bytes, source);
+        format_inet(cells[2].bytes, source);
         if (cells[3].bytes.len == 4)
             snprintf(elapsed, sizeof elapsed, "%d", (int32_t)base_get_be32(cells[3].bytes.data));
         rc = base_buf_printf(&activity, "%.*s [%.*s]", BASE_SLICE_ARG(cells[0].bytes),
@@ -174,7 +174,7 @@ void cli_shell_show_trace(struct cli_shell *shell, struct base_uuid id, bool wai
     base_arena_init(&arena);
     int rc = load_session(shell, &arena, id, &s, &err);
     for (int waited = 0, pause = 2; rc == BASE_OK && wait && !s.complete && waited < WAIT_MS_MAX &&
-                                    !cli_shell_interrupted(shell);
+                                    !cli_shell_is_interrupted(shell);
          pause *= 2) {
         usleep((unsigned)pause * 1000);
         waited += pause;

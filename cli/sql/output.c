@@ -23,88 +23,91 @@ struct result_printer {
 };
 
 /* Steps the statement and sets `*row` if there is a row to print. A row beyond `rows_max` sets
- * `a->more` instead. */
-static int step(struct result_printer *a, bool *row, struct base_err *err)
+ * `printer->more` instead. */
+static int step_statement(struct result_printer *printer, bool *row, struct base_err *err)
 {
-    int rc = sqlite3_step(a->statement);
+    int rc = sqlite3_step(printer->statement);
     *row = rc == SQLITE_ROW;
     if (rc != SQLITE_ROW && rc != SQLITE_DONE)
-        return base_err_set(err, BASE_E_INVALID, "%s", sqlite3_errmsg(a->sql->db));
-    if (*row && a->sql->rows_max && a->sql->row_count == a->sql->rows_max) {
-        a->more = true;
+        return base_err_set(err, BASE_E_INVALID, "%s", sqlite3_errmsg(printer->sql->db));
+    if (*row && printer->sql->rows_max && printer->sql->row_count == printer->sql->rows_max) {
+        printer->more = true;
         *row = false;
     }
-    a->sql->row_count += *row;
+    printer->sql->row_count += *row;
     return BASE_OK;
 }
 
 /* Collects the column names, made unique and redacted. SQLite names a result column by the text of
  * its expression, which may contain a password. */
-static int collect_column_names(struct result_printer *a)
+static int collect_column_names(struct result_printer *printer)
 {
-    a->names = base_arena_zalloc(&a->arena, (size_t)a->column_count * sizeof *a->names);
-    const char **redacted = base_arena_alloc(&a->arena, (size_t)a->column_count * sizeof *redacted);
-    int rc = a->names && redacted ? BASE_OK : BASE_E_NOMEM;
-    for (int i = 0; i < a->column_count && rc == BASE_OK; i++) {
-        const char *name = sqlite3_column_name(a->statement, i);
-        if (!name || !(redacted[i] = base_redact_statement(&a->arena, base_slice_str(name))))
+    printer->names =
+        base_arena_zalloc(&printer->arena, (size_t)printer->column_count * sizeof *printer->names);
+    const char **redacted =
+        base_arena_alloc(&printer->arena, (size_t)printer->column_count * sizeof *redacted);
+    int rc = printer->names && redacted ? BASE_OK : BASE_E_NOMEM;
+    for (int i = 0; i < printer->column_count && rc == BASE_OK; i++) {
+        const char *name = sqlite3_column_name(printer->statement, i);
+        if (!name || !(redacted[i] = base_redact_statement(&printer->arena, base_slice_str(name))))
             return BASE_E_NOMEM;
-        int same = 0;
+        int duplicates = 0;
         for (int k = 0; k < i; k++)
-            same += strcmp(redacted[k], redacted[i]) == 0;
-        base_buf_reset(&a->text);
-        rc = same ? base_buf_printf(&a->text, "%s:%d", redacted[i], same)
-                  : base_buf_put_str(&a->text, redacted[i]);
+            duplicates += strcmp(redacted[k], redacted[i]) == 0;
+        base_buf_reset(&printer->text);
+        rc = duplicates ? base_buf_printf(&printer->text, "%s:%d", redacted[i], duplicates)
+                        : base_buf_put_str(&printer->text, redacted[i]);
         if (rc == BASE_OK)
-            rc = base_arena_copy(&a->arena, base_buf_view(&a->text), &a->names[i]);
+            rc =
+                base_arena_copy(&printer->arena, base_buf_view(&printer->text), &printer->names[i]);
     }
     return rc;
 }
 
 /* Sets `*out` to the column's value as text. A blob becomes 0x followed by hexadecimal digits. */
-static int text_of(struct result_printer *a, int column, struct base_slice *out)
+static int get_column_text(struct result_printer *printer, int column, struct base_slice *out)
 {
-    bool is_blob = sqlite3_column_type(a->statement, column) == SQLITE_BLOB;
-    const uint8_t *bytes = is_blob ? sqlite3_column_blob(a->statement, column)
-                                   : sqlite3_column_text(a->statement, column);
-    size_t len = (size_t)sqlite3_column_bytes(a->statement, column);
+    bool is_blob = sqlite3_column_type(printer->statement, column) == SQLITE_BLOB;
+    const uint8_t *bytes = is_blob ? sqlite3_column_blob(printer->statement, column)
+                                   : sqlite3_column_text(printer->statement, column);
+    size_t len = (size_t)sqlite3_column_bytes(printer->statement, column);
     *out = base_slice(bytes, len);
     if (!is_blob)
         return bytes ? BASE_OK : BASE_E_NOMEM;
-    base_buf_reset(&a->text);
-    int rc = base_buf_put_str(&a->text, "0x");
+    base_buf_reset(&printer->text);
+    int rc = base_buf_put_str(&printer->text, "0x");
     for (size_t i = 0; i < len && rc == BASE_OK; i++)
-        rc = base_buf_printf(&a->text, "%02x", bytes[i]);
-    *out = base_buf_view(&a->text);
+        rc = base_buf_printf(&printer->text, "%02x", bytes[i]);
+    *out = base_buf_view(&printer->text);
     return rc;
 }
 
 /* Table output. */
 
-static int add_cell(struct result_printer *a, struct cli_table *table, int column)
+static int add_cell(struct result_printer *printer, struct cli_table *table, int column)
 {
     struct base_slice text = BASE_SLICE_LIT("null");
-    int type = sqlite3_column_type(a->statement, column),
-        rc = type == SQLITE_NULL ? BASE_OK : text_of(a, column, &text);
+    int type = sqlite3_column_type(printer->statement, column),
+        rc = type == SQLITE_NULL ? BASE_OK : get_column_text(printer, column, &text);
     const char *colour = type == SQLITE_NULL   ? CLI_RED
                          : type == SQLITE_TEXT ? CLI_YELLOW
                          : type == SQLITE_BLOB ? CLI_MAGENTA
                                                : CLI_GREEN;
-    return rc == BASE_OK ? cli_table_add_name(table, text, colour, a->sql->colours) : rc;
+    return rc == BASE_OK ? cli_table_add_name(table, text, colour, printer->sql->colours) : rc;
 }
 
 /* Prints up to PAGE_ROWS rows, starting at the current one. On return `*row` is true if more rows
  * remain. */
-static int show_page(struct result_printer *a, bool first, bool *row, struct base_err *err)
+static int show_page(struct result_printer *printer, bool first, bool *row, struct base_err *err)
 {
     struct cli_table table;
-    int rc = cli_table_init(&table, (size_t)a->column_count);
-    for (int i = 0; i < a->column_count && rc == BASE_OK; i++)
-        rc = cli_table_add_name(&table, a->names[i], CLI_MAGENTA, a->sql->colours);
+    int rc = cli_table_init(&table, (size_t)printer->column_count);
+    for (int i = 0; i < printer->column_count && rc == BASE_OK; i++)
+        rc = cli_table_add_name(&table, printer->names[i], CLI_MAGENTA, printer->sql->colours);
     for (int n = 0; n < PAGE_ROWS && *row && rc == BASE_OK; n++) {
-        for (int i = 0; i < a->column_count && rc == BASE_OK; i++)
-            rc = add_cell(a, &table, i);
-        if (rc == BASE_OK && (rc = step(a, row, err)) != BASE_OK) {
+        for (int i = 0; i < printer->column_count && rc == BASE_OK; i++)
+            rc = add_cell(printer, &table, i);
+        if (rc == BASE_OK && (rc = step_statement(printer, row, err)) != BASE_OK) {
             cli_table_fini(&table);
             return rc;
         }
@@ -114,46 +117,47 @@ static int show_page(struct result_printer *a, bool first, bool *row, struct bas
         cli_table_print(&table, stdout, first, false);
     }
     cli_table_fini(&table);
-    return rc == BASE_OK ? BASE_OK : base_err_set(err, rc, "format row: %s", base_err_words(rc));
+    return rc == BASE_OK ? BASE_OK : base_err_set(err, rc, "format row: %s", base_err_describe(rc));
 }
 
-static int show_table(struct result_printer *a, struct base_err *err)
+static int show_table(struct result_printer *printer, struct base_err *err)
 {
     bool row = false, first = true;
-    int rc = step(a, &row, err);
+    int rc = step_statement(printer, &row, err);
     while (rc == BASE_OK && (first || row)) {
-        rc = show_page(a, first, &row, err);
+        rc = show_page(printer, first, &row, err);
         first = false;
     }
     if (rc == BASE_OK)
-        printf("\n(%" PRIu64 " row%s%s)\n", a->sql->row_count, a->sql->row_count == 1 ? "" : "s",
-               a->more ? "; more rows not shown" : "");
+        printf("\n(%" PRIu64 " row%s%s)\n", printer->sql->row_count,
+               printer->sql->row_count == 1 ? "" : "s",
+               printer->more ? "; more rows not shown" : "");
     return rc;
 }
 
 /* JSON output. Each row is built in `line` and then printed. */
 
-static int put_row(struct result_printer *a, struct base_buf *line)
+static int put_row(struct result_printer *printer, struct base_buf *line)
 {
     struct base_json_writer w;
     struct base_slice text;
     int rc = BASE_OK;
     base_json_writer_init(&w, line);
     base_json_open_object(&w);
-    for (int i = 0; i < a->column_count && rc == BASE_OK; i++) {
-        base_json_key_slice(&w, a->names[i]);
-        switch (sqlite3_column_type(a->statement, i)) {
+    for (int i = 0; i < printer->column_count && rc == BASE_OK; i++) {
+        base_json_key_slice(&w, printer->names[i]);
+        switch (sqlite3_column_type(printer->statement, i)) {
         case SQLITE_INTEGER:
-            base_json_i64(&w, sqlite3_column_int64(a->statement, i));
+            base_json_i64(&w, sqlite3_column_int64(printer->statement, i));
             break;
         case SQLITE_FLOAT:
-            base_json_double(&w, sqlite3_column_double(a->statement, i));
+            base_json_double(&w, sqlite3_column_double(printer->statement, i));
             break;
         case SQLITE_NULL:
             base_json_null(&w);
             break;
         default:
-            rc = text_of(a, i, &text);
+            rc = get_column_text(printer, i, &text);
             base_json_string(&w, text);
         }
     }
@@ -161,16 +165,16 @@ static int put_row(struct result_printer *a, struct base_buf *line)
     return rc == BASE_OK ? base_json_finish(&w) : rc;
 }
 
-static int put_columns(const struct result_printer *a, struct base_buf *line)
+static int put_columns(const struct result_printer *printer, struct base_buf *line)
 {
     struct base_json_writer w;
     int rc = base_buf_put_str(line, ",\"columns\":");
     base_json_writer_init(&w, line);
     base_json_open_array(&w);
-    for (int i = 0; i < a->column_count; i++) {
+    for (int i = 0; i < printer->column_count; i++) {
         base_json_open_object(&w);
         base_json_key(&w, "name");
-        base_json_string(&w, a->names[i]);
+        base_json_string(&w, printer->names[i]);
         base_json_close_object(&w);
     }
     base_json_close_array(&w);
@@ -178,7 +182,7 @@ static int put_columns(const struct result_printer *a, struct base_buf *line)
 }
 
 /* Writes `line` to stdout and empties it. */
-static void print(struct base_buf *line)
+static void flush_line(struct base_buf *line)
 {
     fwrite(line->data, 1, line->len, stdout);
     base_buf_reset(line);
@@ -186,54 +190,55 @@ static void print(struct base_buf *line)
 
 /* Prints the "columns" and "rows" members, which follow "statement". Closes the array even if a row
  * fails, so that the line remains valid JSON. */
-static int show_rows(struct result_printer *a, struct base_buf *line, struct base_err *err)
+static int show_rows(struct result_printer *printer, struct base_buf *line, struct base_err *err)
 {
     bool row;
-    int rc = put_columns(a, line);
-    print(line);
+    int rc = put_columns(printer, line);
+    flush_line(line);
     fputs(",\"rows\":[", stdout);
     for (const char *comma = ""; rc == BASE_OK; comma = ",") {
-        if ((rc = step(a, &row, err)) != BASE_OK || !row)
+        if ((rc = step_statement(printer, &row, err)) != BASE_OK || !row)
             break;
-        rc = put_row(a, line);
+        rc = put_row(printer, line);
         if (rc != BASE_OK)
-            base_err_set(err, rc, "format row: %s", base_err_words(rc));
+            base_err_set(err, rc, "format row: %s", base_err_describe(rc));
         else if (fputs(comma, stdout) >= 0)
-            print(line);
+            flush_line(line);
     }
-    fputs(a->more ? "],\"more\":true" : "]", stdout);
+    fputs(printer->more ? "],\"more\":true" : "]", stdout);
     return rc;
 }
 
 /* Runs a statement that has no result columns and prints the "changes" member. */
-static int show_changes(struct result_printer *a, struct base_err *err)
+static int show_changes(struct result_printer *printer, struct base_err *err)
 {
     bool row;
-    sqlite3_int64 before = sqlite3_total_changes64(a->sql->db);
-    int rc = step(a, &row, err);
+    sqlite3_int64 before = sqlite3_total_changes64(printer->sql->db);
+    int rc = step_statement(printer, &row, err);
     if (rc == BASE_OK)
-        printf(",\"changes\":%" PRId64, (int64_t)(sqlite3_total_changes64(a->sql->db) - before));
+        printf(",\"changes\":%" PRId64,
+               (int64_t)(sqlite3_total_changes64(printer->sql->db) - before));
     return rc;
 }
 
-static int show_json(struct result_printer *a, struct base_err *err)
+static int show_json(struct result_printer *printer, struct base_err *err)
 {
     struct base_buf line;
     base_buf_init(&line, CELL_SIZE_MAX);
-    const char *text = sqlite3_sql(a->statement);
-    text = base_redact_statement(&a->arena, base_slice_str(text + strspn(text, " \t\r\n")));
+    const char *text = sqlite3_sql(printer->statement);
+    text = base_redact_statement(&printer->arena, base_slice_str(text + strspn(text, " \t\r\n")));
     int rc = text ? base_json_put_string(&line, base_slice_str(text)) : BASE_E_NOMEM;
     if (rc == BASE_OK) {
         fputs("{\"statement\":", stdout);
-        print(&line);
-        a->sql->in_line = true;
-        rc = a->column_count ? show_rows(a, &line, err) : show_changes(a, err);
+        flush_line(&line);
+        printer->sql->is_json_line_open = true;
+        rc = printer->column_count ? show_rows(printer, &line, err) : show_changes(printer, err);
     } else {
-        rc = base_err_set(err, rc, "%s", base_err_words(rc));
+        rc = base_err_set(err, rc, "%s", base_err_describe(rc));
     }
     if (rc == BASE_OK) {
         puts("}");
-        a->sql->in_line = false;
+        printer->sql->is_json_line_open = false;
     }
     base_buf_fini(&line);
     return rc;
@@ -244,26 +249,26 @@ void cli_sql_print_error(const struct cli_sql *sql, const struct base_err *err)
     struct base_buf text;
     base_buf_init(&text, CELL_SIZE_MAX);
     if (base_json_put_string(&text, base_slice_str(base_err_text(err))) == BASE_OK)
-        printf("%s\"error\":%.*s}\n", sql->in_line ? "," : "{",
+        printf("%s\"error\":%.*s}\n", sql->is_json_line_open ? "," : "{",
                BASE_SLICE_ARG(base_buf_view(&text)));
     base_buf_fini(&text);
 }
 
 int cli_sql_run_and_print(struct cli_sql *sql, sqlite3_stmt *statement, struct base_err *err)
 {
-    struct result_printer a = {
+    struct result_printer printer = {
         .sql = sql, .statement = statement, .column_count = sqlite3_column_count(statement)};
     bool row;
-    base_arena_init(&a.arena);
-    base_buf_init(&a.text, CELL_SIZE_MAX);
-    int rc = a.column_count ? collect_column_names(&a) : BASE_OK;
+    base_arena_init(&printer.arena);
+    base_buf_init(&printer.text, CELL_SIZE_MAX);
+    int rc = printer.column_count ? collect_column_names(&printer) : BASE_OK;
     if (rc != BASE_OK)
-        base_err_set(err, rc, "%s", base_err_words(rc));
+        base_err_set(err, rc, "%s", base_err_describe(rc));
     else if (sql->json)
-        rc = show_json(&a, err);
+        rc = show_json(&printer, err);
     else
-        rc = a.column_count ? show_table(&a, err) : step(&a, &row, err);
-    base_buf_fini(&a.text);
-    base_arena_fini(&a.arena);
+        rc = printer.column_count ? show_table(&printer, err) : step_statement(&printer, &row, err);
+    base_buf_fini(&printer.text);
+    base_arena_fini(&printer.arena);
     return rc;
 }

@@ -63,10 +63,10 @@ void cli_sql_progress_pause(void)
 void cli_sql_progress_end(void)
 {
     pthread_mutex_lock(&progress.lock);
-    bool runs = progress.sql != NULL;
+    bool is_running = progress.sql != NULL;
     progress.sql = NULL;
     pthread_cond_signal(&progress.ended);
     pthread_mutex_unlock(&progress.lock);
-    if (runs)
+    if (is_running)
         pthread_join(progress.thread, NULL);
 }

@@ -118,7 +118,7 @@ static int copy_path(sqlite3_vfs *vfs, const char *path, int size, char *out)
     return SQLITE_OK;
 }
 
-static void *refuse_library(sqlite3_vfs *vfs, const char *path)
+static void *refuse_dlopen(sqlite3_vfs *vfs, const char *path)
 {
     (void)vfs, (void)path;
     return NULL;
@@ -138,7 +138,7 @@ static int replace_file_systems(void)
     no_files.xDelete = refuse_delete;
     no_files.xAccess = refuse_access;
     no_files.xFullPathname = copy_path;
-    no_files.xDlOpen = refuse_library;
+    no_files.xDlOpen = refuse_dlopen;
     int rc = SQLITE_OK;
     while (rc == SQLITE_OK && (vfs = sqlite3_vfs_find(NULL)))
         rc = sqlite3_vfs_unregister(vfs);
@@ -248,8 +248,8 @@ static int remove_forbidden_functions(sqlite3 *db)
 
 /* Denies pragmas that are not listed. SQLite also calls this for the table-valued form of a
  * pragma. */
-static int authorize(void *ctx, int action, const char *name, const char *argument,
-                     const char *schema, const char *trigger)
+static int authorize_pragma(void *ctx, int action, const char *name, const char *argument,
+                            const char *schema, const char *trigger)
 {
     (void)ctx, (void)schema, (void)trigger;
     const bool allowed = action != SQLITE_PRAGMA || is_listed(allowed_pragmas, name) ||
@@ -270,7 +270,7 @@ int cli_sql_confine_connection(sqlite3 *db, struct vtabi_host *host, struct base
     if (rc == SQLITE_OK)
         rc = sqlite3_exec(db, "PRAGMA temp_store = memory", NULL, NULL, NULL);
     if (rc == SQLITE_OK)
-        rc = sqlite3_set_authorizer(db, authorize, NULL);
+        rc = sqlite3_set_authorizer(db, authorize_pragma, NULL);
     if (rc == SQLITE_OK)
         return BASE_OK;
     return base_err_set(err, BASE_E_INVALID, "cannot apply --safe with SQLite %s: %s",

@@ -25,7 +25,7 @@
 
 static sqlite3 *volatile interrupted_db;
 
-static void interrupt(int signal)
+static void on_interrupt(int signal)
 {
     (void)signal;
     sqlite3_interrupt(interrupted_db);
@@ -40,33 +40,33 @@ static int run_internal_query(struct cli_sql *sql, const char *text, const char 
 {
     sqlite3_stmt *statement = NULL;
     int rc = sqlite3_prepare_v2(sql->db, text, -1, &statement, NULL), step = SQLITE_DONE,
-        put = BASE_OK;
+        result = BASE_OK;
     for (int i = 0; i < count && rc == SQLITE_OK; i++)
         rc = sqlite3_bind_text(statement, i + 1, values[i], -1, SQLITE_STATIC);
-    while (rc == SQLITE_OK && put == BASE_OK && (step = sqlite3_step(statement)) == SQLITE_ROW)
-        if (out && (put = base_buf_put_str(out, (const char *)sqlite3_column_text(statement, 0))) ==
-                       BASE_OK)
-            put = base_buf_put_u8(out, 0);
-    if (put != BASE_OK)
-        put = base_err_set(err, put, "%s", base_err_words(put));
+    while (rc == SQLITE_OK && result == BASE_OK && (step = sqlite3_step(statement)) == SQLITE_ROW)
+        if (out && (result = base_buf_put_str(
+                        out, (const char *)sqlite3_column_text(statement, 0))) == BASE_OK)
+            result = base_buf_put_u8(out, 0);
+    if (result != BASE_OK)
+        result = base_err_set(err, result, "%s", base_err_describe(result));
     else if (rc != SQLITE_OK || step != SQLITE_DONE)
-        put = base_err_set(err, BASE_E_INVALID, "%s", sqlite3_errmsg(sql->db));
+        result = base_err_set(err, BASE_E_INVALID, "%s", sqlite3_errmsg(sql->db));
     sqlite3_finalize(statement);
-    return put;
+    return result;
 }
 
 /* Creates virtual tables for the tables of `keyspace`. */
-static int import(struct cli_sql *sql, const char *keyspace, struct base_err *err)
+static int import_keyspace(struct cli_sql *sql, const char *keyspace, struct base_err *err)
 {
     return run_internal_query(sql, "SELECT ringlet_import(?1)", &keyspace, 1, NULL, err);
 }
 
 /* Imports the default keyspace and every keyspace whose name appears before a dot in `text`. */
-static int import_named(struct cli_sql *sql, const char *text, struct base_err *err)
+static int import_referenced_keyspaces(struct cli_sql *sql, const char *text, struct base_err *err)
 {
     struct base_buf names;
     base_buf_init(&names, 1 << 20);
-    int rc = sql->keyspace ? import(sql, sql->keyspace, err) : BASE_OK;
+    int rc = sql->keyspace ? import_keyspace(sql, sql->keyspace, err) : BASE_OK;
     if (rc == BASE_OK)
         rc = run_internal_query(
             sql,
@@ -75,7 +75,7 @@ static int import_named(struct cli_sql *sql, const char *text, struct base_err *
             &text, 1, &names, err);
     for (size_t at = 0; at < names.len && rc == BASE_OK;
          at += strlen((const char *)names.data + at) + 1)
-        rc = import(sql, (const char *)names.data + at, err);
+        rc = import_keyspace(sql, (const char *)names.data + at, err);
     base_buf_fini(&names);
     return rc;
 }
@@ -84,18 +84,18 @@ static int import_named(struct cli_sql *sql, const char *text, struct base_err *
 
 /* Compiles the first statement of `text` and sets `*rest` to the text after it. If that fails,
  * imports the keyspaces that the text names and tries once more. */
-static int prepare(struct cli_sql *sql, const char *text, sqlite3_stmt **out, const char **rest,
-                   struct base_err *err)
+static int prepare_statement(struct cli_sql *sql, const char *text, sqlite3_stmt **out,
+                             const char **rest, struct base_err *err)
 {
     if (sqlite3_prepare_v2(sql->db, text, -1, out, rest) == SQLITE_OK)
         return BASE_OK;
-    int rc = import_named(sql, text, err);
+    int rc = import_referenced_keyspaces(sql, text, err);
     if (rc == BASE_OK && sqlite3_prepare_v2(sql->db, text, -1, out, rest) != SQLITE_OK) {
         const char *message = sqlite3_errmsg(sql->db);
         bool no_table = strncmp(message, "no such table: ", 15) == 0,
-             unnamed = no_table && !sql->keyspace && !strchr(message, '.');
+             is_unqualified = no_table && !sql->keyspace && !strchr(message, '.');
         rc = base_err_set(err, BASE_E_INVALID, "%s%s", message,
-                          unnamed ? " (use KEYSPACE.TABLE, or specify -k KEYSPACE)" : "");
+                          is_unqualified ? " (use KEYSPACE.TABLE, or specify -k KEYSPACE)" : "");
         if (!no_table)
             base_redact_error(err, base_slice_str(text));
     }
@@ -103,12 +103,12 @@ static int prepare(struct cli_sql *sql, const char *text, sqlite3_stmt **out, co
 }
 
 /* Runs all statements in `text` and prints their results. Stops at the first failure. */
-static int run(struct cli_sql *sql, const char *text, struct base_err *err)
+static int run_statements(struct cli_sql *sql, const char *text, struct base_err *err)
 {
     int rc = BASE_OK;
     for (const char *rest = text; rc == BASE_OK && *rest;) {
         sqlite3_stmt *statement = NULL;
-        rc = prepare(sql, rest, &statement, &rest, err);
+        rc = prepare_statement(sql, rest, &statement, &rest, err);
         if (rc == BASE_OK && statement) {
             cli_sql_progress_begin(sql);
             rc = cli_sql_run_and_print(sql, statement, err);
@@ -132,9 +132,9 @@ static int run_file(struct cli_sql *sql, FILE *file, const char *name, struct ba
     while (rc == BASE_OK && (n = getline(&line, &cap, file)) > 0) {
         rc = base_buf_put(&pending, line, (size_t)n + 1);
         if (rc != BASE_OK)
-            rc = base_err_set(err, rc, "%s: read statement: %s", name, base_err_words(rc));
+            rc = base_err_set(err, rc, "%s: read statement: %s", name, base_err_describe(rc));
         else if (strchr(line, ';') && sqlite3_complete((const char *)pending.data)) {
-            rc = run(sql, (const char *)pending.data, err);
+            rc = run_statements(sql, (const char *)pending.data, err);
             base_buf_reset(&pending);
         } else {
             pending.len--; /* the next line overwrites the terminating NUL */
@@ -143,7 +143,7 @@ static int run_file(struct cli_sql *sql, FILE *file, const char *name, struct ba
     if (rc == BASE_OK && ferror(file))
         rc = base_err_set(err, BASE_E_IO, "%s: %s", name, strerror(errno));
     if (rc == BASE_OK && pending.len)
-        rc = run(sql, (const char *)pending.data, err);
+        rc = run_statements(sql, (const char *)pending.data, err);
     base_buf_fini(&pending);
     free(line);
     return rc;
@@ -161,15 +161,15 @@ static const char *argument(struct base_arena *arena, const char *name, const ch
     return text;
 }
 
-/* Calls ringlet_connect() with the URL `place` and the secret and TLS options. */
-static int connect_to(struct cli_sql *sql, const struct cli_options *options, const char *place,
-                      struct base_err *err)
+/* Calls ringlet_connect() with the URL `target` and the secret and TLS options. */
+static int connect_to_url(struct cli_sql *sql, const struct cli_options *options,
+                          const char *target, struct base_err *err)
 {
     /* $RINGLET_SECRET_FILE holds a cluster secret, which must not be sent as a password. */
     struct node_location location;
     const bool uses_secret =
         options->has_secret_file_argument ||
-        (node_location_parse(base_slice_str(place), &location, NULL) == BASE_OK &&
+        (node_location_parse(base_slice_str(target), &location, NULL) == BASE_OK &&
          location.protocol == NODE_PROTOCOL_INTERNODE);
     const char *const given[][2] = {{"secret_file", uses_secret ? options->secret_file : NULL},
                                     {"cacert", options->cacert},
@@ -180,7 +180,7 @@ static int connect_to(struct cli_sql *sql, const struct cli_options *options, co
         "SELECT ringlet_connect(?1, ?2, ?3)", "SELECT ringlet_connect(?1, ?2, ?3, ?4)",
         "SELECT ringlet_connect(?1, ?2, ?3, ?4, ?5)"};
     struct base_arena arena;
-    const char *values[1 + BASE_COUNT(given)] = {place};
+    const char *values[1 + BASE_COUNT(given)] = {target};
     int count = 1, rc = BASE_OK;
     base_arena_init(&arena);
     for (size_t i = 0; i < BASE_COUNT(given) && rc == BASE_OK; i++)
@@ -192,25 +192,25 @@ static int connect_to(struct cli_sql *sql, const struct cli_options *options, co
     return rc;
 }
 
-/* Opens `place`, which is a URL, a data directory, or NULL for the node at --host and --port. */
-static int open_location(struct cli_sql *sql, const struct cli_options *options, const char *place,
+/* Opens `target`, which is a URL, a data directory, or NULL for the node at --host and --port. */
+static int open_location(struct cli_sql *sql, const struct cli_options *options, const char *target,
                          struct base_err *err)
 {
     struct stat st;
-    if (place && !strstr(place, "://")) {
-        if (stat(place, &st) != 0)
-            return base_err_set(err, BASE_E_NOTFOUND, "%s: no such data directory", place);
-        return run_internal_query(sql, "SELECT ringlet_open(?1)", &place, 1, NULL, err);
+    if (target && !strstr(target, "://")) {
+        if (stat(target, &st) != 0)
+            return base_err_set(err, BASE_E_NOTFOUND, "%s: no such data directory", target);
+        return run_internal_query(sql, "SELECT ringlet_open(?1)", &target, 1, NULL, err);
     }
     struct base_buf url;
     base_buf_init(&url, 4096);
-    int rc = place ? base_buf_put_str(&url, place) : cli_put_url(options, &url);
+    int rc = target ? base_buf_put_str(&url, target) : cli_put_url(options, &url);
     if (rc == BASE_OK)
         rc = base_buf_put_u8(&url, 0);
     if (rc != BASE_OK)
-        rc = base_err_set(err, rc, "build the node's URL: %s", base_err_words(rc));
+        rc = base_err_set(err, rc, "build the node's URL: %s", base_err_describe(rc));
     else
-        rc = connect_to(sql, options, (const char *)url.data, err);
+        rc = connect_to_url(sql, options, (const char *)url.data, err);
     base_buf_fini(&url);
     return rc;
 }
@@ -236,15 +236,15 @@ static int open_db(struct cli_sql *sql, struct base_err *err)
         return base_err_set(err, BASE_E_INVALID, "SQLite: %s",
                             sql->db ? sqlite3_errmsg(sql->db) : sqlite3_errstr(rc));
     interrupted_db = sql->db;
-    sigaction(SIGINT, &(struct sigaction){.sa_handler = interrupt, .sa_flags = (int)SA_RESETHAND},
-              NULL);
+    sigaction(SIGINT,
+              &(struct sigaction){.sa_handler = on_interrupt, .sa_flags = (int)SA_RESETHAND}, NULL);
     return BASE_OK;
 }
 
 /* The command line. */
 
 struct arguments {
-    const char *place, *file, *consistency;
+    const char *target, *file, *consistency;
     char *execute; /* points into argv */
 };
 
@@ -279,7 +279,7 @@ static int parse_arguments(struct cli_sql *sql, struct arguments *a,
             return cli_usage(command, "--rows must be a positive integer, not \"%s\"", optarg);
     }
     if (optind < argc + 1)
-        a->place = words[optind++];
+        a->target = words[optind++];
     if (optind < argc + 1)
         return cli_usage(command, "unexpected argument \"%s\"", words[optind]);
     if (a->execute && a->file)
@@ -289,29 +289,29 @@ static int parse_arguments(struct cli_sql *sql, struct arguments *a,
         return cli_usage(command,
                          "no statements given; use -e, -f or standard input. For an interactive "
                          "session, run: sqlite3 -cmd \".load %s\"",
-                         cli_extension(path));
+                         cli_find_extension(path));
     }
     return CLI_OK;
 }
 
 /* Runs the statements of -e from a copy, so that their secrets can be hidden from `ps`. */
-static int run_argument(struct cli_sql *sql, char *argument, struct base_err *err)
+static int run_execute_option(struct cli_sql *sql, char *argument, struct base_err *err)
 {
     char *text = strdup(argument);
     if (!text)
         return base_err_no_memory(err, "copy statements");
     cli_hide_argument(argument, base_find_secret(base_slice_str(text)));
-    int rc = run(sql, text, err);
+    int rc = run_statements(sql, text, err);
     free(text);
     return rc;
 }
 
-static int run_arguments(struct cli_sql *sql, const struct arguments *a, struct base_err *err)
+static int run_input(struct cli_sql *sql, const struct arguments *a, struct base_err *err)
 {
     FILE *file = a->file ? fopen(a->file, "re") : stdin;
     if (!file)
         return base_err_set(err, base_err_from_errno(errno), "%s: %s", a->file, strerror(errno));
-    int rc = a->execute ? run_argument(sql, a->execute, err)
+    int rc = a->execute ? run_execute_option(sql, a->execute, err)
                         : run_file(sql, file, a->file ? a->file : "standard input", err);
     if (file != stdin)
         fclose(file);
@@ -329,16 +329,16 @@ int cli_sql(const struct cli_options *options, const struct cli_command *command
         return CLI_USAGE;
     int rc = open_db(&sql, &err);
     if (rc == BASE_OK)
-        rc = open_location(&sql, options, a.place, &err);
+        rc = open_location(&sql, options, a.target, &err);
     if (rc == BASE_OK && sql.safe)
         rc = cli_sql_confine_connection(sql.db, loaded_host, &err);
     if (rc == BASE_OK && a.consistency)
         rc = run_internal_query(&sql, "SELECT ringlet_consistency(?1)", &a.consistency, 1, NULL,
                                 &err);
     if (rc == BASE_OK && sql.keyspace)
-        rc = import(&sql, sql.keyspace, &err);
+        rc = import_keyspace(&sql, sql.keyspace, &err);
     if (rc == BASE_OK)
-        rc = run_arguments(&sql, &a, &err);
+        rc = run_input(&sql, &a, &err);
     if (rc == BASE_OK && !sqlite3_get_autocommit(sql.db)) /* sqlite3_close rolls it back */
         rc = base_err_set(
             &err, BASE_E_INVALID,

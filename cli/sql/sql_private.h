@@ -15,7 +15,8 @@ struct cli_sql {
     sqlite3 *db;
     const char *keyspace; /* default keyspace for unqualified table names, or NULL */
     bool safe;            /* --safe: the statements are untrusted */
-    bool json, in_line;   /* in_line: a JSON line has been started but not finished */
+    bool json,
+        is_json_line_open; /* is_json_line_open: a JSON line has been started but not finished */
     bool colours;
     uint64_t rows_max;          /* maximum rows printed per statement; 0 for no limit */
     _Atomic uint64_t row_count; /* rows returned by the current statement so far */

@@ -14,18 +14,19 @@
 
 enum { OUTAGE_S_MAX = 30, RECONNECT_POLL_US = 20000, RECONNECT_DELAY_MS = 500 };
 
-/* Adds or modifies the connection's epoll registration. `how` is the epoll_ctl() operation. */
-static int watch(struct cli_stress_worker *w, struct cli_stress_connection *c, int how)
+/* Adds or modifies the connection's epoll registration. `epoll_op` is the epoll_ctl() operation. */
+static int register_with_epoll(struct cli_stress_worker *w, struct cli_stress_connection *c,
+                               int epoll_op)
 {
     struct epoll_event e = {.events = EPOLLIN | (c->wants_write ? EPOLLOUT : 0u), .data.ptr = c};
-    if (epoll_ctl(w->epoll, how, c->cql.fd, &e) == 0)
+    if (epoll_ctl(w->epoll, epoll_op, c->cql.fd, &e) == 0)
         return BASE_OK;
     return base_err_set(&w->err, BASE_E_IO, "epoll_ctl: %s", strerror(errno));
 }
 
-int cli_stress_watch(struct cli_stress_worker *w, struct cli_stress_connection *c)
+int cli_stress_update_epoll(struct cli_stress_worker *w, struct cli_stress_connection *c)
 {
-    return watch(w, c, EPOLL_CTL_MOD);
+    return register_with_epoll(w, c, EPOLL_CTL_MOD);
 }
 
 static struct cli_stress_node *node_of(const struct cli_stress_worker *w,
@@ -40,7 +41,7 @@ static int open_connection(struct cli_stress_worker *w, struct cli_stress_connec
                            struct base_err *err)
 {
     const struct cli_stress_node *node = node_of(w, c);
-    int rc = cli_stress_open(w->run->options, node->host, node->port, &w->ending, &c->cql, err);
+    int rc = cli_stress_open(w->run->options, node->host, node->port, &w->stopping, &c->cql, err);
     if (rc != BASE_OK)
         return rc;
     rc = cli_stress_workload_prepare(w->run->workload, &c->cql, err);
@@ -50,7 +51,7 @@ static int open_connection(struct cli_stress_worker *w, struct cli_stress_connec
 }
 
 /* Hands a newly opened connection to the worker's event loop. */
-static int adopt(struct cli_stress_worker *w, struct cli_stress_connection *c)
+static int adopt_connection(struct cli_stress_worker *w, struct cli_stress_connection *c)
 {
     struct cli_stress_node *node = node_of(w, c);
     c->in_flight = 0;
@@ -60,7 +61,7 @@ static int adopt(struct cli_stress_worker *w, struct cli_stress_connection *c)
         c->free = (int16_t)i;
     }
     c->wants_write = false;
-    int rc = watch(w, c, EPOLL_CTL_ADD);
+    int rc = register_with_epoll(w, c, EPOLL_CTL_ADD);
     if (rc != BASE_OK)
         return rc;
     w->open++;
@@ -73,7 +74,7 @@ static int adopt(struct cli_stress_worker *w, struct cli_stress_connection *c)
 }
 
 /* Reports a node without open connections as lost, once for all its connections. */
-static void report_lost(struct cli_stress_node *node, const char *why)
+static void report_node_lost(struct cli_stress_node *node, const char *why)
 {
     if (atomic_load(&node->open) == 0 && !atomic_exchange(&node->is_lost, true))
         fprintf(stderr, "ringlet: lost all connections to %s:%u (%s); retrying\n", node->host,
@@ -86,18 +87,18 @@ int cli_stress_connect(struct cli_stress_worker *w, struct base_err *err)
     for (unsigned i = 0; i < w->connection_count; i++) {
         struct cli_stress_connection *c = &w->connections[i];
         struct base_err why = {0};
-        if (w->targets[c->node].again_ns) /* an earlier connection to this node failed */
+        if (w->targets[c->node].reconnect_at_ns) /* an earlier connection to this node failed */
             continue;
         int rc = open_connection(w, c, &why);
         if (rc == BASE_OK) {
-            rc = adopt(w, c);
+            rc = adopt_connection(w, c);
             if (rc != BASE_OK)
                 return base_err_set(err, rc, "%s", w->err.text);
         } else if (rc == BASE_E_UNAVAILABLE || rc == BASE_E_TIMEOUT || rc == BASE_E_CLOSED ||
                    rc == BASE_E_IO) {
-            w->targets[c->node].again_ns = cli_stress_now_ns();
+            w->targets[c->node].reconnect_at_ns = cli_stress_now_ns();
             last = why;
-            report_lost(node_of(w, c), why.text);
+            report_node_lost(node_of(w, c), why.text);
         } else {
             return base_err_set(err, rc, "%s", why.text);
         }
@@ -122,16 +123,16 @@ void cli_stress_fail_connection(struct cli_stress_worker *w, struct cli_stress_c
         w->disconnected_ns = cli_stress_now_ns();
     driver_close(&c->cql);
     if (atomic_fetch_sub(&node->open, 1) == 1)
-        report_lost(node, w->err.text);
+        report_node_lost(node, w->err.text);
     base_err_clear(&w->err);
     atomic_store_explicit(&c->state, CLI_STRESS_LOST, memory_order_release);
 }
 
 /* The reconnect thread. */
 
-static bool is_ending(const struct cli_stress_worker *w)
+static bool is_stopping(const struct cli_stress_worker *w)
 {
-    return __atomic_load_n(&w->ending, __ATOMIC_RELAXED) != 0;
+    return __atomic_load_n(&w->stopping, __ATOMIC_RELAXED) != 0;
 }
 
 /* Tries to reopen each lost connection whose retry time has come. Returns true if any remains
@@ -139,17 +140,18 @@ static bool is_ending(const struct cli_stress_worker *w)
 static bool reconnect_all(struct cli_stress_worker *w)
 {
     bool more = false;
-    for (unsigned i = 0; i < w->connection_count && !is_ending(w); i++) {
+    for (unsigned i = 0; i < w->connection_count && !is_stopping(w); i++) {
         struct cli_stress_connection *c = &w->connections[i];
         struct base_err err = {0};
         if (atomic_load_explicit(&c->state, memory_order_acquire) != CLI_STRESS_LOST)
             continue;
-        if (cli_stress_now_ns() >= w->targets[c->node].again_ns) {
+        if (cli_stress_now_ns() >= w->targets[c->node].reconnect_at_ns) {
             if (open_connection(w, c, &err) == BASE_OK) {
                 atomic_store_explicit(&c->state, CLI_STRESS_READY, memory_order_release);
                 continue;
             }
-            w->targets[c->node].again_ns = cli_stress_now_ns() + RECONNECT_DELAY_MS * 1000000ull;
+            w->targets[c->node].reconnect_at_ns =
+                cli_stress_now_ns() + RECONNECT_DELAY_MS * 1000000ull;
         }
         more = true;
     }
@@ -159,7 +161,7 @@ static bool reconnect_all(struct cli_stress_worker *w)
 static void *run_reconnector(void *arg)
 {
     struct cli_stress_worker *w = arg;
-    while (reconnect_all(w) && !is_ending(w))
+    while (reconnect_all(w) && !is_stopping(w))
         usleep(RECONNECT_POLL_US);
     atomic_store(&w->reconnecting, false);
     return NULL;
@@ -205,7 +207,7 @@ static void close_timed_out(struct cli_stress_worker *w, uint64_t now_ns)
     }
 }
 
-int cli_stress_maintain(struct cli_stress_worker *w)
+int cli_stress_maintain_connections(struct cli_stress_worker *w)
 {
     uint64_t now_ns = cli_stress_now_ns();
     close_timed_out(w, now_ns);
@@ -216,7 +218,7 @@ int cli_stress_maintain(struct cli_stress_worker *w)
         struct cli_stress_connection *c = &w->connections[i];
         enum cli_stress_connection_state state =
             atomic_load_explicit(&c->state, memory_order_acquire);
-        int rc = state == CLI_STRESS_READY ? adopt(w, c) : BASE_OK;
+        int rc = state == CLI_STRESS_READY ? adopt_connection(w, c) : BASE_OK;
         if (rc != BASE_OK)
             return rc;
         any_lost = any_lost || state == CLI_STRESS_LOST;
@@ -230,7 +232,7 @@ int cli_stress_maintain(struct cli_stress_worker *w)
 
 void cli_stress_disconnect(struct cli_stress_worker *w)
 {
-    __atomic_store_n(&w->ending, 1, __ATOMIC_RELAXED);
+    __atomic_store_n(&w->stopping, 1, __ATOMIC_RELAXED);
     if (w->reconnector_started)
         pthread_join(w->reconnector, NULL);
     for (unsigned i = 0; w->connections && i < w->connection_count; i++) {

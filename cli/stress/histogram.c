@@ -11,19 +11,19 @@
 
 static size_t bucket_of(uint64_t value)
 {
-    if (value < 2 * CLI_HISTOGRAM_SUB)
+    if (value < 2 * CLI_HISTOGRAM_SUB_BUCKETS)
         return (size_t)value;
     unsigned shift = 63 - (unsigned)__builtin_clzll(value) - 7;
-    size_t bucket = (size_t)shift * CLI_HISTOGRAM_SUB + (size_t)(value >> shift);
+    size_t bucket = (size_t)shift * CLI_HISTOGRAM_SUB_BUCKETS + (size_t)(value >> shift);
     return bucket < CLI_HISTOGRAM_BUCKETS ? bucket : CLI_HISTOGRAM_BUCKETS - 1;
 }
 
 static uint64_t upper_bound(size_t bucket)
 {
-    if (bucket < 2 * CLI_HISTOGRAM_SUB)
+    if (bucket < 2 * CLI_HISTOGRAM_SUB_BUCKETS)
         return bucket;
-    size_t shift = bucket / CLI_HISTOGRAM_SUB - 1;
-    return ((uint64_t)(bucket - shift * CLI_HISTOGRAM_SUB + 1) << shift) - 1;
+    size_t shift = bucket / CLI_HISTOGRAM_SUB_BUCKETS - 1;
+    return ((uint64_t)(bucket - shift * CLI_HISTOGRAM_SUB_BUCKETS + 1) << shift) - 1;
 }
 
 void cli_histogram_record(struct cli_histogram *h, uint64_t value)
@@ -37,7 +37,7 @@ void cli_histogram_record(struct cli_histogram *h, uint64_t value)
     h->buckets[bucket_of(value)]++;
 }
 
-void cli_histogram_add(struct cli_histogram *into, const struct cli_histogram *from)
+void cli_histogram_merge(struct cli_histogram *into, const struct cli_histogram *from)
 {
     if (from->count == 0)
         return;

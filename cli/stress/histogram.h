@@ -8,7 +8,7 @@
 #include <stdio.h>
 
 /* The buckets cover values up to 2^51 ns (26 days). */
-enum { CLI_HISTOGRAM_SUB = 128, CLI_HISTOGRAM_BUCKETS = 46 * CLI_HISTOGRAM_SUB };
+enum { CLI_HISTOGRAM_SUB_BUCKETS = 128, CLI_HISTOGRAM_BUCKETS = 46 * CLI_HISTOGRAM_SUB_BUCKETS };
 
 struct cli_histogram {
     uint64_t count, sum, min, max;
@@ -17,7 +17,7 @@ struct cli_histogram {
 
 void cli_histogram_record(struct cli_histogram *h, uint64_t value);
 /* Merges `from` into `into`. */
-void cli_histogram_add(struct cli_histogram *into, const struct cli_histogram *from);
+void cli_histogram_merge(struct cli_histogram *into, const struct cli_histogram *from);
 /* Returns the smallest bucket upper bound that at least `percent` (0..100) of the values do not
  * exceed, capped at the maximum. Returns 0 if the histogram is empty. */
 uint64_t cli_histogram_percentile(const struct cli_histogram *h, double percent);

@@ -17,10 +17,11 @@ struct parser {
     const struct cli_command *command;
 };
 
-/* Prints a usage error saying that setting `name` requires `wants`, and returns CLI_USAGE. */
-static int fail(struct parser *p, const char *name, const char *value, const char *wants)
+/* Prints a usage error saying that setting `name` requires `expected`, and returns CLI_USAGE. */
+static int report_invalid_value(struct parser *p, const char *name, const char *value,
+                                const char *expected)
 {
-    return cli_usage(p->command, "%s requires %s, not \"%s\"", name, wants, value);
+    return cli_usage(p->command, "%s requires %s, not \"%s\"", name, expected, value);
 }
 
 /* Parses a non-negative number such as 12, 10k, 5m, 1.5M or 2b. */
@@ -65,7 +66,7 @@ static bool parse_unsigned(const char *text, uint64_t min, uint64_t max, unsigne
 }
 
 /* Parses a duration such as 30s, 5m, 1h or 90 into seconds. */
-static bool duration(const char *text, double *out)
+static bool parse_duration(const char *text, double *out)
 {
     char *end;
     *out = strtod(text, &end);
@@ -81,7 +82,7 @@ static bool duration(const char *text, double *out)
 }
 
 /* Parses FROM..TO into o->first and o->last. */
-static bool range(const char *text, struct cli_stress_options *o)
+static bool parse_range(const char *text, struct cli_stress_options *o)
 {
     const char *dots = strstr(text, "..");
     char first[32];
@@ -94,7 +95,7 @@ static bool range(const char *text, struct cli_stress_options *o)
 }
 
 /* Returns a NUL-terminated copy of part of an argument, allocated in o->arena. */
-static char *keep_text(struct cli_stress_options *o, const char *text, size_t len)
+static char *copy_text(struct cli_stress_options *o, const char *text, size_t len)
 {
     char *copy = base_arena_strdup(&o->arena, base_slice(text, len));
     BASE_ASSERT(copy);
@@ -103,21 +104,23 @@ static char *keep_text(struct cli_stress_options *o, const char *text, size_t le
 
 /* One setter for each setting. */
 
-static int set_n(struct parser *p, const char *v)
+static int set_operation_count(struct parser *p, const char *v)
 {
     return parse_integer(v, 1, 1ull << 52, &p->o->count)
                ? CLI_OK
-               : fail(p, "n=", v, "a number of operations");
+               : report_invalid_value(p, "n=", v, "a number of operations");
 }
 static int set_duration(struct parser *p, const char *v)
 {
-    return duration(v, &p->o->duration_s) ? CLI_OK
-                                          : fail(p, "duration=", v, "a time such as 30s or 5m");
+    return parse_duration(v, &p->o->duration_s)
+               ? CLI_OK
+               : report_invalid_value(p, "duration=", v, "a time such as 30s or 5m");
 }
 static int set_cl(struct parser *p, const char *v)
 {
     p->o->consistency = base_consistency_parse(base_slice_str(v));
-    return p->o->consistency >= 0 ? CLI_OK : fail(p, "cl=", v, "a consistency level");
+    return p->o->consistency >= 0 ? CLI_OK
+                                  : report_invalid_value(p, "cl=", v, "a consistency level");
 }
 static int set_serial_cl(struct parser *p, const char *v)
 {
@@ -125,7 +128,7 @@ static int set_serial_cl(struct parser *p, const char *v)
     return p->o->serial_consistency == BASE_CL_SERIAL ||
                    p->o->serial_consistency == BASE_CL_LOCAL_SERIAL
                ? CLI_OK
-               : fail(p, "serial-cl=", v, "serial or local_serial");
+               : report_invalid_value(p, "serial-cl=", v, "serial or local_serial");
 }
 static int set_no_warmup(struct parser *p, const char *v)
 {
@@ -137,26 +140,28 @@ static int set_warmup(struct parser *p, const char *v)
 {
     return parse_integer(v, 1, 1ull << 52, &p->o->warmup)
                ? CLI_OK
-               : fail(p, "warmup=", v, "a number of operations");
+               : report_invalid_value(p, "warmup=", v, "a number of operations");
 }
 static int set_truncate(struct parser *p, const char *v)
 {
     p->o->truncate = strcmp(v, "never") != 0;
     return strcmp(v, "never") == 0 || strcmp(v, "once") == 0 || strcmp(v, "always") == 0
                ? CLI_OK
-               : fail(p, "truncate=", v, "never, once or always");
+               : report_invalid_value(p, "truncate=", v, "never, once or always");
 }
 static int set_check(struct parser *p, const char *v)
 {
     p->o->check = strcmp(v, "true") == 0;
-    return p->o->check || strcmp(v, "false") == 0 ? CLI_OK : fail(p, "check=", v, "true or false");
+    return p->o->check || strcmp(v, "false") == 0
+               ? CLI_OK
+               : report_invalid_value(p, "check=", v, "true or false");
 }
 static int set_table(struct parser *p, const char *v)
 {
     const char *dot = strchr(v, '.');
     if (!dot || dot == v || !dot[1] || strpbrk(v, "'\""))
-        return fail(p, "table=", v, "KEYSPACE.TABLE");
-    p->o->keyspace = keep_text(p->o, v, (size_t)(dot - v));
+        return report_invalid_value(p, "table=", v, "KEYSPACE.TABLE");
+    p->o->keyspace = copy_text(p->o, v, (size_t)(dot - v));
     p->o->table = dot + 1;
     return CLI_OK;
 }
@@ -169,25 +174,25 @@ static int set_rows(struct parser *p, const char *v)
 {
     return parse_integer(v, 1, 1u << 31, &p->o->rows)
                ? CLI_OK
-               : fail(p, "rows=", v, "a number of rows per partition");
+               : report_invalid_value(p, "rows=", v, "a number of rows per partition");
 }
 static int set_threads(struct parser *p, const char *v)
 {
     return parse_unsigned(v, 1, CLI_STRESS_IN_FLIGHT_MAX, &p->o->threads)
                ? CLI_OK
-               : fail(p, "threads=", v, "a number of requests in flight");
+               : report_invalid_value(p, "threads=", v, "a number of requests in flight");
 }
 static int set_connections(struct parser *p, const char *v)
 {
     return parse_unsigned(v, 1, 20000, &p->o->connections)
                ? CLI_OK
-               : fail(p, "connections=", v, "a number of connections");
+               : report_invalid_value(p, "connections=", v, "a number of connections");
 }
 static int set_loops(struct parser *p, const char *v)
 {
     return parse_unsigned(v, 1, CLI_STRESS_LOOPS_MAX, &p->o->loops)
                ? CLI_OK
-               : fail(p, "loops=", v, "a number of event loops");
+               : report_invalid_value(p, "loops=", v, "a number of event loops");
 }
 /* Parses a positive rate such as 1000 or 10k/s. */
 static bool rate(const char *v, double *out)
@@ -204,17 +209,19 @@ static bool rate(const char *v, double *out)
 static int set_fixed(struct parser *p, const char *v)
 {
     p->o->fixed = true;
-    return rate(v, &p->o->rate) ? CLI_OK : fail(p, "fixed=", v, "a rate such as 1000/s");
+    return rate(v, &p->o->rate) ? CLI_OK
+                                : report_invalid_value(p, "fixed=", v, "a rate such as 1000/s");
 }
 static int set_throttle(struct parser *p, const char *v)
 {
-    return rate(v, &p->o->rate) ? CLI_OK : fail(p, "throttle=", v, "a rate such as 1000/s");
+    return rate(v, &p->o->rate) ? CLI_OK
+                                : report_invalid_value(p, "throttle=", v, "a rate such as 1000/s");
 }
-static int set_native(struct parser *p, const char *v)
+static int set_native_port(struct parser *p, const char *v)
 {
     uint64_t value;
     if (!parse_integer(v, 1, 65535, &value))
-        return fail(p, "native=", v, "a port");
+        return report_invalid_value(p, "native=", v, "a port");
     p->o->port = (uint16_t)value;
     return CLI_OK;
 }
@@ -222,7 +229,7 @@ static int set_version(struct parser *p, const char *v)
 {
     unsigned value;
     if (!parse_unsigned(v, CQL_WIRE_VERSION_MIN, CQL_WIRE_VERSION_MAX, &value))
-        return fail(p, "protocolVersion=", v, "3, 4 or 5");
+        return report_invalid_value(p, "protocolVersion=", v, "3, 4 or 5");
     p->o->version = (int)value;
     return CLI_OK;
 }
@@ -233,7 +240,7 @@ static int set_user(struct parser *p, const char *v)
 }
 static int set_password(struct parser *p, const char *v)
 {
-    p->o->password = keep_text(p->o, v, strlen(v));
+    p->o->password = copy_text(p->o, v, strlen(v));
     return CLI_OK;
 }
 static int set_password_file(struct parser *p, const char *v)
@@ -241,20 +248,23 @@ static int set_password_file(struct parser *p, const char *v)
     char password[CLI_PASSWORD_SIZE];
     struct base_err err = {0};
     if (cli_read_password_file(v, password, &err) != BASE_OK)
-        return fail(p, "password-file=", v, "a file whose first line is the password");
-    p->o->password = keep_text(p->o, password, strlen(password));
+        return report_invalid_value(p, "password-file=", v,
+                                    "a file whose first line is the password");
+    p->o->password = copy_text(p->o, password, strlen(password));
     return CLI_OK;
 }
 static int set_compression(struct parser *p, const char *v)
 {
     p->o->lz4 = strcmp(v, "lz4") == 0;
-    return p->o->lz4 || strcmp(v, "none") == 0 ? CLI_OK : fail(p, "compression=", v, "lz4 or none");
+    return p->o->lz4 || strcmp(v, "none") == 0
+               ? CLI_OK
+               : report_invalid_value(p, "compression=", v, "lz4 or none");
 }
-static int set_factor(struct parser *p, const char *v)
+static int set_replication_factor(struct parser *p, const char *v)
 {
     return parse_unsigned(v, 1, 100, &p->o->replication_factor)
                ? CLI_OK
-               : fail(p, "replication-factor=", v, "a number of replicas");
+               : report_invalid_value(p, "replication-factor=", v, "a number of replicas");
 }
 static int set_replication(struct parser *p, const char *v)
 {
@@ -264,36 +274,39 @@ static int set_replication(struct parser *p, const char *v)
 static int set_keyspace(struct parser *p, const char *v)
 {
     p->o->keyspace = v;
-    return *v && !strpbrk(v, "'\"") ? CLI_OK : fail(p, "keyspace=", v, "a keyspace");
+    return *v && !strpbrk(v, "'\"") ? CLI_OK
+                                    : report_invalid_value(p, "keyspace=", v, "a keyspace");
 }
 static int set_columns(struct parser *p, const char *v)
 {
-    return parse_unsigned(v, 1, 60, &p->o->columns) ? CLI_OK
-                                                    : fail(p, "n=", v, "a number of columns");
+    return parse_unsigned(v, 1, 60, &p->o->columns)
+               ? CLI_OK
+               : report_invalid_value(p, "n=", v, "a number of columns");
 }
 static int set_size(struct parser *p, const char *v)
 {
     return parse_unsigned(v, 1, 16 << 20, &p->o->value_size)
                ? CLI_OK
-               : fail(p, "size=", v, "a number of bytes");
+               : report_invalid_value(p, "size=", v, "a number of bytes");
 }
 static int set_key_size(struct parser *p, const char *v)
 {
     return parse_unsigned(v, 8, 65535, &p->o->key_size)
                ? CLI_OK
-               : fail(p, "key-size=", v, "a number of bytes, at least 8");
+               : report_invalid_value(p, "key-size=", v, "a number of bytes, at least 8");
 }
 static int set_seq(struct parser *p, const char *v)
 {
     p->o->population = CLI_STRESS_SEQUENCE;
-    return range(v, p->o) ? CLI_OK : fail(p, "seq=", v, "FROM..TO");
+    return parse_range(v, p->o) ? CLI_OK : report_invalid_value(p, "seq=", v, "FROM..TO");
 }
 static int set_dist(struct parser *p, const char *v)
 {
     size_t name = strcspn(v, "("), len = strlen(v);
     char inner[64];
     if (len < name + 2 || v[len - 1] != ')' || len - name - 2 >= sizeof inner)
-        return fail(p, "dist=", v, "uniform(FROM..TO), gaussian(FROM..TO) or seq(FROM..TO)");
+        return report_invalid_value(p, "dist=", v,
+                                    "uniform(FROM..TO), gaussian(FROM..TO) or seq(FROM..TO)");
     memcpy(inner, v + name + 1, len - name - 2);
     inner[len - name - 2] = 0;
     if (strncasecmp(v, "uniform", name) == 0)
@@ -304,13 +317,16 @@ static int set_dist(struct parser *p, const char *v)
         p->o->population = CLI_STRESS_SEQUENCE;
     else
         name = 0;
-    return name && range(inner, p->o)
+    return name && parse_range(inner, p->o)
                ? CLI_OK
-               : fail(p, "dist=", v, "uniform(FROM..TO), gaussian(FROM..TO) or seq(FROM..TO)");
+               : report_invalid_value(p, "dist=", v,
+                                      "uniform(FROM..TO), gaussian(FROM..TO) or seq(FROM..TO)");
 }
 static int set_seed(struct parser *p, const char *v)
 {
-    return parse_integer(v, 0, 1ull << 52, &p->o->seed) ? CLI_OK : fail(p, "seed=", v, "a number");
+    return parse_integer(v, 0, 1ull << 52, &p->o->seed)
+               ? CLI_OK
+               : report_invalid_value(p, "seed=", v, "a number");
 }
 static int set_hdrfile(struct parser *p, const char *v)
 {
@@ -319,7 +335,9 @@ static int set_hdrfile(struct parser *p, const char *v)
 }
 static int set_interval(struct parser *p, const char *v)
 {
-    return duration(v, &p->o->interval_s) ? CLI_OK : fail(p, "interval=", v, "seconds");
+    return parse_duration(v, &p->o->interval_s)
+               ? CLI_OK
+               : report_invalid_value(p, "interval=", v, "seconds");
 }
 static int set_quiet(struct parser *p, const char *v)
 {
@@ -327,7 +345,7 @@ static int set_quiet(struct parser *p, const char *v)
     p->o->quiet = true;
     return CLI_OK;
 }
-static int set_ignore(struct parser *p, const char *v)
+static int set_ignore_errors(struct parser *p, const char *v)
 {
     (void)v;
     p->o->ignore_errors = true;
@@ -337,7 +355,7 @@ static int set_ignore(struct parser *p, const char *v)
 static int set_datacenter(struct parser *p, const char *v)
 {
     p->o->datacenter = v;
-    return *v ? CLI_OK : fail(p, "datacenter=", v, "a data centre name");
+    return *v ? CLI_OK : report_invalid_value(p, "datacenter=", v, "a data centre name");
 }
 static int set_whitelist(struct parser *p, const char *v)
 {
@@ -354,10 +372,10 @@ static int set_nodes(struct parser *p, const char *v)
     for (const char *at = v; *at;) {
         size_t len = strcspn(at, ",");
         if (len && p->o->node_count < CLI_STRESS_NODES_MAX)
-            p->o->nodes[p->o->node_count++] = keep_text(p->o, at, len);
+            p->o->nodes[p->o->node_count++] = copy_text(p->o, at, len);
         at += len + (at[len] == ',');
     }
-    return p->o->node_count ? CLI_OK : fail(p, "-node", v, "ADDRESS,…");
+    return p->o->node_count ? CLI_OK : report_invalid_value(p, "-node", v, "ADDRESS,…");
 }
 static int set_pids(struct parser *p, const char *v)
 {
@@ -366,7 +384,7 @@ static int set_pids(struct parser *p, const char *v)
         long pid = strtol(at, &end, 10);
         if (pid <= 0 || pid > 1 << 30 || end == at || (*end && *end != ',') ||
             p->o->pid_count == CLI_STRESS_PIDS_MAX)
-            return fail(p, "-pid", v, "PROCESS,…");
+            return report_invalid_value(p, "-pid", v, "PROCESS,…");
         p->o->pids[p->o->pid_count++] = (int)pid;
         at = end + (*end == ',');
     }
@@ -378,7 +396,7 @@ static int set_weights(struct parser *p, const char *v)
 {
     size_t len = strlen(v);
     if (len == 0 || v[len - 1] != ')')
-        return fail(p, "ratio(…)", v, "NAME=WEIGHT,…");
+        return report_invalid_value(p, "ratio(…)", v, "NAME=WEIGHT,…");
     for (const char *at = v; at < v + len - 1;) {
         size_t item = strcspn(at, ",)");
         const char *equals = memchr(at, '=', item);
@@ -386,12 +404,12 @@ static int set_weights(struct parser *p, const char *v)
         struct cli_stress_weight *w = &p->o->weights[p->o->weight_count];
         if (!equals || equals == at || p->o->weight_count == CLI_STRESS_STATEMENTS_MAX ||
             (size_t)(at + item - equals) > sizeof text)
-            return fail(p, "ratio(…)", v, "NAME=WEIGHT,…");
+            return report_invalid_value(p, "ratio(…)", v, "NAME=WEIGHT,…");
         memcpy(text, equals + 1, (size_t)(at + item - equals - 1));
         text[at + item - equals - 1] = 0;
-        w->name = keep_text(p->o, at, (size_t)(equals - at));
+        w->name = copy_text(p->o, at, (size_t)(equals - at));
         if (!parse_unsigned(text, 0, 1000000, &w->weight))
-            return fail(p, "ratio(…)", v, "NAME=WEIGHT,…");
+            return report_invalid_value(p, "ratio(…)", v, "NAME=WEIGHT,…");
         p->o->weight_count++;
         at += item + 1;
     }
@@ -405,16 +423,16 @@ static int set_query(struct parser *p, const char *name, size_t name_len, const 
         return cli_usage(p->command, "expected query:NAME=CQL, with at most %d queries",
                          CLI_STRESS_STATEMENTS_MAX - 2);
     p->o->queries[p->o->query_count++] =
-        (struct cli_stress_query){.name = keep_text(p->o, name, name_len), .text = text};
+        (struct cli_stress_query){.name = copy_text(p->o, name, name_len), .text = text};
     return CLI_OK;
 }
 
 static const struct setting {
     const char *group, *name;
-    bool is_word; /* takes no =VALUE */
+    bool is_flag; /* takes no =VALUE */
     int (*set)(struct parser *p, const char *value);
 } settings[] = {
-    {"", "n", false, set_n},
+    {"", "n", false, set_operation_count},
     {"", "duration", false, set_duration},
     {"", "cl", false, set_cl},
     {"", "serial-cl", false, set_serial_cl},
@@ -432,13 +450,13 @@ static const struct setting {
     {"-rate", "throttle", false, set_throttle},
     {"-node", "datacenter", false, set_datacenter},
     {"-node", "whitelist", true, set_whitelist},
-    {"-port", "native", false, set_native},
+    {"-port", "native", false, set_native_port},
     {"-mode", "protocolVersion", false, set_version},
     {"-mode", "user", false, set_user},
     {"-mode", "password", false, set_password},
     {"-mode", "password-file", false, set_password_file},
     {"-mode", "compression", false, set_compression},
-    {"-schema", "replication-factor", false, set_factor},
+    {"-schema", "replication-factor", false, set_replication_factor},
     {"-schema", "replication", false, set_replication},
     {"-schema", "keyspace", false, set_keyspace},
     {"-col", "n", false, set_columns},
@@ -450,16 +468,16 @@ static const struct setting {
     {"-log", "hdrfile", false, set_hdrfile},
     {"-log", "interval", false, set_interval},
     {"-log", "quiet", true, set_quiet},
-    {"-errors", "ignore", true, set_ignore},
+    {"-errors", "ignore", true, set_ignore_errors},
 };
 
 static const struct setting *find_setting(const char *group, const char *word, size_t len,
-                                          bool is_word)
+                                          bool is_flag)
 {
     for (size_t i = 0; i < BASE_COUNT(settings); i++) {
         const struct setting *s = &settings[i];
         if (strcmp(s->group, group) == 0 && strlen(s->name) == len &&
-            strncasecmp(s->name, word, len) == 0 && s->is_word == is_word)
+            strncasecmp(s->name, word, len) == 0 && s->is_flag == is_flag)
             return s;
     }
     return NULL;

@@ -12,12 +12,12 @@
 #include <errno.h>
 #include <strings.h>
 
-static int run_text(struct driver_connection *cql, const char *text, struct base_err *err)
+static int execute_cql(struct driver_connection *cql, const char *text, struct base_err *err)
 {
     struct base_arena arena;
     struct driver_reply reply;
     base_arena_init(&arena);
-    int rc = driver_simple(cql, &arena, text, &reply, err);
+    int rc = driver_simple_query(cql, &arena, text, &reply, err);
     base_arena_fini(&arena);
     return rc;
 }
@@ -39,7 +39,7 @@ static int make_default_table(const struct cli_stress_options *o, struct driver_
     if (rc == BASE_OK)
         rc = base_buf_put_u8(&text, 0);
     if (rc == BASE_OK)
-        rc = run_text(cql, (const char *)text.data, err);
+        rc = execute_cql(cql, (const char *)text.data, err);
     base_buf_reset(&text);
     if (rc == BASE_OK)
         rc =
@@ -50,7 +50,7 @@ static int make_default_table(const struct cli_stress_options *o, struct driver_
     if (rc == BASE_OK) /* no compression, as in cassandra-stress */
         rc = base_buf_put(&text, ") WITH compression = {'enabled': 'false'}", 42);
     if (rc == BASE_OK)
-        rc = run_text(cql, (const char *)text.data, err);
+        rc = execute_cql(cql, (const char *)text.data, err);
     base_buf_fini(&text);
     return rc;
 }
@@ -74,13 +74,13 @@ static int read_file(const char *path, struct base_buf *text, struct base_err *e
 }
 
 /* Executes one statement of the schema file, and prefixes any error with `path`. */
-static int run_slice(struct driver_connection *cql, const char *path, struct base_slice statement,
-                     struct base_err *err)
+static int execute_schema_statement(struct driver_connection *cql, const char *path,
+                                    struct base_slice statement, struct base_err *err)
 {
     struct base_arena arena;
     base_arena_init(&arena);
     char *text = base_arena_strdup(&arena, statement);
-    int rc = text ? run_text(cql, text, err) : base_err_set(err, BASE_E_NOMEM, "a statement");
+    int rc = text ? execute_cql(cql, text, err) : base_err_set(err, BASE_E_NOMEM, "a statement");
     base_arena_fini(&arena);
     return rc == BASE_OK ? rc : base_err_wrap(err, rc, "%s", path);
 }
@@ -95,9 +95,9 @@ static int run_schema_file(const char *path, struct driver_connection *cql, stru
     int rc = read_file(path, &text, err);
     struct base_slice rest = base_buf_view(&text);
     while (rc == BASE_OK && (step = cli_statement_next(&rest, &statement)) == CLI_STATEMENT_READY)
-        rc = run_slice(cql, path, statement, err);
-    if (rc == BASE_OK && step == CLI_STATEMENT_OPEN)
-        rc = run_slice(cql, path, rest, err);
+        rc = execute_schema_statement(cql, path, statement, err);
+    if (rc == BASE_OK && step == CLI_STATEMENT_INCOMPLETE)
+        rc = execute_schema_statement(cql, path, rest, err);
     base_buf_fini(&text);
     return rc;
 }
@@ -109,7 +109,7 @@ struct columns {
     struct {
         struct base_slice name;
         enum cli_stress_role role;
-    } of[COLUMNS_MAX];
+    } items[COLUMNS_MAX];
     size_t count;
 };
 
@@ -123,7 +123,7 @@ static int load_columns(const struct cli_stress_options *o, struct driver_connec
              "SELECT column_name, kind FROM system_schema.columns WHERE keyspace_name = '%s' AND "
              "table_name = '%s'",
              o->keyspace, o->table);
-    int rc = driver_simple(cql, arena, text, &reply, err);
+    int rc = driver_simple_query(cql, arena, text, &reply, err);
     if (rc != BASE_OK)
         return rc;
     if (reply.result.row_count == 0 || reply.result.column_count != 2)
@@ -140,15 +140,15 @@ static int load_columns(const struct cli_stress_options *o, struct driver_connec
                 ? CLI_STRESS_PARTITION_KEY
             : base_slice_equal(cells[1].bytes, BASE_SLICE_LIT("clustering")) ? CLI_STRESS_CLUSTERING
                                                                              : CLI_STRESS_REGULAR;
-        columns->of[columns->count].name = cells[0].bytes;
-        columns->of[columns->count++].role = role;
+        columns->items[columns->count].name = cells[0].bytes;
+        columns->items[columns->count++].role = role;
     }
     return BASE_OK;
 }
 
 /* Returns a copy of `text` in the workload's arena, or NULL if `rc` is an error or memory runs out.
  * Empties `text`. */
-static const char *keep_text(struct cli_stress_workload *w, int rc, struct base_buf *text)
+static const char *copy_statement_text(struct cli_stress_workload *w, int rc, struct base_buf *text)
 {
     char *kept = rc == BASE_OK ? base_arena_strdup(&w->arena, base_buf_view(text)) : NULL;
     base_buf_reset(text);
@@ -156,8 +156,8 @@ static const char *keep_text(struct cli_stress_workload *w, int rc, struct base_
 }
 
 /* Builds an INSERT of all columns and a SELECT of all columns by partition key. */
-static int default_statements(struct cli_stress_workload *w, const struct columns *columns,
-                              const char **insert, const char **select, struct base_err *err)
+static int build_default_statements(struct cli_stress_workload *w, const struct columns *columns,
+                                    const char **insert, const char **select, struct base_err *err)
 {
     const struct cli_stress_options *o = w->options;
     struct base_buf text;
@@ -165,22 +165,22 @@ static int default_statements(struct cli_stress_workload *w, const struct column
     int rc = base_buf_printf(&text, "INSERT INTO \"%s\".\"%s\" (", o->keyspace, o->table);
     for (size_t i = 0; rc == BASE_OK && i < columns->count; i++)
         rc = base_buf_printf(&text, "%s\"%.*s\"", i ? ", " : "",
-                             BASE_SLICE_ARG(columns->of[i].name));
+                             BASE_SLICE_ARG(columns->items[i].name));
     for (size_t i = 0; rc == BASE_OK && i < columns->count; i++)
         rc = base_buf_printf(&text, "%s?", i ? ", " : ") VALUES (");
     if (rc == BASE_OK)
         rc = base_buf_put_u8(&text, ')');
-    *insert = keep_text(w, rc, &text);
+    *insert = copy_statement_text(w, rc, &text);
     rc = base_buf_printf(&text, "SELECT * FROM \"%s\".\"%s\" WHERE", o->keyspace, o->table);
     bool first = true;
     for (size_t i = 0; rc == BASE_OK && i < columns->count; i++) {
-        if (columns->of[i].role != CLI_STRESS_PARTITION_KEY)
+        if (columns->items[i].role != CLI_STRESS_PARTITION_KEY)
             continue;
         rc = base_buf_printf(&text, "%s \"%.*s\" = ?", first ? "" : " AND",
-                             BASE_SLICE_ARG(columns->of[i].name));
+                             BASE_SLICE_ARG(columns->items[i].name));
         first = false;
     }
-    *select = keep_text(w, rc, &text);
+    *select = copy_statement_text(w, rc, &text);
     base_buf_fini(&text);
     return *insert && *select ? BASE_OK : base_err_set(err, BASE_E_NOMEM, "statements");
 }
@@ -199,14 +199,15 @@ static void add_statement(struct cli_stress_workload *w, const char *name, const
     w->weight_sum += weight;
 }
 
-/* Returns the weight of operation `name`: `otherwise` if no weights were given, and 0 if they omit
+/* Returns the weight of operation `name`: `default_weight` if no weights were given, and 0 if they omit
  * it. */
-static unsigned weight_of(const struct cli_stress_options *o, const char *name, unsigned otherwise)
+static unsigned weight_of(const struct cli_stress_options *o, const char *name,
+                          unsigned default_weight)
 {
     for (size_t i = 0; i < o->weight_count; i++)
         if (strcmp(o->weights[i].name, name) == 0)
             return o->weights[i].weight;
-    return o->weight_count ? 0 : otherwise;
+    return o->weight_count ? 0 : default_weight;
 }
 
 /* Returns true if `name` is an operation of the command `mixed` or `user`. */
@@ -236,7 +237,7 @@ static int check_weights(const struct cli_stress_workload *w, struct base_err *e
 /* Preparing statements. */
 
 /* Hashes a column name with FNV-1a. */
-static uint64_t salt_of(struct base_slice name)
+static uint64_t hash_column_name(struct base_slice name)
 {
     uint64_t h = 14695981039346656037u;
     for (size_t i = 0; i < name.len; i++)
@@ -253,28 +254,28 @@ static enum cli_stress_role role_of(const struct columns *columns, struct base_s
     if (base_slice_equal(name, BASE_SLICE_LIT("[timestamp]")))
         return CLI_STRESS_TIMESTAMP;
     for (size_t i = 0; i < columns->count; i++)
-        if (base_slice_equal(columns->of[i].name, name))
-            return columns->of[i].role;
+        if (base_slice_equal(columns->items[i].name, name))
+            return columns->items[i].role;
     return CLI_STRESS_REGULAR;
 }
 
 /* Allocates `*out` and fills it with the type, role and salt of each of `specs`. */
-static int take_columns(struct cli_stress_workload *w, const struct columns *columns,
-                        const struct cql_column_spec *specs, size_t count,
-                        struct cli_stress_column **out)
+static int build_columns(struct cli_stress_workload *w, const struct columns *columns,
+                         const struct cql_column_spec *specs, size_t count,
+                         struct cli_stress_column **out)
 {
     *out = base_arena_zalloc(&w->arena, (count + 1) * sizeof **out);
     for (size_t i = 0; *out && i < count; i++)
         (*out)[i] = (struct cli_stress_column){.type = specs[i].type,
                                                .role = role_of(columns, specs[i].name),
-                                               .salt = salt_of(specs[i].name)};
+                                               .salt = hash_column_name(specs[i].name)};
     return *out ? BASE_OK : BASE_E_NOMEM;
 }
 
 /* Records which markers form the partition key, if the node reported them (protocol 4 and later)
  * and the statement uses the keyspace whose replicas are known. */
-static void take_key(const struct cli_stress_workload *w, struct cli_stress_statement *s,
-                     const struct cql_prepared_info *p)
+static void set_routing_key(const struct cli_stress_workload *w, struct cli_stress_statement *s,
+                            const struct cql_prepared_info *p)
 {
     if (p->pk_count == 0 ||
         !base_slice_equal(p->binds[0].keyspace, base_slice_str(w->options->keyspace)))
@@ -283,9 +284,9 @@ static void take_key(const struct cli_stress_workload *w, struct cli_stress_stat
     s->pk_count = p->pk_count;
 }
 
-static int prepare_one(struct cli_stress_workload *w, struct cli_stress_statement *s,
-                       const struct columns *columns, struct driver_connection *cql,
-                       struct base_err *err)
+static int prepare_statement(struct cli_stress_workload *w, struct cli_stress_statement *s,
+                             const struct columns *columns, struct driver_connection *cql,
+                             struct base_err *err)
 {
     struct driver_reply reply;
     int rc = driver_prepare(cql, &w->arena, base_slice_str(s->text), &reply, err);
@@ -298,11 +299,11 @@ static int prepare_one(struct cli_stress_workload *w, struct cli_stress_statemen
     s->id = p->id;
     s->result_metadata_id = p->result_metadata_id;
     s->bind_count = p->bind_count;
-    rc = take_columns(w, columns, p->binds, p->bind_count, &s->binds);
-    take_key(w, s, p);
+    rc = build_columns(w, columns, p->binds, p->bind_count, &s->binds);
+    set_routing_key(w, s, p);
     if (rc == BASE_OK && s->is_select && p->column_count) {
         s->column_count = p->column_count;
-        rc = take_columns(w, columns, p->columns, p->column_count, &s->columns);
+        rc = build_columns(w, columns, p->columns, p->column_count, &s->columns);
     }
     return rc == BASE_OK ? BASE_OK : base_err_set(err, rc, "%s", s->name);
 }
@@ -334,7 +335,7 @@ static int add_statements(struct cli_stress_workload *w, const struct columns *c
 {
     const struct cli_stress_options *o = w->options;
     const char *insert, *select;
-    int rc = default_statements(w, columns, &insert, &select, err);
+    int rc = build_default_statements(w, columns, &insert, &select, err);
     if (rc != BASE_OK)
         return rc;
     if (strcmp(o->command, "write") == 0) {
@@ -372,7 +373,7 @@ int cli_stress_workload_init(struct cli_stress_workload *w, const struct cli_str
     if (rc == BASE_OK && o->truncate) {
         char text[512];
         snprintf(text, sizeof text, "TRUNCATE \"%s\".\"%s\"", o->keyspace, o->table);
-        rc = run_text(cql, text, err);
+        rc = execute_cql(cql, text, err);
     }
     if (rc == BASE_OK) {
         columns = base_arena_zalloc(&arena, sizeof *columns);
@@ -382,7 +383,7 @@ int cli_stress_workload_init(struct cli_stress_workload *w, const struct cli_str
     if (rc == BASE_OK)
         rc = add_statements(w, columns, err);
     for (size_t i = 0; rc == BASE_OK && i < w->statement_count; i++)
-        rc = prepare_one(w, &w->statements[i], columns, cql, err);
+        rc = prepare_statement(w, &w->statements[i], columns, cql, err);
     base_arena_fini(&arena);
     if (rc != BASE_OK)
         cli_stress_workload_fini(w);

@@ -48,7 +48,7 @@ static double cpu_seconds(const struct cli_stress_options *o)
 
 /* Progress output. */
 
-static double ms(uint64_t ns)
+static double ns_to_ms(uint64_t ns)
 {
     return (double)ns / 1e6;
 }
@@ -61,30 +61,34 @@ static uint64_t operations(const struct cli_stress_counts *c)
     return sum;
 }
 
-/* Prints one progress line. `now` holds the statistics of the last `span` seconds, and `seconds` is
+/* Prints one progress line. `interval` holds the statistics of the last `span` seconds, and `seconds` is
  * the time since the phase began. */
-static void show_line(const struct cli_stress_options *o, const struct cli_stress_counts *total,
-                      const struct cli_stress_counts *now, double seconds, double span)
+static void show_progress_line(const struct cli_stress_options *o,
+                               const struct cli_stress_counts *total,
+                               const struct cli_stress_counts *interval, double seconds,
+                               double span)
 {
     if (o->quiet)
         return;
     fprintf(stderr, "%10.1f %12llu %9.0f %8.2f %8.2f %8.2f %8.2f %8.2f %9.2f %8llu\n", seconds,
-            (unsigned long long)operations(total), span > 0 ? (double)operations(now) / span : 0,
-            cli_histogram_mean(&now->response) / 1e6,
-            ms(cli_histogram_percentile(&now->response, 50)),
-            ms(cli_histogram_percentile(&now->response, 95)),
-            ms(cli_histogram_percentile(&now->response, 99)),
-            ms(cli_histogram_percentile(&now->response, 99.9)), ms(now->response.max),
+            (unsigned long long)operations(total),
+            span > 0 ? (double)operations(interval) / span : 0,
+            cli_histogram_mean(&interval->response) / 1e6,
+            ns_to_ms(cli_histogram_percentile(&interval->response, 50)),
+            ns_to_ms(cli_histogram_percentile(&interval->response, 95)),
+            ns_to_ms(cli_histogram_percentile(&interval->response, 99)),
+            ns_to_ms(cli_histogram_percentile(&interval->response, 99.9)),
+            ns_to_ms(interval->response.max),
             (unsigned long long)(total->errors + total->wrong + total->missing));
 }
 
-static void show_head(const struct cli_stress_options *o, const char *what)
+static void show_progress_header(const struct cli_stress_options *o, const char *title)
 {
     if (!o->quiet)
         fprintf(stderr,
                 "%s\n   time, s   operations      op/s     mean      med      .95      .99     "
                 ".999    max, ms   errors\n",
-                what);
+                title);
 }
 
 /* Runs one phase on all workers, prints progress at each interval, and collects the statistics. */
@@ -93,8 +97,8 @@ static int run_phase(struct cli_stress_run *run, struct cli_stress_worker **work
                      struct result *result, struct base_err *err)
 {
     const struct cli_stress_options *o = run->options;
-    struct cli_stress_counts *now = calloc(1, sizeof *now);
-    int rc = now ? BASE_OK : base_err_set(err, BASE_E_NOMEM, "counts");
+    struct cli_stress_counts *interval = calloc(1, sizeof *interval);
+    int rc = interval ? BASE_OK : base_err_set(err, BASE_E_NOMEM, "counts");
     double cpu_s = cpu_seconds(o);
     run->start_ns = cli_stress_now_ns();
     run->end_ns =
@@ -119,12 +123,12 @@ static int run_phase(struct cli_stress_run *run, struct cli_stress_worker **work
             atomic_store(&run->stop, true);
         if ((double)(ended_ns - shown_ns) < o->interval_s * 1e9)
             continue;
-        memset(now, 0, sizeof *now);
+        memset(interval, 0, sizeof *interval);
         for (unsigned i = 0; i < o->loops; i++)
-            cli_stress_worker_take(workers[i], now);
-        cli_stress_counts_add(&result->total, now);
-        show_line(o, &result->total, now, (double)(ended_ns - run->start_ns) / 1e9,
-                  (double)(ended_ns - shown_ns) / 1e9);
+            cli_stress_worker_collect_counts(workers[i], interval);
+        cli_stress_counts_add(&result->total, interval);
+        show_progress_line(o, &result->total, interval, (double)(ended_ns - run->start_ns) / 1e9,
+                           (double)(ended_ns - shown_ns) / 1e9);
         shown_ns = ended_ns;
     }
     for (unsigned i = 0; i < started; i++) {
@@ -132,11 +136,11 @@ static int run_phase(struct cli_stress_run *run, struct cli_stress_worker **work
         int failed = cli_stress_worker_join(workers[i], &why);
         if (failed != BASE_OK && rc == BASE_OK)
             rc = base_err_set(err, failed, "%s", why.text);
-        cli_stress_worker_take(workers[i], &result->total);
+        cli_stress_worker_collect_counts(workers[i], &result->total);
     }
     result->seconds = (double)(cli_stress_now_ns() - run->start_ns) / 1e9;
     result->server_cpu_s = cpu_seconds(o) - cpu_s;
-    free(now);
+    free(interval);
     return rc;
 }
 
@@ -167,11 +171,11 @@ static void show_nodes(const struct cli_stress_cluster *cluster, const struct re
 static void show_latencies(const char *name, const struct cli_histogram *h)
 {
     printf("%s mean              : %10.2f ms\n", name, cli_histogram_mean(h) / 1e6);
-    printf("%s median            : %10.2f ms\n", name, ms(cli_histogram_percentile(h, 50)));
-    printf("%s 95th percentile   : %10.2f ms\n", name, ms(cli_histogram_percentile(h, 95)));
-    printf("%s 99th percentile   : %10.2f ms\n", name, ms(cli_histogram_percentile(h, 99)));
-    printf("%s 99.9th percentile : %10.2f ms\n", name, ms(cli_histogram_percentile(h, 99.9)));
-    printf("%s max               : %10.2f ms\n", name, ms(h->max));
+    printf("%s median            : %10.2f ms\n", name, ns_to_ms(cli_histogram_percentile(h, 50)));
+    printf("%s 95th percentile   : %10.2f ms\n", name, ns_to_ms(cli_histogram_percentile(h, 95)));
+    printf("%s 99th percentile   : %10.2f ms\n", name, ns_to_ms(cli_histogram_percentile(h, 99)));
+    printf("%s 99.9th percentile : %10.2f ms\n", name, ns_to_ms(cli_histogram_percentile(h, 99.9)));
+    printf("%s max               : %10.2f ms\n", name, ns_to_ms(h->max));
 }
 
 static void show_results(const struct cli_stress_workload *w,
@@ -216,12 +220,12 @@ static void put_latencies(struct base_json_writer *w, const char *key,
     base_json_key(w, key);
     base_json_open_object(w);
     put_double(w, "mean", cli_histogram_mean(h) / 1e6);
-    put_double(w, "min", ms(h->min));
-    put_double(w, "p50", ms(cli_histogram_percentile(h, 50)));
-    put_double(w, "p95", ms(cli_histogram_percentile(h, 95)));
-    put_double(w, "p99", ms(cli_histogram_percentile(h, 99)));
-    put_double(w, "p999", ms(cli_histogram_percentile(h, 99.9)));
-    put_double(w, "max", ms(h->max));
+    put_double(w, "min", ns_to_ms(h->min));
+    put_double(w, "p50", ns_to_ms(cli_histogram_percentile(h, 50)));
+    put_double(w, "p95", ns_to_ms(cli_histogram_percentile(h, 95)));
+    put_double(w, "p99", ns_to_ms(cli_histogram_percentile(h, 99)));
+    put_double(w, "p999", ns_to_ms(cli_histogram_percentile(h, 99.9)));
+    put_double(w, "max", ns_to_ms(h->max));
     base_json_close_object(w);
 }
 
@@ -317,13 +321,13 @@ static int run_phases(struct cli_stress_run *r, struct cli_stress_worker **worke
     const struct cli_stress_options *o = r->options;
     int rc = BASE_OK;
     if (o->warmup) {
-        show_head(o, "Warming up");
+        show_progress_header(o, "Warming up");
         r->phase = (struct cli_stress_phase){.count = o->warmup};
         rc = run_phase(r, workers, result, err);
         memset(&result->total, 0, sizeof result->total);
     }
     if (rc == BASE_OK && !interrupted) {
-        show_head(o, "Running");
+        show_progress_header(o, "Running");
         r->phase = (struct cli_stress_phase){.count = o->count, .duration_s = o->duration_s};
         rc = run_phase(r, workers, result, err);
     }
@@ -352,13 +356,13 @@ static int run_on_cluster(struct cli_stress_run *r, struct result *result, struc
 }
 
 /* Sets up the workload and discovers the cluster through one contact node, then runs the load. */
-static int stress(const struct cli_stress_options *o, struct cli_stress_workload *workload,
-                  struct result *result, struct base_err *err)
+static int run_stress(const struct cli_stress_options *o, struct cli_stress_workload *workload,
+                      struct result *result, struct base_err *err)
 {
     struct cli_stress_cluster cluster;
     struct cli_stress_run r = {.options = o, .workload = workload, .cluster = &cluster};
     struct driver_connection contact;
-    int rc = cli_stress_contact(o, &contact, err);
+    int rc = cli_stress_open_contact_node(o, &contact, err);
     if (rc != BASE_OK)
         return rc;
     result->version = contact.version;
@@ -394,7 +398,7 @@ int cli_stress(const struct cli_options *options, const struct cli_command *comm
     struct sigaction action = {.sa_handler = on_signal, .sa_flags = (int)SA_RESETHAND};
     sigaction(SIGINT, &action, NULL);
     sigaction(SIGTERM, &action, NULL);
-    rc = stress(&o, &workload, result, &err);
+    rc = run_stress(&o, &workload, result, &err);
     if (rc != BASE_OK)
         rc = cli_fail(&err);
     else if (result->total.errors || result->total.wrong || result->total.missing) {

@@ -146,8 +146,8 @@ BASE_MUST int cli_stress_workload_prepare(const struct cli_stress_workload *w,
 uint64_t cli_stress_mix(uint64_t x); /* pseudo-random bijection (splitmix64) */
 /* Appends a serialized value of `type` that is derived from `seed`. Equal arguments give equal
  * values. `size` is the length of texts and blobs in bytes. Returns INVALID for a custom type. */
-BASE_MUST int cli_stress_value(const struct base_type *type, uint64_t seed, size_t size,
-                               struct base_buf *out);
+BASE_MUST int cli_stress_generate_value(const struct base_type *type, uint64_t seed, size_t size,
+                                        struct base_buf *out);
 /* Returns the seed for the column's value in row `row` of partition `partition`. */
 uint64_t cli_stress_value_seed(const struct cli_stress_column *column, uint64_t partition,
                                uint64_t row);
@@ -184,8 +184,8 @@ BASE_MUST int cli_stress_open(const struct cli_stress_options *o, const char *ho
                               struct base_err *err);
 /* Opens a connection to the first reachable node of -node. Earlier failures are reported on
  * stderr. */
-BASE_MUST int cli_stress_contact(const struct cli_stress_options *o, struct driver_connection *cql,
-                                 struct base_err *err);
+BASE_MUST int cli_stress_open_contact_node(const struct cli_stress_options *o,
+                                           struct driver_connection *cql, struct base_err *err);
 /* Selects the nodes that receive requests (those of the contact's data centre, or of -node
  * whitelist) and computes the keyspace's replicas for each token. If the ring cannot be read, the
  * function still succeeds, and the nodes of -node are used in rotation. */
@@ -194,7 +194,7 @@ BASE_MUST int cli_stress_cluster_init(struct cli_stress_cluster *cluster,
                                       struct driver_connection *contact, struct base_err *err);
 void cli_stress_cluster_fini(struct cli_stress_cluster *cluster);
 /* Returns the `route_len` replicas of a token, or NULL if they are unknown. */
-const uint16_t *cli_stress_route(const struct cli_stress_cluster *cluster, int64_t token);
+const uint16_t *cli_stress_find_replicas(const struct cli_stress_cluster *cluster, int64_t token);
 
 /* Workers (stress.c, worker.c, connection.c). */
 
@@ -239,7 +239,8 @@ BASE_MUST int cli_stress_worker_start(struct cli_stress_worker *worker, struct b
 /* Waits for the worker's thread, if it was started, and returns its result. */
 int cli_stress_worker_join(struct cli_stress_worker *worker, struct base_err *err);
 /* Adds the worker's statistics to `into` and resets them. May be called from any thread. */
-void cli_stress_worker_take(struct cli_stress_worker *worker, struct cli_stress_counts *into);
+void cli_stress_worker_collect_counts(struct cli_stress_worker *worker,
+                                      struct cli_stress_counts *into);
 uint64_t cli_stress_now_ns(void); /* monotonic */
 uint64_t cli_stress_wall_us(void);
 

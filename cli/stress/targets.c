@@ -30,8 +30,8 @@ int cli_stress_open(const struct cli_stress_options *o, const char *host, uint16
     return driver_open(cql, &config, err);
 }
 
-int cli_stress_contact(const struct cli_stress_options *o, struct driver_connection *cql,
-                       struct base_err *err)
+int cli_stress_open_contact_node(const struct cli_stress_options *o, struct driver_connection *cql,
+                                 struct base_err *err)
 {
     int rc = BASE_E_UNAVAILABLE;
     for (size_t i = 0; i < o->node_count; i++) {
@@ -48,7 +48,7 @@ int cli_stress_contact(const struct cli_stress_options *o, struct driver_connect
 /* Matching the addresses of -node to ring members. */
 
 /* Returns the ring index of the member with this host id, or -1. */
-static int member_by_host_id(const struct driver_ring *ring, struct base_slice id)
+static int find_member_by_host_id(const struct driver_ring *ring, struct base_slice id)
 {
     for (size_t i = 0; i < ring->node_count && id.len == sizeof ring->nodes[i].host_id.b; i++)
         if (memcmp(ring->nodes[i].host_id.b, id.data, id.len) == 0)
@@ -73,20 +73,20 @@ static int identify_member(const struct cli_stress_options *o, const struct driv
         return -1;
     }
     base_arena_init(&arena);
-    rc = driver_simple(&cql, &arena, "SELECT host_id FROM system.local WHERE key = 'local'", &reply,
-                       &err);
+    rc = driver_simple_query(&cql, &arena, "SELECT host_id FROM system.local WHERE key = 'local'",
+                             &reply, &err);
     struct base_reader rows =
         base_reader(rc == BASE_OK ? reply.result.rows : (struct base_slice){0});
     if (rc == BASE_OK && reply.result.column_count == 1 && cql_next_row(&rows, &id, 1))
-        member = member_by_host_id(ring, id.bytes);
+        member = find_member_by_host_id(ring, id.bytes);
     base_arena_fini(&arena);
     driver_close(&cql);
     return member;
 }
 
 /* Returns the ring index of the member whose reported address is `host`, or -1. */
-static int member_at(const struct driver_ring *ring, const struct cli_stress_options *o,
-                     const char *host)
+static int find_member_by_address(const struct driver_ring *ring,
+                                  const struct cli_stress_options *o, const char *host)
 {
     for (size_t i = 0; i < ring->node_count; i++)
         if (strcmp(ring->nodes[i].host, host) == 0 &&
@@ -116,7 +116,7 @@ static int choose_nodes(struct cli_stress_cluster *cluster, const struct cli_str
     listed[0] = contact->config.host;
     for (size_t i = 0; i < o->node_count; i++) {
         const char *host = o->nodes[i];
-        int member = host == contact->config.host ? 0 : member_at(ring, o, host);
+        int member = host == contact->config.host ? 0 : find_member_by_address(ring, o, host);
         if (member < 0)
             member = identify_member(o, ring, host);
         if (member >= 0 && !listed[member])
@@ -128,9 +128,9 @@ static int choose_nodes(struct cli_stress_cluster *cluster, const struct cli_str
     struct base_slice dc = o->datacenter ? base_slice_str(o->datacenter) : ring->nodes[0].dc;
     for (size_t i = 0; i < ring->node_count; i++) {
         const struct driver_ring_node *m = &ring->nodes[i];
-        bool is_there = base_slice_equal(m->dc, dc);
+        bool is_in_dc = base_slice_equal(m->dc, dc);
         index[i] = CLI_STRESS_NO_NODE;
-        if (!(listed[i] && (is_there || !o->datacenter)) && (o->whitelist || !is_there))
+        if (!(listed[i] && (is_in_dc || !o->datacenter)) && (o->whitelist || !is_in_dc))
             continue;
         index[i] = (uint16_t)cluster->node_count;
         int rc = add_node(cluster, listed[i] ? listed[i] : m->host,
@@ -172,7 +172,7 @@ static int make_routes(struct cli_stress_cluster *cluster,
     return BASE_OK;
 }
 
-const uint16_t *cli_stress_route(const struct cli_stress_cluster *cluster, int64_t token)
+const uint16_t *cli_stress_find_replicas(const struct cli_stress_cluster *cluster, int64_t token)
 {
     if (cluster->route_len == 0)
         return NULL;
@@ -196,14 +196,14 @@ int cli_stress_cluster_init(struct cli_stress_cluster *cluster, const struct cli
     memset(cluster, 0, sizeof *cluster);
     base_arena_init(&cluster->arena);
     int rc = driver_ring_load(&cluster->ring, &cluster->arena, contact, err);
-    bool known = rc == BASE_OK;
+    bool has_ring = rc == BASE_OK;
     if (rc == BASE_E_INVALID) { /* the system tables are missing or have an unexpected format */
         fprintf(stderr, "ringlet: cannot load the token ring: %s\n", base_err_text(err));
         base_err_clear(err);
         cluster->ring.node_count = 0;
         rc = BASE_OK;
     }
-    if (rc == BASE_OK && known)
+    if (rc == BASE_OK && has_ring)
         rc = driver_replication_load(&replication, &cluster->arena, contact, o->keyspace, err);
     size_t capacity = cluster->ring.node_count + o->node_count;
     uint16_t *index = base_arena_alloc(&cluster->arena, capacity * sizeof *index);
@@ -211,8 +211,8 @@ int cli_stress_cluster_init(struct cli_stress_cluster *cluster, const struct cli
     if (rc == BASE_OK && (!index || !cluster->nodes))
         rc = base_err_set(err, BASE_E_NOMEM, "cannot build the node list: out of memory");
     if (rc == BASE_OK) {
-        rc = known ? choose_nodes(cluster, o, contact, index) : use_listed_nodes(cluster, o);
-        if (rc == BASE_OK && known)
+        rc = has_ring ? choose_nodes(cluster, o, contact, index) : use_listed_nodes(cluster, o);
+        if (rc == BASE_OK && has_ring)
             rc = make_routes(cluster, &replication, index);
         if (rc != BASE_OK)
             base_err_set(err, rc, "cannot build the node list");

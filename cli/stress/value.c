@@ -17,7 +17,7 @@ uint64_t cli_stress_mix(uint64_t x)
 }
 
 /* Appends `size` bytes derived from `seed`. If `text` is true, they are the letters a to p. */
-static int put_bytes(uint64_t seed, size_t size, bool text, struct base_buf *out)
+static int put_random_bytes(uint64_t seed, size_t size, bool text, struct base_buf *out)
 {
     int rc = base_buf_reserve(out, size + 16);
     if (rc != BASE_OK)
@@ -64,7 +64,7 @@ static int put_element(const struct base_type *type, uint64_t seed, size_t size,
     size_t prefix_len = prefix == PREFIX_INT ? 4 : prefix == PREFIX_VINT ? 2 : 0, at = out->len;
     int rc = base_buf_put(out, "\0\0\0", prefix_len);
     if (rc == BASE_OK)
-        rc = cli_stress_value(type, seed, size, out);
+        rc = cli_stress_generate_value(type, seed, size, out);
     size_t len = out->len - at - prefix_len;
     if (rc != BASE_OK || prefix == PREFIX_NONE)
         return rc;
@@ -108,12 +108,13 @@ static int put_elements(const struct base_type *type, uint64_t seed, size_t size
     return rc;
 }
 
-int cli_stress_value(const struct base_type *type, uint64_t seed, size_t size, struct base_buf *out)
+int cli_stress_generate_value(const struct base_type *type, uint64_t seed, size_t size,
+                              struct base_buf *out)
 {
     if (type->kind == BASE_TYPE_CUSTOM)
         return BASE_E_INVALID;
     if (base_type_is_string(type))
-        return put_bytes(seed, size, base_type_is_textual(type), out);
+        return put_random_bytes(seed, size, base_type_is_textual(type), out);
     return type->kind < BASE_TYPE_LIST ? base_scalar_sample(type, seed, cli_stress_mix(seed), out)
                                        : put_elements(type, seed, size, out);
 }
@@ -162,7 +163,7 @@ int cli_stress_put_bind(const struct cli_stress_options *o, const struct cli_str
     case CLI_STRESS_REGULAR:
         break;
     }
-    return cli_stress_value(column->type, cli_stress_value_seed(column, partition, row),
-                            column->role == CLI_STRESS_PARTITION_KEY ? o->key_size : o->value_size,
-                            out);
+    return cli_stress_generate_value(
+        column->type, cli_stress_value_seed(column, partition, row),
+        column->role == CLI_STRESS_PARTITION_KEY ? o->key_size : o->value_size, out);
 }

@@ -19,7 +19,7 @@
 #include "base/type/key.h"
 #include "cli/stress/worker.h"
 
-enum { EVENTS = 64, VALUES_MAX = 64 };
+enum { EVENTS_MAX = 64, VALUES_MAX = 64 };
 #define SECOND_NS CLI_STRESS_SECOND_NS
 
 uint64_t cli_stress_now_ns(void)
@@ -38,8 +38,8 @@ uint64_t cli_stress_wall_us(void)
 
 void cli_stress_counts_add(struct cli_stress_counts *into, const struct cli_stress_counts *from)
 {
-    cli_histogram_add(&into->response, &from->response);
-    cli_histogram_add(&into->service, &from->service);
+    cli_histogram_merge(&into->response, &from->response);
+    cli_histogram_merge(&into->service, &from->service);
     for (size_t i = 0; i < CLI_STRESS_STATEMENTS_MAX; i++)
         into->operations[i] += from->operations[i];
     into->rows += from->rows;
@@ -51,7 +51,8 @@ void cli_stress_counts_add(struct cli_stress_counts *into, const struct cli_stre
         memcpy(into->first_error, from->first_error, sizeof into->first_error);
 }
 
-void cli_stress_worker_take(struct cli_stress_worker *worker, struct cli_stress_counts *into)
+void cli_stress_worker_collect_counts(struct cli_stress_worker *worker,
+                                      struct cli_stress_counts *into)
 {
     pthread_mutex_lock(&worker->lock);
     cli_stress_counts_add(into, &worker->counts);
@@ -138,8 +139,9 @@ static int make_values(struct cli_stress_worker *w, const struct cli_stress_stat
 
 /* Returns the replicas of the partition that the bind values select, or NULL if they are
  * unknown. */
-static const uint16_t *route_of(struct cli_stress_worker *w, const struct cli_stress_statement *s,
-                                const struct cql_value *values)
+static const uint16_t *find_replicas(struct cli_stress_worker *w,
+                                     const struct cli_stress_statement *s,
+                                     const struct cql_value *values)
 {
     struct base_slice parts[VALUES_MAX];
     struct base_err err = {0};
@@ -150,7 +152,7 @@ static const uint16_t *route_of(struct cli_stress_worker *w, const struct cli_st
     base_buf_reset(&w->key);
     if (base_pk_compose(parts, s->pk_count, &w->key, &err) != BASE_OK)
         return NULL; /* the node will report the invalid key */
-    return cli_stress_route(w->run->cluster, base_token(base_buf_view(&w->key)));
+    return cli_stress_find_replicas(w->run->cluster, base_token(base_buf_view(&w->key)));
 }
 
 /* Returns the node's next open connection that has a free slot, or NULL. */
@@ -228,9 +230,9 @@ static int put_execute(struct cli_stress_worker *w, struct cli_stress_connection
 }
 
 /* Queues operation `number` on a connection to a replica if one is available, and otherwise on
- * `anywhere`. */
-static int send_one(struct cli_stress_worker *w, struct cli_stress_connection *anywhere,
-                    uint64_t number, uint64_t due_ns, uint64_t now_ns)
+ * `fallback`. */
+static int send_operation(struct cli_stress_worker *w, struct cli_stress_connection *fallback,
+                          uint64_t number, uint64_t due_ns, uint64_t now_ns)
 {
     const struct cli_stress_options *o = w->run->options;
     struct cql_value values[VALUES_MAX];
@@ -247,10 +249,10 @@ static int send_one(struct cli_stress_worker *w, struct cli_stress_connection *a
                                                       : cli_stress_mix(~number) % rows};
     const struct cli_stress_statement *s = &w->run->workload->statements[slot.statement];
     int rc = make_values(w, s, &slot, values);
-    const uint16_t *route = rc == BASE_OK ? route_of(w, s, values) : NULL;
+    const uint16_t *route = rc == BASE_OK ? find_replicas(w, s, values) : NULL;
     struct cli_stress_connection *c = route ? pick_replica_connection(w, route) : NULL;
     slot.routed = c != NULL;
-    c = c ? c : anywhere;
+    c = c ? c : fallback;
     BASE_ASSERT(c->free >= 0 && cli_stress_is_open(c));
     int16_t stream = c->free;
     if (rc == BASE_OK)
@@ -266,7 +268,7 @@ static int send_one(struct cli_stress_worker *w, struct cli_stress_connection *a
 }
 
 /* Claims the next operation number. Returns false if the phase is over. */
-static bool take_number(struct cli_stress_run *run, uint64_t now_ns, uint64_t *number)
+static bool claim_operation(struct cli_stress_run *run, uint64_t now_ns, uint64_t *number)
 {
     if (atomic_load_explicit(&run->stop, memory_order_relaxed) ||
         (run->end_ns && now_ns >= run->end_ns))
@@ -297,10 +299,10 @@ static bool send_due_requests(struct cli_stress_worker *w, uint64_t *wait_ns)
                        !atomic_load_explicit(&run->stop, memory_order_relaxed);
             }
         }
-        if (!take_number(run, now_ns, &number))
+        if (!claim_operation(run, now_ns, &number))
             return false;
         w->scheduled++;
-        w->rc = send_one(w, c, number, due_ns, now_ns);
+        w->rc = send_operation(w, c, number, due_ns, now_ns);
     }
     return !atomic_load_explicit(&run->stop, memory_order_relaxed);
 }
@@ -319,9 +321,9 @@ static bool is_row_correct(struct cli_stress_worker *w, const struct cli_stress_
         base_buf_reset(&w->scratch);
         if (cells[i].state != CQL_VALUE_SET)
             continue;
-        if (cli_stress_value(column->type,
-                             cli_stress_value_seed(column, slot->partition, slot->row), size,
-                             &w->scratch) != BASE_OK ||
+        if (cli_stress_generate_value(column->type,
+                                      cli_stress_value_seed(column, slot->partition, slot->row),
+                                      size, &w->scratch) != BASE_OK ||
             !base_slice_equal(base_buf_view(&w->scratch), cells[i].bytes))
             return false;
     }
@@ -419,7 +421,7 @@ static int handle_response(struct cli_stress_worker *w, struct cli_stress_connec
 
 /* Writes the queued output, and waits for EPOLLOUT if some remains. A write error closes the
  * connection but does not fail the worker. */
-static int write_out(struct cli_stress_worker *w, struct cli_stress_connection *c)
+static int flush_connection(struct cli_stress_worker *w, struct cli_stress_connection *c)
 {
     int rc = driver_write(&c->cql, &w->err);
     bool wants = rc == BASE_E_BUSY;
@@ -430,12 +432,12 @@ static int write_out(struct cli_stress_worker *w, struct cli_stress_connection *
     if (wants == c->wants_write)
         return BASE_OK;
     c->wants_write = wants;
-    return cli_stress_watch(w, c);
+    return cli_stress_update_epoll(w, c);
 }
 
 /* Reads from the socket and handles every complete response. A read error closes the connection but
  * does not fail the worker. */
-static int read_in(struct cli_stress_worker *w, struct cli_stress_connection *c)
+static int read_responses(struct cli_stress_worker *w, struct cli_stress_connection *c)
 {
     int rc = driver_read(&c->cql, &w->err);
     if (rc == BASE_E_BUSY)
@@ -447,7 +449,7 @@ static int read_in(struct cli_stress_worker *w, struct cli_stress_connection *c)
     uint64_t now_ns = cli_stress_now_ns();
     for (;;) {
         struct cql_message message;
-        enum cql_wire_step step = driver_next(&c->cql, &message, &w->err);
+        enum cql_wire_step step = driver_next_message(&c->cql, &message, &w->err);
         if (step == CQL_WIRE_MORE)
             return BASE_OK;
         rc = step == CQL_WIRE_BAD ? BASE_E_INVALID : handle_response(w, c, &message, now_ns);
@@ -460,34 +462,35 @@ static int read_in(struct cli_stress_worker *w, struct cli_stress_connection *c)
 
 static int round_robin(struct cli_stress_worker *w, uint64_t wait_ns)
 {
-    struct epoll_event events[EVENTS];
+    struct epoll_event events[EVENTS_MAX];
     struct timespec wait = {.tv_sec = (time_t)(wait_ns / SECOND_NS),
                             .tv_nsec = (long)(wait_ns % SECOND_NS)};
-    int n = epoll_pwait2(w->epoll, events, EVENTS, &wait, NULL);
+    int n = epoll_pwait2(w->epoll, events, EVENTS_MAX, &wait, NULL);
     if (n < 0 && errno != EINTR)
         return base_err_set(&w->err, BASE_E_IO, "epoll_pwait2: %s", strerror(errno));
     for (int i = 0; i < n; i++) {
         struct cli_stress_connection *c = events[i].data.ptr;
-        int rc = cli_stress_is_open(c) && (events[i].events & ~(unsigned)EPOLLOUT) ? read_in(w, c)
-                                                                                   : BASE_OK;
+        int rc = cli_stress_is_open(c) && (events[i].events & ~(unsigned)EPOLLOUT)
+                     ? read_responses(w, c)
+                     : BASE_OK;
         if (rc == BASE_OK && cli_stress_is_open(c) && (events[i].events & EPOLLOUT))
-            rc = write_out(w, c);
+            rc = flush_connection(w, c);
         if (rc != BASE_OK)
             return rc;
     }
     return BASE_OK;
 }
 
-static void write_all(struct cli_stress_worker *w)
+static void flush_connections(struct cli_stress_worker *w)
 {
     for (unsigned i = 0; w->rc == BASE_OK && i < w->connection_count; i++) {
         struct cli_stress_connection *c = &w->connections[i];
         if (cli_stress_is_open(c) && !c->wants_write && c->cql.out.bytes.len)
-            w->rc = write_out(w, c);
+            w->rc = flush_connection(w, c);
     }
 }
 
-static void *work(void *arg)
+static void *run_worker(void *arg)
 {
     struct cli_stress_worker *w = arg;
     struct cli_stress_run *run = w->run;
@@ -496,10 +499,10 @@ static void *work(void *arg)
      * connection times out. */
     while (w->rc == BASE_OK && (more || w->in_flight > 0)) {
         uint64_t wait_ns = SECOND_NS / 10;
-        w->rc = cli_stress_maintain(w);
+        w->rc = cli_stress_maintain_connections(w);
         if (w->rc == BASE_OK && more)
             more = send_due_requests(w, &wait_ns);
-        write_all(w);
+        flush_connections(w);
         if (w->rc == BASE_OK && (more || w->in_flight > 0))
             w->rc = round_robin(w, wait_ns);
     }
@@ -512,15 +515,16 @@ static void *work(void *arg)
 /* Worker lifecycle. */
 
 /* Returns the share of worker `number` when `total` is divided among `of` workers. */
-static unsigned share(unsigned total, unsigned number, unsigned of)
+static unsigned worker_share(unsigned total, unsigned number, unsigned of)
 {
     return total / of + (number < total % of ? 1 : 0);
 }
 
 /* Returns a worker's number of connections: its share, but at least one per node. */
-static unsigned connections_of(const struct cli_stress_run *run, unsigned number, unsigned of)
+static unsigned worker_connection_count(const struct cli_stress_run *run, unsigned number,
+                                        unsigned of)
 {
-    unsigned n = share(run->options->connections, number, of);
+    unsigned n = worker_share(run->options->connections, number, of);
     unsigned nodes = (unsigned)run->cluster->node_count;
     return n < nodes ? nodes : n;
 }
@@ -530,8 +534,8 @@ static int make_connections(struct cli_stress_worker *w)
 {
     unsigned before = 0, nodes = (unsigned)w->run->cluster->node_count;
     for (unsigned i = 0; i < w->number; i++)
-        before += connections_of(w->run, i, w->of);
-    w->connection_count = connections_of(w->run, w->number, w->of);
+        before += worker_connection_count(w->run, i, w->of);
+    w->connection_count = worker_connection_count(w->run, w->number, w->of);
     w->connections = calloc(w->connection_count, sizeof *w->connections);
     w->targets = calloc(nodes, sizeof *w->targets);
     if (!w->connections || !w->targets)
@@ -564,7 +568,7 @@ int cli_stress_worker_new(struct cli_stress_run *run, unsigned number, unsigned 
     w->run = run;
     w->number = number;
     w->of = of;
-    w->in_flight_max = share(run->options->threads, number, of);
+    w->in_flight_max = worker_share(run->options->threads, number, of);
     base_arena_init(&w->arena);
     base_buf_init(&w->scratch, 64 << 20);
     base_buf_init(&w->key, BASE_KEY_LEN_MAX);
@@ -602,7 +606,7 @@ int cli_stress_worker_start(struct cli_stress_worker *w, struct base_err *err)
 {
     BASE_ASSERT(!w->started && w->in_flight == 0);
     w->scheduled = 0;
-    int failed = pthread_create(&w->thread, NULL, work, w);
+    int failed = pthread_create(&w->thread, NULL, run_worker, w);
     if (failed)
         return base_err_set(err, BASE_E_NOMEM, "pthread_create: %s", strerror(failed));
     w->started = true;

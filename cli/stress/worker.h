@@ -38,7 +38,7 @@ struct cli_stress_connection {
 struct cli_stress_target {
     unsigned first, count; /* its connections are first, first + node_count, ... */
     unsigned round_robin, open, in_flight;
-    uint64_t again_ns; /* time of the next reconnection attempt */
+    uint64_t reconnect_at_ns; /* time of the next reconnection attempt */
 };
 struct cli_stress_worker {
     struct cli_stress_run *run;
@@ -57,9 +57,9 @@ struct cli_stress_worker {
     pthread_t thread, reconnector;
     bool started;
     bool reconnector_started;
-    atomic_bool reconnecting;     /* the reconnect thread is active */
-    volatile sig_atomic_t ending; /* set to interrupt the reconnect thread */
-    int rc;                       /* the error that ended the worker, or BASE_OK */
+    atomic_bool reconnecting;       /* the reconnect thread is active */
+    volatile sig_atomic_t stopping; /* set to interrupt the reconnect thread */
+    int rc;                         /* the error that ended the worker, or BASE_OK */
     struct base_err err;
     pthread_mutex_t lock; /* protects `counts` */
     struct cli_stress_counts counts;
@@ -76,9 +76,9 @@ void cli_stress_fail_connection(struct cli_stress_worker *w, struct cli_stress_c
 /* Closes connections with timed-out requests, takes over reopened connections, and starts the
  * reconnect thread if needed. Call this periodically. Returns TIMEOUT if no connection has been
  * open for OUTAGE_S_MAX seconds, unless errors are ignored. */
-BASE_MUST int cli_stress_maintain(struct cli_stress_worker *w);
+BASE_MUST int cli_stress_maintain_connections(struct cli_stress_worker *w);
 /* Updates the connection's epoll registration to match c->wants_write. */
-BASE_MUST int cli_stress_watch(struct cli_stress_worker *w, struct cli_stress_connection *c);
+BASE_MUST int cli_stress_update_epoll(struct cli_stress_worker *w, struct cli_stress_connection *c);
 /* Stops the reconnect thread, and closes and frees all connections. */
 void cli_stress_disconnect(struct cli_stress_worker *w);
 

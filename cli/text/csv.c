@@ -50,12 +50,12 @@ static int put_char(struct cli_csv_record *record, int c, struct base_err *err)
 static int read_quoted(const struct cli_csv_dialect *d, FILE *file, struct cli_csv_record *record,
                        struct base_err *err)
 {
-    uint64_t begun = record->lines + 1;
+    uint64_t start_line = record->lines + 1;
     for (int c, rc = BASE_OK; rc == BASE_OK;) {
         c = getc_unlocked(file);
         if (c == EOF)
             return base_err_set(err, BASE_E_SYNTAX, "line %llu: unterminated quoted field",
-                                (unsigned long long)begun);
+                                (unsigned long long)start_line);
         if (c == d->escape && d->escape != d->quote) {
             c = getc_unlocked(file);
             if (c == EOF)

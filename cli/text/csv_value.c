@@ -30,10 +30,10 @@ static int parse_literal(const struct base_type *type, struct base_slice text, s
 static int parse_number(const struct cli_csv_formats *f, const struct base_type *type,
                         struct base_slice text, struct base_buf *out, struct base_err *err)
 {
-    char changed[1024];
+    char normalized[1024];
     size_t n = 0;
     const size_t separator_len = f->thousands_separator ? strlen(f->thousands_separator) : 0;
-    if ((!separator_len && f->decimal_separator == '.') || text.len >= sizeof changed)
+    if ((!separator_len && f->decimal_separator == '.') || text.len >= sizeof normalized)
         return parse_literal(type, text, out, err);
     for (size_t i = 0; i < text.len; i++) {
         char c = (char)text.data[i];
@@ -42,23 +42,23 @@ static int parse_number(const struct cli_csv_formats *f, const struct base_type 
             i += separator_len - 1;
             continue;
         }
-        changed[n++] = f->decimal_separator && c == f->decimal_separator ? '.' : c;
+        normalized[n++] = f->decimal_separator && c == f->decimal_separator ? '.' : c;
     }
-    return parse_literal(type, base_slice(changed, n), out, err);
+    return parse_literal(type, base_slice(normalized, n), out, err);
 }
 
 static int parse_boolean(const struct cli_csv_formats *f, struct base_slice text,
                          struct base_buf *out, struct base_err *err)
 {
-    if (base_slice_equal_nocase(text, base_slice_str(f->yes)))
+    if (base_slice_equal_nocase(text, base_slice_str(f->true_text)))
         return base_buf_put_u8(out, 1);
-    if (base_slice_equal_nocase(text, base_slice_str(f->no)))
+    if (base_slice_equal_nocase(text, base_slice_str(f->false_text)))
         return base_buf_put_u8(out, 0);
     return base_err_set(err, BASE_E_INVALID, "\"%.*s\" is neither %s nor %s", BASE_SLICE_ARG(text),
-                        f->yes, f->no);
+                        f->true_text, f->false_text);
 }
 
-static int put_ms(int64_t ms, struct base_buf *out)
+static int put_timestamp_ms(int64_t ms, struct base_buf *out)
 {
     uint8_t b[8];
     base_put_be64(b, (uint64_t)ms);
@@ -81,13 +81,13 @@ static int parse_timestamp(const struct cli_csv_formats *f, const struct base_ty
         const char *end = strptime(copy, f->date_time_format, &tm);
         long offset_s = tm.tm_gmtoff;
         if (end && !*end)
-            return put_ms((int64_t)(timegm(&tm) - offset_s) * 1000, out);
+            return put_timestamp_ms((int64_t)(timegm(&tm) - offset_s) * 1000, out);
     }
     size_t digits = strspn(copy + (copy[0] == '-'), "0123456789");
     if (digits > 4 &&
         /* Milliseconds since the epoch, which COPY TO writes for out-of-range dates. */
         !copy[(copy[0] == '-') + digits])
-        return put_ms(strtoll(copy, NULL, 10), out);
+        return put_timestamp_ms(strtoll(copy, NULL, 10), out);
     return parse_literal(type, text, out, err);
 }
 
@@ -150,22 +150,22 @@ static int put_item(const struct cli_csv_formats *f, const struct base_type *typ
                     struct base_slice item, bool with_length, struct base_buf *out,
                     struct base_err *err)
 {
-    struct base_buf plain;
+    struct base_buf unquoted;
     size_t at = out->len;
-    base_buf_init(&plain, CLI_CSV_RECORD_SIZE_MAX);
+    base_buf_init(&unquoted, CLI_CSV_RECORD_SIZE_MAX);
     int rc = with_length ? base_buf_put(out, "\0\0\0", 4) : BASE_OK;
     if (item.len >= 2 && item.data[0] == '\'' && item.data[item.len - 1] == '\'') {
         for (size_t i = 1; rc == BASE_OK && i + 1 < item.len; i++) {
-            rc = base_buf_put_u8(&plain, item.data[i]);
+            rc = base_buf_put_u8(&unquoted, item.data[i]);
             i += item.data[i] == '\'';
         }
-        item = base_buf_view(&plain);
+        item = base_buf_view(&unquoted);
     }
     if (rc == BASE_OK)
-        rc = cli_csv_value(f, type, item, out, err);
+        rc = cli_csv_parse_value(f, type, item, out, err);
     if (rc == BASE_OK && with_length)
         base_put_be32(out->data + at, (uint32_t)(out->len - at - 4));
-    base_buf_fini(&plain);
+    base_buf_fini(&unquoted);
     return rc;
 }
 
@@ -266,8 +266,8 @@ static int parse_collection(const struct cli_csv_formats *f, const struct base_t
                                       : parse_elements(f, type, inside, out, err);
 }
 
-int cli_csv_value(const struct cli_csv_formats *f, const struct base_type *type,
-                  struct base_slice field, struct base_buf *out, struct base_err *err)
+int cli_csv_parse_value(const struct cli_csv_formats *f, const struct base_type *type,
+                        struct base_slice field, struct base_buf *out, struct base_err *err)
 {
     struct base_slice text = base_type_is_textual(type) ? field : trim(field);
     if (base_type_is_textual(type)) {

@@ -15,16 +15,16 @@
 
 const struct cli_format cli_format_shell = {.float_digits = 5,
                                             .double_digits = 5,
-                                            .yes = "True",
-                                            .no = "False",
+                                            .true_text = "True",
+                                            .false_text = "False",
                                             .null = "null",
                                             .decimal_separator = '.',
                                             .thousands = ""};
 const struct cli_format cli_format_copy = {.float_digits = 5,
                                            .double_digits = 12,
                                            .milliseconds = true,
-                                           .yes = "True",
-                                           .no = "False",
+                                           .true_text = "True",
+                                           .false_text = "False",
                                            .null = "",
                                            .decimal_separator = '.',
                                            .thousands = "",
@@ -87,7 +87,7 @@ static const struct range zero_width[] = {
     {0xFE00, 0xFE0F}, {0xFE20, 0xFE2F}, {0xFEFF, 0xFEFF}, {0xE0100, 0xE01EF},
 };
 
-static bool is_in(const struct range *ranges, size_t count, uint32_t c)
+static bool is_in_ranges(const struct range *ranges, size_t count, uint32_t c)
 {
     for (size_t i = 0; i < count && ranges[i].first <= c; i++)
         if (c <= ranges[i].last)
@@ -100,9 +100,9 @@ size_t cli_format_width(struct base_slice text)
     size_t width = 0, len;
     for (size_t i = 0; i < text.len; i += len) {
         uint32_t c = decode_utf8(text.data + i, text.len - i, &len);
-        width += c < 0x300 || !is_in(zero_width, BASE_COUNT(zero_width), c);
-        width += c >= 0x1100 && !is_in(zero_width, BASE_COUNT(zero_width), c) &&
-                 is_in(wide, BASE_COUNT(wide), c);
+        width += c < 0x300 || !is_in_ranges(zero_width, BASE_COUNT(zero_width), c);
+        width += c >= 0x1100 && !is_in_ranges(zero_width, BASE_COUNT(zero_width), c) &&
+                 is_in_ranges(wide, BASE_COUNT(wide), c);
     }
     return width;
 }
@@ -197,18 +197,18 @@ void cli_format_float(double value, unsigned digits, char text[64])
 /* Appends a number, applying the format's thousands separator and decimal separator. */
 static int put_number(const struct cli_format *f, const char *text, struct cli_text *out)
 {
-    char changed[512];
+    char localized[512];
     size_t n = 0, len = strlen(text), sign = text[0] == '-',
-           whole = sign + strspn(text + sign, "0123456789");
+           integer_len = sign + strspn(text + sign, "0123456789");
     if ((!*f->thousands && f->decimal_separator == '.') ||
-        len + whole / 3 * strlen(f->thousands) >= sizeof changed)
+        len + integer_len / 3 * strlen(f->thousands) >= sizeof localized)
         return put_str(out, CLI_GREEN, text);
     for (size_t i = 0; i < len; i++) {
-        if (*f->thousands && i > sign && i < whole && (whole - i) % 3 == 0)
-            n += (size_t)snprintf(changed + n, sizeof changed - n, "%s", f->thousands);
-        changed[n++] = text[i] == '.' ? f->decimal_separator : text[i];
+        if (*f->thousands && i > sign && i < integer_len && (integer_len - i) % 3 == 0)
+            n += (size_t)snprintf(localized + n, sizeof localized - n, "%s", f->thousands);
+        localized[n++] = text[i] == '.' ? f->decimal_separator : text[i];
     }
-    return cli_format_put(out, CLI_GREEN, base_slice(changed, n));
+    return cli_format_put(out, CLI_GREEN, base_slice(localized, n));
 }
 
 /* Converts days since 1970-01-01 to a date in the proleptic Gregorian calendar. */
@@ -224,8 +224,8 @@ static void civil_from_days(int64_t days, int64_t *year, unsigned *month, unsign
 
 /* Appends a UTC time in a strftime() format, enclosed in `q`. Expands %f (microseconds) and %z
  * (always +0000) itself, because strftime() does not supply them for UTC. */
-static int put_formatted(const char *format, const struct tm *tm, unsigned ms, const char *q,
-                         struct cli_text *out)
+static int put_strftime(const char *format, const struct tm *tm, unsigned ms, const char *q,
+                        struct cli_text *out)
 {
     char plain[256], text[512];
     size_t n = 0;
@@ -257,8 +257,8 @@ static int put_timestamp(const struct cli_format *f, int64_t ms, bool quote, str
     const char *q = quote ? "'" : "";
     int64_t year = 0, left = 0, days = 0;
     unsigned month = 1, day = 1;
-    bool shown = ms > -63000000000000 && ms < 254000000000000;
-    if (shown) {
+    bool is_in_range = ms > -63000000000000 && ms < 254000000000000;
+    if (is_in_range) {
         days = ms / 86400000 - (ms % 86400000 < 0);
         left = ms - days * 86400000;
         civil_from_days(days, &year, &month, &day);
@@ -266,7 +266,7 @@ static int put_timestamp(const struct cli_format *f, int64_t ms, bool quote, str
     unsigned h = (unsigned)(left / 3600000), m = (unsigned)(left / 60000 % 60),
              s = (unsigned)(left / 1000 % 60);
     unsigned fraction = (unsigned)(left % 1000);
-    if (!shown || year < 1 || year > 9999) { /* out of cqlsh's range: print milliseconds */
+    if (!is_in_range || year < 1 || year > 9999) { /* out of cqlsh's range: print milliseconds */
         snprintf(text, sizeof text, "%s%lld%s", q, (long long)ms, q);
     } else if (f->date_time_format) {
         struct tm tm = {.tm_year = (int)year - 1900,
@@ -276,7 +276,7 @@ static int put_timestamp(const struct cli_format *f, int64_t ms, bool quote, str
                         .tm_min = (int)m,
                         .tm_sec = (int)s,
                         .tm_wday = (int)(((days + 4) % 7 + 7) % 7)};
-        return put_formatted(f->date_time_format, &tm, fraction, q, out);
+        return put_strftime(f->date_time_format, &tm, fraction, q, out);
     } else {
         snprintf(text, sizeof text, "%s%04d-%02u-%02u %02u:%02u:%02u.%03u%s+0000%s", q, (int)year,
                  month, day, h, m, s, fraction, f->milliseconds ? "" : "000", q);
@@ -336,7 +336,7 @@ static int put_literal(const struct cli_format *f, const struct base_type *type,
 /* Values. */
 
 static int put_value(const struct cli_format *f, const struct base_type *type,
-                     struct base_slice value, bool inside, struct cli_text *out);
+                     struct base_slice value, bool is_nested, struct cli_text *out);
 
 static int put_item(const struct cli_format *f, const struct base_type *type,
                     struct base_slice value, bool is_null, struct cli_text *out)
@@ -383,16 +383,16 @@ static int put_collection(const struct cli_format *f, const struct base_type *ty
     return rc == BASE_OK ? cli_format_put(out, CLI_BLUE, base_slice(brackets + 1, 1)) : rc;
 }
 
-/* Appends a value that is_printable() has accepted. `inside` is true for an element of an enclosing
+/* Appends a value that is_printable() has accepted. `is_nested` is true for an element of an enclosing
  * value. */
 static int put_value(const struct cli_format *f, const struct base_type *type,
-                     struct base_slice value, bool inside, struct cli_text *out)
+                     struct base_slice value, bool is_nested, struct cli_text *out)
 {
     char text[64];
     if (base_type_is_textual(type)) {
         if (f->raw_text)
-            return inside ? put_quoted(out, value) : cli_format_put(out, CLI_YELLOW, value);
-        return put_escaped(out, CLI_YELLOW, value, inside);
+            return is_nested ? put_quoted(out, value) : cli_format_put(out, CLI_YELLOW, value);
+        return put_escaped(out, CLI_YELLOW, value, is_nested);
     }
     if (type->kind == BASE_TYPE_BLOB || type->kind == BASE_TYPE_CUSTOM)
         return put_blob(value, out);
@@ -400,7 +400,7 @@ static int put_value(const struct cli_format *f, const struct base_type *type,
         return BASE_OK;
     switch (type->kind) {
     case BASE_TYPE_BOOLEAN:
-        return put_str(out, CLI_GREEN, value.data[0] ? f->yes : f->no);
+        return put_str(out, CLI_GREEN, value.data[0] ? f->true_text : f->false_text);
     case BASE_TYPE_FLOAT:
         cli_format_float((double)base_float_get(value), f->float_digits, text);
         return put_number(f, text, out);
@@ -408,12 +408,12 @@ static int put_value(const struct cli_format *f, const struct base_type *type,
         cli_format_float(base_double_get(value), f->double_digits, text);
         return put_number(f, text, out);
     case BASE_TYPE_TIMESTAMP:
-        return put_timestamp(f, (int64_t)base_get_be64(value.data), inside, out);
+        return put_timestamp(f, (int64_t)base_get_be64(value.data), is_nested, out);
     case BASE_TYPE_TIME:
         return put_time((int64_t)base_get_be64(value.data), out);
     default:
         return type->kind < BASE_TYPE_LIST
-                   ? put_literal(f, type, value, inside && type->kind == BASE_TYPE_INET, out)
+                   ? put_literal(f, type, value, is_nested && type->kind == BASE_TYPE_INET, out)
                    : put_collection(f, type, value, out);
     }
 }

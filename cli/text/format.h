@@ -28,11 +28,11 @@ struct cli_text {
 
 struct cli_format {
     unsigned float_digits, double_digits; /* precision passed to cli_format_float() */
-    bool milliseconds;      /* print three fractional digits in timestamps instead of six */
-    const char *yes, *no;   /* text of true and false */
-    const char *null;       /* text of a null, also inside a tuple or UDT */
-    char decimal_separator; /* normally '.' */
-    const char *thousands;  /* thousands separator; "" for none */
+    bool milliseconds; /* print three fractional digits in timestamps instead of six */
+    const char *true_text, *false_text; /* text of true and false */
+    const char *null;                   /* text of a null, also inside a tuple or UDT */
+    char decimal_separator;             /* normally '.' */
+    const char *thousands;              /* thousands separator; "" for none */
     /* Write text values without escaping control characters, as COPY TO does. */
     bool raw_text;
     /* strftime() format for timestamps, with %f for microseconds. NULL selects cqlsh's default. */

@@ -76,7 +76,7 @@ struct cli_token cli_token_next(struct base_slice *rest)
         if (len == 0)
             break;
         if (len == SIZE_MAX)
-            return cut_token(rest, CLI_TOKEN_OPEN, rest->len);
+            return cut_token(rest, CLI_TOKEN_UNTERMINATED, rest->len);
         cut_token(rest, CLI_TOKEN_SYMBOL, len);
     }
     if (rest->len == 0)
@@ -86,8 +86,8 @@ struct cli_token cli_token_next(struct base_slice *rest)
     if (c == '\'' || c == '"' || dollars) {
         size_t end = quoted_end(*rest, dollars ? 2 : 1);
         if (end == SIZE_MAX)
-            return cut_token(rest, CLI_TOKEN_OPEN, rest->len);
-        return cut_token(rest, c == '"' ? CLI_TOKEN_NAME : CLI_TOKEN_STRING, end);
+            return cut_token(rest, CLI_TOKEN_UNTERMINATED, rest->len);
+        return cut_token(rest, c == '"' ? CLI_TOKEN_QUOTED_NAME : CLI_TOKEN_STRING, end);
     }
     if (isdigit(c) || (c == '-' && rest->len > 1 && isdigit(rest->data[1])))
         return cut_token(rest, CLI_TOKEN_NUMBER, number_end(*rest));
@@ -112,7 +112,7 @@ int cli_token_unquote(const struct cli_token *token, struct base_buf *out)
     int rc = BASE_OK;
     if (token->kind == CLI_TOKEN_STRING && s.len >= 4 && s.data[0] == '$') {
         rc = base_buf_put(out, s.data + 2, s.len - 4);
-    } else if (token->kind == CLI_TOKEN_STRING || token->kind == CLI_TOKEN_NAME) {
+    } else if (token->kind == CLI_TOKEN_STRING || token->kind == CLI_TOKEN_QUOTED_NAME) {
         for (size_t i = 1; rc == BASE_OK && i + 1 < s.len; i++) {
             rc = base_buf_put_u8(out, s.data[i]);
             i += s.data[i] == s.data[0]; /* skip the second of a doubled quote */
@@ -136,7 +136,7 @@ int cli_token_identifier(const struct cli_token *token, struct base_buf *out)
     return rc;
 }
 
-bool cli_statement_is_shell_word(struct base_slice word)
+bool cli_statement_is_shell_command(struct base_slice word)
 {
     static const char *const words[] = {"capture",  "clear",   "cls",    "consistency", "desc",
                                         "describe", "exit",    "expand", "help",        "history",
@@ -149,7 +149,7 @@ bool cli_statement_is_shell_word(struct base_slice word)
 }
 
 /* Returns true if [a, b), the gap between two tokens, contains a newline. */
-static bool newline_between(const uint8_t *a, const uint8_t *b)
+static bool has_newline_between(const uint8_t *a, const uint8_t *b)
 {
     return memchr(a, '\n', (size_t)(b - a)) != NULL;
 }
@@ -157,37 +157,38 @@ static bool newline_between(const uint8_t *a, const uint8_t *b)
 enum cli_statement_step cli_statement_next(struct base_slice *rest, struct base_slice *statement)
 {
     struct base_slice at = *rest;
-    struct cli_token first = cli_token_next(&at), token = first, before = first;
+    struct cli_token first = cli_token_next(&at), token = first, previous = first;
     while (cli_token_is(&first, ";")) { /* skip empty statements */
         *rest = at;
-        first = token = before = cli_token_next(&at);
+        first = token = previous = cli_token_next(&at);
     }
     if (first.kind == CLI_TOKEN_END) {
         *rest = at;
         return CLI_STATEMENT_NONE;
     }
-    bool is_command = cli_statement_is_shell_word(first.text),
-         is_batch = cli_token_is(&first, "begin"), applied = false;
+    bool is_command = cli_statement_is_shell_command(first.text),
+         is_batch = cli_token_is(&first, "begin"), is_batch_closed = false;
     for (;;) {
         struct base_slice here = at;
-        if (token.kind == CLI_TOKEN_OPEN)
-            return CLI_STATEMENT_OPEN;
+        if (token.kind == CLI_TOKEN_UNTERMINATED)
+            return CLI_STATEMENT_INCOMPLETE;
         token = cli_token_next(&at);
-        const uint8_t *end = before.text.data + before.text.len;
+        const uint8_t *end = previous.text.data + previous.text.len;
         *statement = base_slice(first.text.data, (size_t)(end - first.text.data));
-        if (is_command && newline_between(end, token.text.data)) {
+        if (is_command && has_newline_between(end, token.text.data)) {
             *rest = here;
             return CLI_STATEMENT_READY;
         }
         if (token.kind == CLI_TOKEN_END)
-            return CLI_STATEMENT_OPEN;
-        if (is_batch && ((cli_token_is(&before, "apply") && cli_token_is(&token, "batch")) ||
-                         (cli_token_is(&before, "commit") && cli_token_is(&token, "transaction"))))
-            applied = true;
-        if (cli_token_is(&token, ";") && (!is_batch || applied)) {
+            return CLI_STATEMENT_INCOMPLETE;
+        if (is_batch &&
+            ((cli_token_is(&previous, "apply") && cli_token_is(&token, "batch")) ||
+             (cli_token_is(&previous, "commit") && cli_token_is(&token, "transaction"))))
+            is_batch_closed = true;
+        if (cli_token_is(&token, ";") && (!is_batch || is_batch_closed)) {
             *rest = at;
             return CLI_STATEMENT_READY;
         }
-        before = token;
+        previous = token;
     }
 }

@@ -9,10 +9,10 @@ enum cli_token_kind {
     CLI_TOKEN_END,
     CLI_TOKEN_WORD,
     CLI_TOKEN_NUMBER,
-    CLI_TOKEN_NAME,
+    CLI_TOKEN_QUOTED_NAME,
     CLI_TOKEN_STRING,
     CLI_TOKEN_SYMBOL,
-    CLI_TOKEN_OPEN
+    CLI_TOKEN_UNTERMINATED
 };
 /* A token. WORD is unquoted, NAME is "..." and STRING is '...' or $$...$$. OPEN is an unterminated
  * quote or comment, and END marks the end of the input. */
@@ -30,17 +30,17 @@ BASE_MUST int cli_token_unquote(const struct cli_token *token, struct base_buf *
 /* Appends the token like cli_token_unquote(), but converts an unquoted word to lower case. */
 BASE_MUST int cli_token_identifier(const struct cli_token *token, struct base_buf *out);
 
-enum cli_statement_step { CLI_STATEMENT_READY, CLI_STATEMENT_OPEN, CLI_STATEMENT_NONE };
+enum cli_statement_step { CLI_STATEMENT_READY, CLI_STATEMENT_INCOMPLETE, CLI_STATEMENT_NONE };
 /* Finds the first statement in `rest`. Returns
  * - CLI_STATEMENT_READY after setting `*statement` to it, without its semicolon, and advancing
  *   `rest` past it;
- * - CLI_STATEMENT_OPEN if the statement is incomplete;
+ * - CLI_STATEMENT_INCOMPLETE if the statement is incomplete;
  * - CLI_STATEMENT_NONE if `rest` holds only whitespace and comments.
  *
  * Shell commands other than COPY also end at a newline. BEGIN ... APPLY BATCH and BEGIN ... COMMIT
  * TRANSACTION each count as one statement. */
 enum cli_statement_step cli_statement_next(struct base_slice *rest, struct base_slice *statement);
 /* Returns true if `word` names a shell command that ends at a newline. */
-bool cli_statement_is_shell_word(struct base_slice word);
+bool cli_statement_is_shell_command(struct base_slice word);
 
 #endif

@@ -166,12 +166,12 @@ void cli_columnize(FILE *out, const struct base_slice *names, size_t count, size
         rows++;
     for (size_t row = 0; row < rows; row++) {
         for (size_t i = row, column = 0; i < count; i += rows, column++) {
-            size_t last =
+            size_t column_width =
                 count == 1 || rows == count ? 0 : width_of_column(names, count, rows, column);
-            size_t here = cli_format_width(names[i]);
+            size_t name_len = cli_format_width(names[i]);
             fputs(column ? "  " : "", out);
             put_text(out, names[i]);
-            put_repeated(out, ' ', last > here ? last - here : 0);
+            put_repeated(out, ' ', column_width > name_len ? column_width - name_len : 0);
         }
         putc('\n', out);
     }

@@ -39,7 +39,7 @@ enum cql_statement_kind {
     CQL_LIST_ROLES,
     CQL_DESCRIBE,
     /* parsed but unsupported (functions, GRANT, …); rejected with its name and a reason */
-    CQL_REFUSED,
+    CQL_UNSUPPORTED,
 };
 
 /* A name with an optional keyspace. keyspace.data is NULL if the name is unqualified. */
@@ -74,15 +74,15 @@ enum cql_term_kind {
     /* f(args). `name` is the function (including token, writetime, ttl and count) and `items` holds
      * the arguments. */
     CQL_TERM_CALL,
-    CQL_TERM_STAR,    /* the argument of count(*) */
-    CQL_TERM_CAST,    /* CAST(item AS type); `text` is the type */
-    CQL_TERM_HINT,    /* (type) item; `text` is the type */
-    CQL_TERM_BINARY,  /* `items` holds the left and right operands of `op` */
-    CQL_TERM_NEGATE,  /* -item */
-    CQL_TERM_COLUMN,  /* a column reference; `text` is its name */
-    CQL_TERM_FIELD,   /* item.field of a UDT; `text` is the field name. ks.f(…) is a CALL. */
-    CQL_TERM_ELEMENT, /* first_item[second_item] */
-    CQL_TERM_SLICE,   /* item[from .. to]; an omitted bound is a CQL_TERM_NULL with empty `text` */
+    CQL_TERM_STAR,      /* the argument of count(*) */
+    CQL_TERM_CAST,      /* CAST(item AS type); `text` is the type */
+    CQL_TERM_TYPE_HINT, /* (type) item; `text` is the type */
+    CQL_TERM_BINARY,    /* `items` holds the left and right operands of `op` */
+    CQL_TERM_NEGATE,    /* -item */
+    CQL_TERM_COLUMN,    /* a column reference; `text` is its name */
+    CQL_TERM_FIELD,     /* item.field of a UDT; `text` is the field name. ks.f(…) is a CALL. */
+    CQL_TERM_ELEMENT,   /* first_item[second_item] */
+    CQL_TERM_SLICE, /* item[from .. to]; an omitted bound is a CQL_TERM_NULL with empty `text` */
 };
 
 /* Maximum nesting depth of a term. The parser rejects deeper terms, so code may recurse over
@@ -212,11 +212,11 @@ struct cql_select {
 
 /* A condition "left op right" in the IF clause of a transaction. At least one side refers to a row
  * read by LET. */
-struct cql_test {
+struct cql_txn_condition {
     const struct cql_term *left, *right; /* `right` is NULL for IS [NOT] NULL */
     enum cql_operator op;
     bool negated; /* turns IS NOT NULL into IS NULL */
-    struct cql_test *next;
+    struct cql_txn_condition *next;
 };
 
 /* The values are the native protocol's batch type codes. */
@@ -243,7 +243,7 @@ struct cql_modify {
      * SELECTs first, then the SELECT that produces its result. The latter has no target if it has
      * the form SELECT row.column, …. */
     struct cql_statement *statements;
-    struct cql_test *tests; /* TRANSACTION */
+    struct cql_txn_condition *tests; /* TRANSACTION */
 };
 
 /* Indexes, roles and DESCRIBE. */
@@ -273,7 +273,7 @@ struct cql_role_def {
     struct base_slice of; /* the role in LIST ROLES OF */
 };
 
-enum cql_describe_what {
+enum cql_describe_target {
     CQL_DESCRIBE_CLUSTER,
     CQL_DESCRIBE_SCHEMA,
     CQL_DESCRIBE_FULL_SCHEMA,
@@ -292,7 +292,7 @@ enum cql_describe_what {
     CQL_DESCRIBE_ANY, /* DESCRIBE name */
 };
 struct cql_describe {
-    enum cql_describe_what what;
+    enum cql_describe_target what;
     bool only, with_internals; /* DESCRIBE ONLY KEYSPACE; WITH INTERNALS */
 };
 
@@ -324,9 +324,9 @@ struct cql_statement {
     struct cql_index_def index;
     struct cql_role_def role;
     struct cql_describe describe;
-    /* For CQL_REFUSED: the name of the unsupported statement, such as "CREATE FUNCTION", and the
+    /* For CQL_UNSUPPORTED: the name of the unsupported statement, such as "CREATE FUNCTION", and the
      * reason to show to the user. */
-    const char *refused, *refused_why;
+    const char *refused, *unsupported_reason;
     /* For DROP of an unsupported kind of object, which therefore cannot exist: the name of that
      * kind for the error message, such as "Function". */
     const char *absent;

@@ -8,7 +8,7 @@
 struct base_schema;
 
 /* A datacenter and its number of members. */
-struct cql_centre {
+struct cql_datacenter {
     struct base_slice name;
     unsigned members;
     unsigned down; /* how many of the members are marked down */
@@ -22,7 +22,7 @@ struct cql_context {
     struct base_uuid new_id;    /* a random (version 4) UUID for CREATE TABLE */
     int64_t now_us;             /* timestamp for dropped columns and truncation */
     /* datacenters, for CREATE and ALTER KEYSPACE; centre_count is 0 if they are unknown */
-    const struct cql_centre *centres;
+    const struct cql_datacenter *centres;
     size_t centre_count;
     bool internal; /* issued by the node itself, so it may change system keyspaces */
 };

@@ -74,25 +74,26 @@ int cql_timestamp_check(const struct cql_limits *limits, const struct base_table
     const struct {
         int64_t warn_us, fail_us;
         int sign;
-        const char *name, *side;
-    } guards[] = {
+        const char *name, *relation;
+    } guardrails[] = {
         {limits->ts_ahead_warn_us, limits->ts_ahead_fail_us, 1, "maximum", "after"},
         {limits->ts_behind_warn_us, limits->ts_behind_fail_us, -1, "minimum", "before"},
     };
     int rc = cqli_check_auth_timestamp(table, ts_us, now_us, err);
     if (rc != BASE_OK)
         return rc;
-    for (size_t i = 0; i < BASE_COUNT(guards); i++) {
-        bool fails = exceeds_clock_limit(ts_us, now_us, guards[i].fail_us, guards[i].sign);
-        if (!fails && !exceeds_clock_limit(ts_us, now_us, guards[i].warn_us, guards[i].sign))
+    for (size_t i = 0; i < BASE_COUNT(guardrails); i++) {
+        bool fails = exceeds_clock_limit(ts_us, now_us, guardrails[i].fail_us, guardrails[i].sign);
+        if (!fails &&
+            !exceeds_clock_limit(ts_us, now_us, guardrails[i].warn_us, guardrails[i].sign))
             continue;
-        int64_t threshold_us = fails ? guards[i].fail_us : guards[i].warn_us;
+        int64_t threshold_us = fails ? guardrails[i].fail_us : guardrails[i].warn_us;
         base_err_set(err, BASE_E_INVALID,
                      "Guardrail %s_timestamp violated: The modification to table %.*s has a "
                      "timestamp %lld %s the %s allowable %s threshold %lld",
-                     guards[i].name, BASE_SLICE_ARG(table->name), (long long)ts_us, guards[i].side,
-                     guards[i].name, fails ? "failure" : "warning",
-                     (long long)(now_us + guards[i].sign * threshold_us));
+                     guardrails[i].name, BASE_SLICE_ARG(table->name), (long long)ts_us,
+                     guardrails[i].relation, guardrails[i].name, fails ? "failure" : "warning",
+                     (long long)(now_us + guardrails[i].sign * threshold_us));
         return fails ? BASE_E_INVALID : BASE_OK;
     }
     return BASE_OK;

@@ -9,13 +9,13 @@ bool cqli_keyspace_is_virtual(struct base_slice keyspace)
            base_slice_equal(keyspace, BASE_SLICE_LIT("system_virtual_schema"));
 }
 
-const char *cqli_type_text_of(const struct base_type *type, char text[CQLI_TYPE_TEXT])
+const char *cqli_format_type(const struct base_type *type, char text[CQLI_TYPE_TEXT_SIZE])
 {
     struct base_buf buf;
     base_buf_init(&buf, 1 << 16);
     text[0] = 0;
     if (base_type_print(type, &buf) == BASE_OK)
-        snprintf(text, CQLI_TYPE_TEXT, "%.*s", (int)buf.len, (const char *)buf.data);
+        snprintf(text, CQLI_TYPE_TEXT_SIZE, "%.*s", (int)buf.len, (const char *)buf.data);
     base_buf_fini(&buf);
     return text;
 }
@@ -50,7 +50,7 @@ const char *cqli_statement_name(enum cql_statement_kind kind)
         [CQL_DROP_ROLE] = "DROP ROLE",
         [CQL_LIST_ROLES] = "LIST ROLES",
         [CQL_DESCRIBE] = "DESCRIBE",
-        [CQL_REFUSED] = "this statement",
+        [CQL_UNSUPPORTED] = "this statement",
     };
     BASE_ASSERT((size_t)kind < BASE_COUNT(names) && names[kind]);
     return names[kind];

@@ -7,10 +7,10 @@
 struct base_arena;
 struct base_type;
 
-/* Buffer size for cqli_type_text_of(). */
-#define CQLI_TYPE_TEXT 256
+/* Buffer size for cqli_format_type(). */
+#define CQLI_TYPE_TEXT_SIZE 256
 /* Writes the CQL name of `type` into `text`, truncated to fit, and returns `text`. */
-const char *cqli_type_text_of(const struct base_type *type, char text[CQLI_TYPE_TEXT]);
+const char *cqli_format_type(const struct base_type *type, char text[CQLI_TYPE_TEXT_SIZE]);
 
 /* Returns the name of a statement kind, such as "SELECT", for error messages. */
 const char *cqli_statement_name(enum cql_statement_kind kind);

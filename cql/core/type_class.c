@@ -84,7 +84,7 @@ struct parser {
     struct base_err *err;
 };
 
-static int fail(struct parser *p)
+static int malformed_error(struct parser *p)
 {
     return base_err_set(p->err, BASE_E_INVALID, "Malformed type class name");
 }
@@ -110,7 +110,7 @@ static bool accept_char(struct parser *p, char c)
 }
 
 /* Consumes and returns the text up to the next parenthesis, comma, colon or space. */
-static struct base_slice take_word(struct parser *p)
+static struct base_slice read_word(struct parser *p)
 {
     skip_blanks(p);
     const uint8_t *start = p->r.p;
@@ -120,20 +120,20 @@ static struct base_slice take_word(struct parser *p)
 }
 
 /* Consumes a hexadecimal word, the form of UDT and field names, and decodes it into the arena. */
-static int take_hex(struct parser *p, struct base_slice *out)
+static int read_hex(struct parser *p, struct base_slice *out)
 {
-    struct base_slice hex = take_word(p);
+    struct base_slice hex = read_word(p);
     uint8_t *bytes = base_arena_alloc(p->arena, hex.len / 2 + 1);
     *out = (struct base_slice){0};
     if (!bytes)
         return no_memory(p);
     if (hex.len % 2)
-        return fail(p);
+        return malformed_error(p);
     for (size_t i = 0; i < hex.len; i++) {
         uint8_t c = hex.data[i], low = c | 0x20;
         int digit = c >= '0' && c <= '9' ? c - '0' : low >= 'a' && low <= 'f' ? low - 'a' + 10 : -1;
         if (digit < 0)
-            return fail(p);
+            return malformed_error(p);
         bytes[i / 2] = (uint8_t)(i % 2 ? bytes[i / 2] << 4 | digit : digit);
     }
     *out = base_slice(bytes, hex.len / 2);
@@ -141,24 +141,23 @@ static int take_hex(struct parser *p, struct base_slice *out)
 }
 
 /* Parses one type, unwrapping any FrozenType(...) and ReversedType(...) around it. */
-static int parse_at_depth(struct parser *p, unsigned depth, bool frozen,
-                          const struct base_type **out);
+static int parse_type(struct parser *p, unsigned depth, bool frozen, const struct base_type **out);
 
 static int parse_dimension(struct parser *p, struct base_type *type)
 {
-    struct base_slice digits = accept_char(p, ',') ? take_word(p) : (struct base_slice){0};
+    struct base_slice digits = accept_char(p, ',') ? read_word(p) : (struct base_slice){0};
     if (digits.len == 0 || digits.len > 5)
-        return fail(p);
+        return malformed_error(p);
     for (size_t i = 0; i < digits.len; i++) {
         if (digits.data[i] < '0' || digits.data[i] > '9')
-            return fail(p);
+            return malformed_error(p);
         type->dimension = type->dimension * 10 + (digits.data[i] - '0');
     }
-    return type->dimension >= 1 ? BASE_OK : fail(p);
+    return type->dimension >= 1 ? BASE_OK : malformed_error(p);
 }
 
 /* Parses the parameters between the parentheses into arrays that double in size as needed. */
-static int parse_list(struct parser *p, struct base_type *type, unsigned depth)
+static int parse_parameters(struct parser *p, struct base_type *type, unsigned depth)
 {
     const struct base_type **params = NULL;
     struct base_slice *names = NULL;
@@ -174,12 +173,12 @@ static int parse_list(struct parser *p, struct base_type *type, unsigned depth)
         if (!more) /* tested after reserving, so that an empty list has arrays too */
             break;
         if (n == FIELDS_MAX)
-            return fail(p);
-        int rc = is_udt ? take_hex(p, &names[n]) : BASE_OK;
+            return malformed_error(p);
+        int rc = is_udt ? read_hex(p, &names[n]) : BASE_OK;
         if (rc == BASE_OK && is_udt && !accept_char(p, ':'))
-            rc = fail(p);
+            rc = malformed_error(p);
         if (rc == BASE_OK)
-            rc = parse_at_depth(p, depth + 1, true, &params[n]);
+            rc = parse_type(p, depth + 1, true, &params[n]);
         if (rc != BASE_OK)
             return rc;
         type->param_count++;
@@ -200,22 +199,22 @@ static int parse_compound(struct parser *p, enum base_type_kind kind, unsigned d
     type->kind = kind;
     type->frozen = frozen || depth > 0 || kind == BASE_TYPE_TUPLE || kind == BASE_TYPE_VECTOR;
     if (!accept_char(p, '('))
-        return fail(p);
+        return malformed_error(p);
     int rc = BASE_OK;
     if (kind == BASE_TYPE_UDT) {
-        type->keyspace = take_word(p);
-        rc = accept_char(p, ',') ? take_hex(p, &type->name) : fail(p);
+        type->keyspace = read_word(p);
+        rc = accept_char(p, ',') ? read_hex(p, &type->name) : malformed_error(p);
     }
     if (rc == BASE_OK)
-        rc = parse_list(p, type, depth);
+        rc = parse_parameters(p, type, depth);
     if (rc == BASE_OK && kind == BASE_TYPE_VECTOR)
         rc = parse_dimension(p, type);
     if (rc != BASE_OK)
         return rc;
-    uint32_t wanted = kind == BASE_TYPE_MAP ? 2 : 1;
+    uint32_t expected_count = kind == BASE_TYPE_MAP ? 2 : 1;
     if (!accept_char(p, ')') ||
-        (kind != BASE_TYPE_UDT && kind != BASE_TYPE_TUPLE && type->param_count != wanted))
-        return fail(p);
+        (kind != BASE_TYPE_UDT && kind != BASE_TYPE_TUPLE && type->param_count != expected_count))
+        return malformed_error(p);
     *out = type;
     return BASE_OK;
 }
@@ -224,22 +223,22 @@ static int parse_compound(struct parser *p, enum base_type_kind kind, unsigned d
 static int parse_custom(struct parser *p, const uint8_t *start, const struct base_type **out)
 {
     struct base_type *type = base_arena_zalloc(p->arena, sizeof *type);
-    unsigned open = 0;
+    unsigned paren_depth = 0;
     if (!type)
         return no_memory(p);
     for (; p->r.p < p->r.end; p->r.p++) {
         if (*p->r.p == '(')
-            open++;
-        else if (open == 0 && (*p->r.p == ',' || *p->r.p == ')'))
+            paren_depth++;
+        else if (paren_depth == 0 && (*p->r.p == ',' || *p->r.p == ')'))
             break;
         else if (*p->r.p == ')')
-            open--;
+            paren_depth--;
     }
     type->kind = BASE_TYPE_CUSTOM;
     type->frozen = true;
     type->name = base_slice(start, (size_t)(p->r.p - start));
     *out = type;
-    return type->name.len && open == 0 ? BASE_OK : fail(p);
+    return type->name.len && paren_depth == 0 ? BASE_OK : malformed_error(p);
 }
 
 /* Parses the type whose unqualified class `name` has just been consumed. `start` is where the class
@@ -259,8 +258,7 @@ static int parse_class(struct parser *p, const uint8_t *start, struct base_slice
     return parse_custom(p, start, out);
 }
 
-static int parse_at_depth(struct parser *p, unsigned depth, bool frozen,
-                          const struct base_type **out)
+static int parse_type(struct parser *p, unsigned depth, bool frozen, const struct base_type **out)
 {
     size_t wrappers = 0;
     if (depth > BASE_TYPE_DEPTH_MAX)
@@ -269,7 +267,7 @@ static int parse_at_depth(struct parser *p, unsigned depth, bool frozen,
     for (;; wrappers++) {
         skip_blanks(p);
         const uint8_t *start = p->r.p;
-        struct base_slice name = take_word(p);
+        struct base_slice name = read_word(p);
         if (name.len > PACKAGE_LEN && memcmp(name.data, package, PACKAGE_LEN) == 0)
             name = base_slice(name.data + PACKAGE_LEN, name.len - PACKAGE_LEN);
         bool freezes = base_slice_equal(name, BASE_SLICE_LIT("FrozenType"));
@@ -281,11 +279,11 @@ static int parse_at_depth(struct parser *p, unsigned depth, bool frozen,
         }
         frozen = frozen || freezes;
         if (!accept_char(p, '('))
-            return fail(p);
+            return malformed_error(p);
     }
     for (; wrappers; wrappers--)
         if (!accept_char(p, ')'))
-            return fail(p);
+            return malformed_error(p);
     return BASE_OK;
 }
 
@@ -294,10 +292,10 @@ int cqli_wire_parse_class(struct base_arena *arena, struct base_slice text, unsi
 {
     struct parser p = {.arena = arena, .r = base_reader(text), .err = err};
     *out = NULL;
-    int rc = parse_at_depth(&p, depth, false, out);
+    int rc = parse_type(&p, depth, false, out);
     skip_blanks(&p);
     if (rc == BASE_OK && p.r.p != p.r.end)
-        rc = fail(&p);
+        rc = malformed_error(&p);
     if (rc != BASE_OK)
         *out = NULL;
     return rc;

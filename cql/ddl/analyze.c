@@ -23,7 +23,7 @@ static bool is_replicated_system(struct base_slice keyspace)
            base_slice_equal(keyspace, LIT("system_traces"));
 }
 
-bool cqli_is_system(struct base_slice keyspace)
+bool cqli_is_system_keyspace(struct base_slice keyspace)
 {
     return is_replicated_system(keyspace) || base_slice_equal(keyspace, LIT("system")) ||
            base_slice_equal(keyspace, LIT("system_schema")) ||
@@ -35,7 +35,7 @@ bool cqli_is_system(struct base_slice keyspace)
 static int check_not_system(struct cqli_analysis *a, struct base_slice keyspace)
 {
     const struct cql_statement *s = a->statement;
-    if (a->context->internal || !cqli_is_system(keyspace))
+    if (a->context->internal || !cqli_is_system_keyspace(keyspace))
         return BASE_OK;
     if (!is_replicated_system(keyspace))
         return base_err_set(a->err, BASE_E_UNAUTHORIZED, "%.*s keyspace is not user-modifiable.",
@@ -76,7 +76,7 @@ void cqli_ddl_warn(struct cqli_analysis *a, const char *fmt, ...)
         out->warnings[out->warning_count++] = copy;
 }
 
-int cqli_target_keyspace(struct cqli_analysis *a, const struct base_keyspace **out)
+int cqli_resolve_target_keyspace(struct cqli_analysis *a, const struct base_keyspace **out)
 {
     struct base_slice name = a->statement->target.keyspace;
     *out = NULL;
@@ -171,8 +171,8 @@ struct type_lookup {
     struct base_slice missing, foreign_keyspace;
 };
 
-static const struct base_type *find_type(void *ctx, struct base_slice keyspace,
-                                         struct base_slice name)
+static const struct base_type *resolve_user_type(void *ctx, struct base_slice keyspace,
+                                                 struct base_slice name)
 {
     struct type_lookup *lookup = ctx;
     lookup->missing = name;
@@ -188,7 +188,7 @@ static const struct base_type *find_type(void *ctx, struct base_slice keyspace,
 
 /* Reports the type that `lookup` did not find, with a suggestion if another database uses that
  * name. */
-static int unknown_type(struct cqli_analysis *a, const struct type_lookup *lookup)
+static int unknown_type_error(struct cqli_analysis *a, const struct type_lookup *lookup)
 {
     struct base_slice name = lookup->missing;
     if (lookup->foreign_keyspace.data)
@@ -216,7 +216,8 @@ static bool contains_custom_type(const struct base_type *type)
 
 /* Converts a quoted class name such as 'org.apache.cassandra.db.marshal.Int32Type' to CQL text
  * ("int"). The caller parses that text, so a class name cannot express a type that CQL forbids. */
-static int type_of_class(struct cqli_analysis *a, struct base_slice quoted, struct base_slice *text)
+static int class_to_cql_type(struct cqli_analysis *a, struct base_slice quoted,
+                             struct base_slice *text)
 {
     struct base_slice name = base_slice(quoted.data + 1, quoted.len - 2);
     const struct base_type *type;
@@ -235,18 +236,18 @@ static int type_of_class(struct cqli_analysis *a, struct base_slice quoted, stru
     base_buf_fini(&out);
     return rc == BASE_OK ? rc
                          : base_err_set(a->err, rc, "type %.*s: %s", BASE_SLICE_ARG(quoted),
-                                        base_err_words(rc));
+                                        base_err_describe(rc));
 }
 
 int cqli_resolve_type(struct cqli_analysis *a, const struct base_keyspace *keyspace,
                       struct base_slice text, const struct base_type **out)
 {
     struct type_lookup lookup = {.keyspace = keyspace};
-    struct base_type_resolver resolver = {find_type, &lookup};
-    int rc = text.len > 2 && text.data[0] == '\'' ? type_of_class(a, text, &text) : BASE_OK;
+    struct base_type_resolver resolver = {resolve_user_type, &lookup};
+    int rc = text.len > 2 && text.data[0] == '\'' ? class_to_cql_type(a, text, &text) : BASE_OK;
     if (rc == BASE_OK)
         rc = base_type_parse(a->arena, text, &resolver, out, a->err);
-    return rc == BASE_E_NOTFOUND ? unknown_type(a, &lookup) : rc;
+    return rc == BASE_E_NOTFOUND ? unknown_type_error(a, &lookup) : rc;
 }
 
 /* Keyspaces. */
@@ -267,7 +268,7 @@ static int create_keyspace(struct cqli_analysis *a)
     keyspace->name = name;
     keyspace->durable_writes = true;
     /* Invalid options are an error even if the keyspace already exists. */
-    int rc = cqli_keyspace_options(a, keyspace, true);
+    int rc = cqli_apply_keyspace_options(a, keyspace, true);
     if (rc != BASE_OK)
         return rc;
     if (base_schema_keyspace(a->context->schema, name)) {
@@ -293,7 +294,7 @@ static int alter_keyspace(struct cqli_analysis *a, const struct base_keyspace *o
                                        .grows = old->grows};
     a->out->change.kind = BASE_CHANGE_KEYSPACE_ALTER;
     a->out->change.keyspace_new = keyspace;
-    int rc = cqli_keyspace_options(a, keyspace, false);
+    int rc = cqli_apply_keyspace_options(a, keyspace, false);
     a->out->nothing = rc == BASE_OK && keyspace->durable_writes == old->durable_writes &&
                       keyspace->grows == old->grows &&
                       base_options_equal(&keyspace->replication, &old->replication);
@@ -375,10 +376,10 @@ int cql_analyze_ddl(struct base_arena *arena, const struct cql_statement *statem
     case CQL_DROP_VIEW:
         rc = cqli_analyze_view(&a);
         break;
-    case CQL_REFUSED:
+    case CQL_UNSUPPORTED:
         rc = statement->absent ? drop_unsupported_object(&a)
                                : base_err_set(err, BASE_E_INVALID, "%s is not supported: %s",
-                                              statement->refused, statement->refused_why);
+                                              statement->refused, statement->unsupported_reason);
         break;
     case CQL_USE:
     case CQL_SELECT:
@@ -405,9 +406,9 @@ int cql_analyze_ddl(struct base_arena *arena, const struct cql_statement *statem
 
 /* Parses `text`, a fragment of CREATE TABLE selected by `entry`, into `statement`. Errors are
  * prefixed with `what`. */
-static int parse_part(struct base_arena *arena, struct cql_statement *statement,
-                      enum cqli_entry entry, struct base_slice text, const char *what,
-                      struct base_err *err)
+static int parse_fragment(struct base_arena *arena, struct cql_statement *statement,
+                          enum cqli_entry entry, struct base_slice text, const char *what,
+                          struct base_err *err)
 {
     struct cqli_parse p = {.arena = arena, .text = text, .statement = statement, .err = err};
     int rc = cqli_parse(&p, entry);
@@ -424,9 +425,9 @@ int cql_analyze_table(struct base_arena *arena, struct base_slice keyspace, stru
         return base_err_no_memory(err, NULL);
     statement->kind = CQL_CREATE_TABLE;
     statement->target = (struct cql_name){keyspace, name};
-    int rc =
-        parse_part(arena, statement, CQLI_ENTRY_COLUMNS, definitions, "column definitions", err);
+    int rc = parse_fragment(arena, statement, CQLI_ENTRY_COLUMNS, definitions, "column definitions",
+                            err);
     if (rc == BASE_OK)
-        rc = parse_part(arena, statement, CQLI_ENTRY_OPTIONS, with, "with", err);
+        rc = parse_fragment(arena, statement, CQLI_ENTRY_OPTIONS, with, "with", err);
     return rc == BASE_OK ? cql_analyze_ddl(arena, statement, context, out, err) : rc;
 }

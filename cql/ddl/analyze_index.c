@@ -35,7 +35,8 @@ static const char *target_name(enum base_index_target target)
 
 /* Converts a parsed target. Without a modifier, the index covers the column's value, or the element
  * values of a non-frozen collection. */
-static enum base_index_target target_of(enum cql_index_target target, const struct base_type *type)
+static enum base_index_target convert_target(enum cql_index_target target,
+                                             const struct base_type *type)
 {
     switch (target) {
     case CQL_INDEX_PLAIN:
@@ -108,7 +109,7 @@ static int check_target(struct cqli_analysis *a, const struct base_table *table,
         return base_err_set(a->err, BASE_E_INVALID,
                             "Cannot create index on non-frozen UDT column %.*s",
                             BASE_SLICE_ARG(name));
-    BASE_ASSERT(base_index_fits(table, column, target));
+    BASE_ASSERT(base_index_is_valid_target(table, column, target));
     return BASE_OK;
 }
 
@@ -116,7 +117,7 @@ static int check_target(struct cqli_analysis *a, const struct base_table *table,
 
 static bool is_storage_attached(struct base_slice class)
 {
-    struct base_slice name = cqli_short_class(class);
+    struct base_slice name = cqli_strip_java_package(class);
     return base_slice_equal_nocase(name, LIT("sai")) ||
            base_slice_equal_nocase(name, LIT("StorageAttachedIndex"));
 }
@@ -137,7 +138,7 @@ static int check_class(struct cqli_analysis *a, struct base_slice *out)
         *out = (struct base_slice){0};
         return BASE_OK;
     }
-    if (base_slice_equal_nocase(cqli_short_class(def->using_class), LIT("SASIIndex")))
+    if (base_slice_equal_nocase(cqli_strip_java_package(def->using_class), LIT("SASIIndex")))
         return base_err_set(a->err, BASE_E_INVALID,
                             "SASI indexes are disabled. Use a storage-attached index: USING "
                             "'StorageAttachedIndex'");
@@ -149,7 +150,7 @@ static int check_class(struct cqli_analysis *a, struct base_slice *out)
 static int check_options(struct cqli_analysis *a, const struct cql_term *value, bool custom)
 {
     static const struct {
-        const char *name, *only;
+        const char *name, *supported_value;
     } known[] = {{"case_sensitive", "true"}, {"normalize", "false"}, {"ascii", "false"}};
     struct cqli_map map;
     int rc = cqli_map_from_term(a, "options", value, &map);
@@ -160,11 +161,11 @@ static int check_options(struct cqli_analysis *a, const struct cql_term *value, 
                             "Cannot specify options for a non-CUSTOM index");
     for (size_t i = 0; i < BASE_COUNT(known); i++) {
         struct base_slice given = cqli_map_take(&map, known[i].name);
-        if (given.data && !base_slice_equal_nocase(given, base_slice_str(known[i].only)))
+        if (given.data && !base_slice_equal_nocase(given, base_slice_str(known[i].supported_value)))
             return base_err_set(
                 a->err, BASE_E_INVALID,
                 "index option %s = '%.*s' is not supported: the only supported value is '%s'",
-                known[i].name, BASE_SLICE_ARG(given), known[i].only);
+                known[i].name, BASE_SLICE_ARG(given), known[i].supported_value);
     }
     if (map.count)
         return base_err_set(a->err, BASE_E_INVALID, "Unknown index option '%.*s'",
@@ -189,9 +190,9 @@ static int check_properties(struct cqli_analysis *a, struct base_slice class)
 
 /* Generates the name <table>_<column>_idx, omitting invalid characters, and appends _1, _2, … until
  * it is unique in the keyspace. */
-static int default_name(struct cqli_analysis *a, const struct base_keyspace *keyspace,
-                        const struct base_table *table, const struct base_column *column,
-                        struct base_slice *out)
+static int generate_index_name(struct cqli_analysis *a, const struct base_keyspace *keyspace,
+                               const struct base_table *table, const struct base_column *column,
+                               struct base_slice *out)
 {
     struct base_slice parts[] = {table->name, LIT("_"), column->name, LIT("_idx")};
     size_t capacity = BASE_INDEX_NAME_LEN_MAX, n = 0;
@@ -199,13 +200,13 @@ static int default_name(struct cqli_analysis *a, const struct base_keyspace *key
     if (!text)
         return cqli_no_memory(a);
     for (size_t i = 0; i < BASE_COUNT(parts); i++) {
-        size_t most = i < 3 ? capacity - 16 : capacity - 8; /* leaves space for the suffixes */
-        for (size_t k = 0; k < parts[i].len && n < most; k++)
+        size_t len_max = i < 3 ? capacity - 16 : capacity - 8; /* leaves space for the suffixes */
+        for (size_t k = 0; k < parts[i].len && n < len_max; k++)
             if (base_index_name_valid(base_slice(parts[i].data + k, 1)))
                 text[n++] = (char)parts[i].data[k];
     }
     size_t len = n;
-    for (unsigned i = 1; base_keyspace_index(keyspace, base_slice(text, len), NULL); i++)
+    for (unsigned i = 1; base_keyspace_find_index(keyspace, base_slice(text, len), NULL); i++)
         len = n + (size_t)snprintf(text + n, capacity + 1 - n, "_%u", i);
     *out = base_slice(text, len);
     return BASE_OK;
@@ -229,7 +230,7 @@ static struct base_table *copy_table(struct cqli_analysis *a, const struct base_
     return table;
 }
 
-static void set_change(struct cqli_analysis *a, const struct base_table *table)
+static void set_alter_table_change(struct cqli_analysis *a, const struct base_table *table)
 {
     struct base_change *change = &a->out->change;
     change->kind = BASE_CHANGE_TABLE_ALTER;
@@ -257,14 +258,14 @@ static const struct base_index *find_duplicate(const struct base_table *table,
  * by name. */
 static int add_index(struct cqli_analysis *a, const struct base_table *old, struct base_index index)
 {
-    const struct base_index *same = find_duplicate(old, &index);
-    if (same) {
+    const struct base_index *duplicate = find_duplicate(old, &index);
+    if (duplicate) {
         a->out->nothing = a->statement->conditional;
         return a->out->nothing
                    ? BASE_OK
                    : base_err_set(a->err, BASE_E_INVALID,
                                   "Index %.*s is a duplicate of existing index %.*s",
-                                  BASE_SLICE_ARG(index.name), BASE_SLICE_ARG(same->name));
+                                  BASE_SLICE_ARG(index.name), BASE_SLICE_ARG(duplicate->name));
     }
     if (old->next_index_id == UINT32_MAX || old->index_count >= BASE_COLUMNS_MAX)
         return base_err_set(a->err, BASE_E_LIMIT, "a table can have at most %d indexes",
@@ -279,7 +280,7 @@ static int add_index(struct cqli_analysis *a, const struct base_table *old, stru
     for (; at > 0 && base_slice_compare(indexes[at - 1].name, index.name) > 0; at--)
         indexes[at] = indexes[at - 1];
     indexes[at] = index;
-    set_change(a, table);
+    set_alter_table_change(a, table);
     return BASE_OK;
 }
 
@@ -304,7 +305,7 @@ static int create_index(struct cqli_analysis *a, const struct base_keyspace *key
     if (def->name.len && !base_index_name_valid(def->name))
         return base_err_set(a->err, BASE_E_CONFIG, "Illegal index name %.*s",
                             BASE_SLICE_ARG(def->name));
-    if (def->name.len && base_keyspace_index(keyspace, def->name, NULL)) {
+    if (def->name.len && base_keyspace_find_index(keyspace, def->name, NULL)) {
         a->out->nothing = s->conditional;
         return a->out->nothing ? BASE_OK
                                : base_err_set(a->err, BASE_E_INVALID, "Index '%.*s' already exists",
@@ -315,10 +316,10 @@ static int create_index(struct cqli_analysis *a, const struct base_keyspace *key
         return base_err_set(a->err, BASE_E_INVALID, "Column '%.*s' doesn't exist",
                             BASE_SLICE_ARG(def->column));
     index.column = column->id;
-    index.target = target_of(def->target, column->type);
+    index.target = convert_target(def->target, column->type);
     rc = check_target(a, table, column, index.target);
     if (rc == BASE_OK && !def->name.len)
-        rc = default_name(a, keyspace, table, column, &index.name);
+        rc = generate_index_name(a, keyspace, table, column, &index.name);
     return rc == BASE_OK ? add_index(a, table, index) : rc;
 }
 
@@ -327,7 +328,8 @@ static int drop_index(struct cqli_analysis *a, const struct base_keyspace *keysp
 {
     struct base_slice name = a->statement->target.name;
     const struct base_table *old = NULL;
-    const struct base_index *index = keyspace ? base_keyspace_index(keyspace, name, &old) : NULL;
+    const struct base_index *index =
+        keyspace ? base_keyspace_find_index(keyspace, name, &old) : NULL;
     if (!index) {
         a->out->nothing = a->statement->conditional;
         return a->out->nothing
@@ -342,7 +344,7 @@ static int drop_index(struct cqli_analysis *a, const struct base_keyspace *keysp
     size_t at = (size_t)(index - old->indexes);
     memmove(indexes + at, indexes + at + 1, (table->index_count - at - 1) * sizeof *indexes);
     table->index_count--;
-    set_change(a, table);
+    set_alter_table_change(a, table);
     return BASE_OK;
 }
 
@@ -350,7 +352,7 @@ int cqli_analyze_index(struct cqli_analysis *a)
 {
     const struct base_keyspace *keyspace;
     bool drop = a->statement->kind == CQL_DROP_INDEX;
-    int rc = cqli_target_keyspace(a, &keyspace);
+    int rc = cqli_resolve_target_keyspace(a, &keyspace);
     if (rc == BASE_E_NOTFOUND && drop)
         return drop_index(a, NULL);
     if (rc != BASE_OK)

@@ -1,7 +1,7 @@
 /* Analysis of CREATE TABLE, ALTER TABLE, DROP TABLE and TRUNCATE.
  *
  * Column ids come from a per-table counter. A dropped column that is added again gets its old id
- * back (see find_dropped() for the exception). As in Cassandra, cells with timestamps up to the
+ * back (see check_readded_column() for the exception). As in Cassandra, cells with timestamps up to the
  * time of the DROP stay deleted and newer cells become visible again (base/row/row.h). */
 #include <stdio.h>
 
@@ -73,7 +73,7 @@ static size_t count_names(const struct cql_name_item *item)
     return n;
 }
 
-static int too_many_columns(struct cqli_analysis *a)
+static int too_many_columns_error(struct cqli_analysis *a)
 {
     return base_err_set(a->err, BASE_E_LIMIT, "a table can have at most %d columns",
                         BASE_COLUMNS_MAX);
@@ -87,7 +87,7 @@ static int make_draft(struct cqli_analysis *a, const struct base_table *old, str
         return cqli_no_memory(a);
     size_t added = count_columns(a->statement->columns), dropped = count_names(a->statement->names);
     if (added > BASE_COLUMNS_MAX || dropped > BASE_COLUMNS_MAX)
-        return too_many_columns(a);
+        return too_many_columns_error(a);
     if (old)
         draft->table = *old;
     draft->column_capacity = draft->table.column_count + added;
@@ -142,8 +142,8 @@ static void add_column(struct draft *draft, const struct cql_column_def *def,
 
 /* Makes column `name` the key column of the given `kind` and `position`, after checking that it may
  * be one. */
-static int put_key(struct cqli_analysis *a, struct draft *draft, struct base_slice name,
-                   enum base_column_kind kind, uint32_t position)
+static int set_key_column(struct cqli_analysis *a, struct draft *draft, struct base_slice name,
+                          enum base_column_kind kind, uint32_t position)
 {
     struct base_slice table = draft->table.name;
     struct base_column *column = find_column(draft, name);
@@ -171,12 +171,12 @@ static int put_key(struct cqli_analysis *a, struct draft *draft, struct base_sli
     return BASE_OK;
 }
 
-static int put_keys(struct cqli_analysis *a, struct draft *draft, const struct cql_name_item *item,
-                    enum base_column_kind kind)
+static int set_key_columns(struct cqli_analysis *a, struct draft *draft,
+                           const struct cql_name_item *item, enum base_column_kind kind)
 {
     uint32_t position = 0;
     for (; item; item = item->next) {
-        int rc = put_key(a, draft, item->name, kind, position++);
+        int rc = set_key_column(a, draft, item->name, kind, position++);
         if (rc != BASE_OK)
             return rc;
     }
@@ -185,7 +185,7 @@ static int put_keys(struct cqli_analysis *a, struct draft *draft, const struct c
 
 /* Applies the statement's PRIMARY KEY, which must be declared exactly once, on a column or as a
  * clause. */
-static int put_primary_key(struct cqli_analysis *a, struct draft *draft)
+static int set_primary_key(struct cqli_analysis *a, struct draft *draft)
 {
     const struct cql_statement *s = a->statement;
     unsigned count = s->primary_key_count;
@@ -196,12 +196,12 @@ static int put_primary_key(struct cqli_analysis *a, struct draft *draft)
                             "%s PRIMARY KEY specified for table '%.*s' (exactly one required)",
                             count ? "Multiple" : "No", BASE_SLICE_ARG(draft->table.name));
     if (count_names(s->partition_key) + count_names(s->clustering) > BASE_COLUMNS_MAX)
-        return too_many_columns(a);
+        return too_many_columns_error(a);
     for (const struct cql_column_def *def = s->columns; def; def = def->next)
         if (def->is_primary_key)
-            return put_key(a, draft, def->name, BASE_COLUMN_PARTITION_KEY, 0);
-    int rc = put_keys(a, draft, s->partition_key, BASE_COLUMN_PARTITION_KEY);
-    return rc == BASE_OK ? put_keys(a, draft, s->clustering, BASE_COLUMN_CLUSTERING) : rc;
+            return set_key_column(a, draft, def->name, BASE_COLUMN_PARTITION_KEY, 0);
+    int rc = set_key_columns(a, draft, s->partition_key, BASE_COLUMN_PARTITION_KEY);
+    return rc == BASE_OK ? set_key_columns(a, draft, s->clustering, BASE_COLUMN_CLUSTERING) : rc;
 }
 
 static bool has_name(const struct cql_name_item *items, struct base_slice name)
@@ -214,8 +214,8 @@ static bool has_name(const struct cql_name_item *items, struct base_slice name)
 
 /* Returns the error for a CLUSTERING ORDER BY item found where clustering column `key` was
  * expected. `key` is NULL if no clustering column remains. */
-static int misplaced_order(struct cqli_analysis *a, const struct draft *draft,
-                           const struct cql_name_item *item, const struct cql_name_item *key)
+static int clustering_order_error(struct cqli_analysis *a, const struct draft *draft,
+                                  const struct cql_name_item *item, const struct cql_name_item *key)
 {
     const struct cql_statement *s = a->statement;
     struct base_slice name = item->name;
@@ -240,13 +240,13 @@ static int misplaced_order(struct cqli_analysis *a, const struct draft *draft,
 
 /* Applies CLUSTERING ORDER BY, which must name a prefix of the clustering columns. The remaining
  * columns are ascending. */
-static int put_clustering_order(struct cqli_analysis *a, struct draft *draft)
+static int set_clustering_order(struct cqli_analysis *a, struct draft *draft)
 {
     const struct cql_name_item *item = a->statement->clustering_order,
                                *key = a->statement->clustering;
     for (; item; item = item->next, key = key->next) {
         if (!key || !base_slice_equal(item->name, key->name))
-            return misplaced_order(a, draft, item, key);
+            return clustering_order_error(a, draft, item, key);
         find_column(draft, key->name)->descending = item->descending;
     }
     return BASE_OK;
@@ -321,9 +321,9 @@ static int create_columns(struct cqli_analysis *a, const struct base_keyspace *k
             return rc;
         add_column(draft, def, type, draft->table.next_column_id++);
     }
-    int rc = put_primary_key(a, draft);
+    int rc = set_primary_key(a, draft);
     if (rc == BASE_OK)
-        rc = put_clustering_order(a, draft);
+        rc = set_clustering_order(a, draft);
     if (rc != BASE_OK)
         return rc;
     finish_columns(draft);
@@ -354,8 +354,8 @@ static int create_table(struct cqli_analysis *a, const struct base_keyspace *key
     if (rc == BASE_OK && a->statement->compact_storage)
         rc = check_compact(a, &draft->table);
     if (rc == BASE_OK)
-        rc = cqli_table_options(a, a->statement->properties, &draft->table.options,
-                                &draft->table.id);
+        rc = cqli_apply_table_options(a, a->statement->properties, &draft->table.options,
+                                      &draft->table.id);
     if (rc == BASE_OK)
         rc = check_counters(a, &draft->table);
     a->out->change.kind = BASE_CHANGE_TABLE_CREATE;
@@ -366,7 +366,8 @@ static int create_table(struct cqli_analysis *a, const struct base_keyspace *key
 
 /* ALTER TABLE. */
 
-static int not_found(struct cqli_analysis *a, const struct draft *draft, struct base_slice name)
+static int column_not_found_error(struct cqli_analysis *a, const struct draft *draft,
+                                  struct base_slice name)
 {
     return base_err_set(a->err, BASE_E_INVALID, "Column %.*s was not found in table '%.*s.%.*s'",
                         BASE_SLICE_ARG(name), BASE_SLICE_ARG(draft->table.keyspace),
@@ -375,9 +376,9 @@ static int not_found(struct cqli_analysis *a, const struct draft *draft, struct 
 
 /* Checks a new column against the last dropped column of the same name, if there is one. Sets *id
  * to the old id if it is to be reused, or to 0 if the column needs a new id. */
-static int find_dropped(struct cqli_analysis *a, const struct draft *draft,
-                        const struct cql_column_def *def, const struct base_type *type,
-                        uint32_t *id)
+static int check_readded_column(struct cqli_analysis *a, const struct draft *draft,
+                                const struct cql_column_def *def, const struct base_type *type,
+                                uint32_t *id)
 {
     const struct base_dropped_column *last = NULL;
     *id = 0;
@@ -399,13 +400,13 @@ static int find_dropped(struct cqli_analysis *a, const struct draft *draft,
             *id = last->id;
         return BASE_OK;
     }
-    char is[CQLI_TYPE_TEXT], was[CQLI_TYPE_TEXT];
+    char is[CQLI_TYPE_TEXT_SIZE], was[CQLI_TYPE_TEXT_SIZE];
     if (!same)
         return base_err_set(a->err, BASE_E_INVALID,
                             "Cannot add a column '%.*s' of type %s, incompatible with previously "
                             "dropped column '%.*s' of type %s",
-                            BASE_SLICE_ARG(def->name), cqli_type_text_of(type, is),
-                            BASE_SLICE_ARG(def->name), cqli_type_text_of(last->type, was));
+                            BASE_SLICE_ARG(def->name), cqli_format_type(type, is),
+                            BASE_SLICE_ARG(def->name), cqli_format_type(last->type, was));
     return base_err_set(a->err, BASE_E_INVALID,
                         "Cannot re-add previously dropped column '%.*s' of kind %s, incompatible "
                         "with previous kind %s",
@@ -427,8 +428,8 @@ static int check_counter_matches_table(struct cqli_analysis *a, const struct bas
                                     is ? "" : "non ", BASE_SLICE_ARG(def->name), was ? "" : "non ");
 }
 
-static int alter_add(struct cqli_analysis *a, const struct base_keyspace *keyspace,
-                     const struct base_table *old, struct draft *draft)
+static int alter_add_columns(struct cqli_analysis *a, const struct base_keyspace *keyspace,
+                             const struct base_table *old, struct draft *draft)
 {
     for (const struct cql_column_def *def = a->statement->columns; def; def = def->next) {
         const struct base_type *type;
@@ -441,14 +442,14 @@ static int alter_add(struct cqli_analysis *a, const struct base_keyspace *keyspa
         }
         int rc = resolve_column(a, keyspace, def, &type);
         if (rc == BASE_OK)
-            rc = find_dropped(a, draft, def, type, &id);
+            rc = check_readded_column(a, draft, def, type, &id);
         if (rc == BASE_OK)
             rc = check_counter_matches_table(a, old, def, type);
         if (rc != BASE_OK)
             return rc;
         if (draft->table.next_column_id == UINT32_MAX ||
             draft->table.column_count >= BASE_COLUMNS_MAX)
-            return too_many_columns(a);
+            return too_many_columns_error(a);
         add_column(draft, def, type, id ? id : draft->table.next_column_id++);
     }
     return BASE_OK;
@@ -456,7 +457,7 @@ static int alter_add(struct cqli_analysis *a, const struct base_keyspace *keyspa
 
 /* Returns INVALID if an index depends on `column`, which prevents dropping or renaming it. */
 static int check_not_indexed(struct cqli_analysis *a, const struct draft *draft,
-                             const struct base_column *column, const char *doing)
+                             const struct base_column *column, const char *action)
 {
     char names[512];
     size_t n = 0;
@@ -468,11 +469,12 @@ static int check_not_indexed(struct cqli_analysis *a, const struct draft *draft,
                   : base_err_set(
                         a->err, BASE_E_INVALID,
                         "Cannot %s column %.*s because it has dependent secondary indexes (%s)",
-                        doing, BASE_SLICE_ARG(column->name), names);
+                        action, BASE_SLICE_ARG(column->name), names);
 }
 
 /* Records a dropped column, replacing any earlier record with the same id. */
-static void put_dropped(struct draft *draft, const struct base_column *column, int64_t time_us)
+static void record_dropped_column(struct draft *draft, const struct base_column *column,
+                                  int64_t time_us)
 {
     size_t at = 0;
     while (at < draft->table.dropped_count && draft->dropped[at].id != column->id)
@@ -483,7 +485,7 @@ static void put_dropped(struct draft *draft, const struct base_column *column, i
                                                       column->kind == BASE_COLUMN_STATIC, time_us};
 }
 
-static int alter_drop(struct cqli_analysis *a, struct draft *draft)
+static int alter_drop_columns(struct cqli_analysis *a, struct draft *draft)
 {
     int64_t time_us = a->context->now_us;
     if (a->statement->timestamp.len && !cqli_slice_to_i64(a->statement->timestamp, &time_us))
@@ -494,7 +496,7 @@ static int alter_drop(struct cqli_analysis *a, struct draft *draft)
         if (!column) {
             if (a->statement->alter_conditional)
                 continue;
-            return not_found(a, draft, item->name);
+            return column_not_found_error(a, draft, item->name);
         }
         if (column->kind == BASE_COLUMN_PARTITION_KEY || column->kind == BASE_COLUMN_CLUSTERING)
             return base_err_set(a->err, BASE_E_INVALID, "Cannot drop PRIMARY KEY column %.*s",
@@ -511,20 +513,20 @@ static int alter_drop(struct cqli_analysis *a, struct draft *draft)
                 a->err, BASE_E_INVALID,
                 "Cannot drop column %.*s on base table %.*s with materialized views",
                 BASE_SLICE_ARG(item->name), BASE_SLICE_ARG(draft->table.name));
-        put_dropped(draft, column, time_us);
+        record_dropped_column(draft, column, time_us);
         *column = draft->columns[--draft->table.column_count];
     }
     return BASE_OK;
 }
 
-static int alter_rename(struct cqli_analysis *a, struct draft *draft)
+static int alter_rename_columns(struct cqli_analysis *a, struct draft *draft)
 {
     for (const struct cql_name_item *item = a->statement->names; item; item = item->next) {
         struct base_column *column = find_column(draft, item->name);
         if (!column) {
             if (a->statement->alter_conditional)
                 continue;
-            return cqli_undefined_column(a->err, &draft->table, item->name);
+            return cqli_undefined_column_error(a->err, &draft->table, item->name);
         }
         if (column->kind != BASE_COLUMN_PARTITION_KEY && column->kind != BASE_COLUMN_CLUSTERING)
             return base_err_set(a->err, BASE_E_INVALID, "Cannot rename non PRIMARY KEY column %.*s",
@@ -547,7 +549,7 @@ static int alter_rename(struct cqli_analysis *a, struct draft *draft)
 
 /* Sets *same if the ALTER leaves the table unchanged. Such a statement produces no schema change
  * and no notification. */
-static int is_unchanged(struct cqli_analysis *a, const struct base_table *old, bool *same)
+static int detect_unchanged(struct cqli_analysis *a, const struct base_table *old, bool *same)
 {
     struct base_change was = a->out->change;
     struct base_buf before, after;
@@ -578,16 +580,16 @@ static int alter_table(struct cqli_analysis *a, const struct base_keyspace *keys
                             "Cannot drop the value column of a COMPACT STORAGE table");
     switch (a->statement->alter) {
     case CQL_ALTER_ADD:
-        rc = alter_add(a, keyspace, old, draft);
+        rc = alter_add_columns(a, keyspace, old, draft);
         break;
     case CQL_ALTER_DROP:
-        rc = alter_drop(a, draft);
+        rc = alter_drop_columns(a, draft);
         break;
     case CQL_ALTER_RENAME:
-        rc = alter_rename(a, draft);
+        rc = alter_rename_columns(a, draft);
         break;
     case CQL_ALTER_WITH:
-        rc = cqli_table_options(a, a->statement->properties, &draft->table.options, NULL);
+        rc = cqli_apply_table_options(a, a->statement->properties, &draft->table.options, NULL);
         if (rc == BASE_OK && old->view_count && draft->table.options.gc_grace_s == 0)
             rc = base_err_set(
                 a->err, BASE_E_INVALID,
@@ -612,12 +614,12 @@ static int alter_table(struct cqli_analysis *a, const struct base_keyspace *keys
     rc = check_static(a, &draft->table);
     if (rc == BASE_OK)
         rc = check_counters(a, &draft->table);
-    return rc == BASE_OK ? is_unchanged(a, old, &a->out->nothing) : rc;
+    return rc == BASE_OK ? detect_unchanged(a, old, &a->out->nothing) : rc;
 }
 
 /* Entry point. */
 
-static int no_table(struct cqli_analysis *a, struct base_slice keyspace)
+static int table_not_found_error(struct cqli_analysis *a, struct base_slice keyspace)
 {
     return base_err_set(a->err, BASE_E_NOTFOUND, "Table '%.*s.%.*s' doesn't exist",
                         BASE_SLICE_ARG(keyspace), BASE_SLICE_ARG(a->statement->target.name));
@@ -626,7 +628,7 @@ static int no_table(struct cqli_analysis *a, struct base_slice keyspace)
 int cqli_analyze_table(struct cqli_analysis *a)
 {
     const struct base_keyspace *keyspace;
-    int rc = cqli_target_keyspace(a, &keyspace);
+    int rc = cqli_resolve_target_keyspace(a, &keyspace);
     bool create = a->statement->kind == CQL_CREATE_TABLE;
     if (rc == BASE_E_NOTFOUND && a->statement->conditional && !create) {
         a->out->nothing = true;
@@ -637,7 +639,7 @@ int cqli_analyze_table(struct cqli_analysis *a)
         return base_err_set(a->err, rc, "keyspace %.*s does not exist",
                             BASE_SLICE_ARG(a->out->change.keyspace));
     if (rc == BASE_E_NOTFOUND && a->statement->kind == CQL_DROP_TABLE)
-        return no_table(a, a->out->change.keyspace);
+        return table_not_found_error(a, a->out->change.keyspace);
     if (rc != BASE_OK)
         return rc;
     struct base_change *change = &a->out->change;
@@ -664,7 +666,7 @@ int cqli_analyze_table(struct cqli_analysis *a)
     if (!create && !old)
         return truncate ? base_err_set(a->err, BASE_E_NOTFOUND, "table %.*s does not exist",
                                        BASE_SLICE_ARG(change->name))
-                        : no_table(a, keyspace->name);
+                        : table_not_found_error(a, keyspace->name);
     if (create)
         return create_table(a, keyspace);
     if (a->statement->kind == CQL_ALTER_TABLE)

@@ -17,7 +17,7 @@ struct draft {
 };
 
 /* Returns true and sets `*at` to the field's index if the draft has a field `name`. */
-static bool has_field(const struct draft *draft, struct base_slice name, uint32_t *at)
+static bool find_field(const struct draft *draft, struct base_slice name, uint32_t *at)
 {
     for (uint32_t i = 0; i < draft->type.param_count; i++)
         if (base_slice_equal(draft->names[i], name)) {
@@ -72,7 +72,7 @@ static int create_type(struct cqli_analysis *a, const struct base_keyspace *keys
     if (!draft)
         return cqli_no_memory(a);
     for (const struct cql_column_def *def = a->statement->columns; def; def = def->next) {
-        if (has_field(draft, def->name, &at))
+        if (find_field(draft, def->name, &at))
             return base_err_set(a->err, BASE_E_INVALID,
                                 "Duplicate field name '%.*s' in type '%.*s'",
                                 BASE_SLICE_ARG(def->name), BASE_SLICE_ARG(a->out->change.name));
@@ -98,7 +98,7 @@ static bool contains_user_type(const struct base_type *type, struct base_slice n
 
 /* Returns INVALID if a partition key uses the type, because a new field would change the bytes of
  * equal keys. */
-static int check_not_in_key(struct cqli_analysis *a, const struct base_keyspace *keyspace)
+static int check_not_in_partition_key(struct cqli_analysis *a, const struct base_keyspace *keyspace)
 {
     for (size_t i = 0; i < keyspace->table_count; i++)
         for (size_t k = 0; k < keyspace->tables[i]->partition_key_count; k++)
@@ -111,14 +111,14 @@ static int check_not_in_key(struct cqli_analysis *a, const struct base_keyspace 
     return BASE_OK;
 }
 
-static int alter_add(struct cqli_analysis *a, const struct base_keyspace *keyspace,
-                     struct draft *draft)
+static int alter_add_fields(struct cqli_analysis *a, const struct base_keyspace *keyspace,
+                            struct draft *draft)
 {
     uint32_t at;
-    int rc = check_not_in_key(a, keyspace);
+    int rc = check_not_in_partition_key(a, keyspace);
     for (const struct cql_column_def *def = a->statement->columns; rc == BASE_OK && def;
          def = def->next) {
-        if (!has_field(draft, def->name, &at))
+        if (!find_field(draft, def->name, &at))
             rc = add_field(a, keyspace, draft, def);
         else if (!a->statement->alter_conditional)
             rc = base_err_set(
@@ -129,17 +129,17 @@ static int alter_add(struct cqli_analysis *a, const struct base_keyspace *keyspa
     return rc;
 }
 
-static int alter_rename(struct cqli_analysis *a, struct draft *draft)
+static int alter_rename_fields(struct cqli_analysis *a, struct draft *draft)
 {
     for (const struct cql_name_item *item = a->statement->names; item; item = item->next) {
         uint32_t at, other;
-        if (!has_field(draft, item->name, &at)) {
+        if (!find_field(draft, item->name, &at)) {
             if (a->statement->alter_conditional)
                 continue;
             return base_err_set(a->err, BASE_E_INVALID, "Unknown field %.*s in user type %.*s.%.*s",
                                 BASE_SLICE_ARG(item->name), TYPE_ARG(a));
         }
-        if (has_field(draft, item->other, &other))
+        if (find_field(draft, item->other, &other))
             return base_err_set(a->err, BASE_E_INVALID,
                                 "Duplicate field name %.*s in type %.*s.%.*s",
                                 BASE_SLICE_ARG(item->other), TYPE_ARG(a));
@@ -166,9 +166,9 @@ static int alter_type(struct cqli_analysis *a, const struct base_keyspace *keysp
     a->out->change.type_new = &draft->type;
     switch (a->statement->alter) {
     case CQL_ALTER_ADD:
-        return alter_add(a, keyspace, draft);
+        return alter_add_fields(a, keyspace, draft);
     case CQL_ALTER_RENAME:
-        return alter_rename(a, draft);
+        return alter_rename_fields(a, draft);
     case CQL_ALTER_COLUMN_TYPE:
         return base_err_set(a->err, BASE_E_INVALID, "Altering field types is no longer supported");
     case CQL_ALTER_DROP:
@@ -183,7 +183,7 @@ static int alter_type(struct cqli_analysis *a, const struct base_keyspace *keysp
 int cqli_analyze_type(struct cqli_analysis *a)
 {
     const struct base_keyspace *keyspace;
-    int rc = cqli_target_keyspace(a, &keyspace);
+    int rc = cqli_resolve_target_keyspace(a, &keyspace);
     bool create = a->statement->kind == CQL_CREATE_TYPE;
     if (rc == BASE_E_NOTFOUND && a->statement->conditional && !create) {
         a->out->nothing = true;

@@ -105,8 +105,9 @@ static int check_key_type(struct cqli_analysis *a, const struct base_column *col
 
 /* Appends the base table's columns `names` to the view as key columns of `kind`, and counts them in
  * `*count`. */
-static int put_keys(struct cqli_analysis *a, struct draft *draft, const struct cql_name_item *names,
-                    enum base_column_kind kind, size_t *count)
+static int add_key_columns(struct cqli_analysis *a, struct draft *draft,
+                           const struct cql_name_item *names, enum base_column_kind kind,
+                           size_t *count)
 {
     for (const struct cql_name_item *item = names; item; item = item->next) {
         const struct base_column *column = base_table_column(draft->from, item->name);
@@ -134,7 +135,7 @@ static int put_keys(struct cqli_analysis *a, struct draft *draft, const struct c
 }
 
 /* Applies CLUSTERING ORDER BY, which must list all clustering columns in order. */
-static int put_order(struct cqli_analysis *a, struct draft *draft)
+static int set_clustering_order(struct cqli_analysis *a, struct draft *draft)
 {
     const struct cql_name_item *order = a->statement->clustering_order;
     struct base_column *columns = draft->columns + draft->table.partition_key_count;
@@ -185,18 +186,18 @@ static int check_keys(struct cqli_analysis *a, const struct draft *draft)
 /* Returns true if a condition of the view's WHERE clause covers `column`. */
 static bool is_restricted(const struct draft *draft, const struct base_column *column)
 {
-    const struct base_column *own = base_table_column_by_id(draft->from, column->id);
+    const struct base_column *table_column = base_table_column_by_id(draft->from, column->id);
     for (size_t i = 0; i < draft->view.condition_count; i++) {
         const struct base_view_condition *condition = &draft->view.conditions[i];
         const struct base_column *first = base_table_column_by_id(draft->from, condition->column);
-        if (own >= first && own <= first + condition->more_columns)
+        if (table_column >= first && table_column <= first + condition->extra_column_count)
             return true;
     }
     return false;
 }
 
 /* Analyzes the WHERE clause and checks that it restricts every primary key column of the view. */
-static int put_conditions(struct cqli_analysis *a, struct draft *draft)
+static int set_conditions(struct cqli_analysis *a, struct draft *draft)
 {
     char missing[512] = "";
     int rc = cqli_analyze_view_where(a, draft->from, &draft->view);
@@ -233,7 +234,7 @@ static int check_options(struct cqli_analysis *a, const struct base_table *view)
                               "undelivered updates to expire before being replayed.");
 }
 
-static int put_options(struct cqli_analysis *a, struct draft *draft)
+static int set_options(struct cqli_analysis *a, struct draft *draft)
 {
     for (const struct cql_property *p = a->statement->properties; p; p = p->next)
         if (base_slice_equal(p->name, LIT("default_time_to_live")))
@@ -243,8 +244,8 @@ static int put_options(struct cqli_analysis *a, struct draft *draft)
                 "materialized view always expire at the same time than the "
                 "corresponding data in the parent table.");
     base_table_options_default(&draft->table.options);
-    int rc =
-        cqli_table_options(a, a->statement->properties, &draft->table.options, &draft->table.id);
+    int rc = cqli_apply_table_options(a, a->statement->properties, &draft->table.options,
+                                      &draft->table.id);
     return rc == BASE_OK ? check_options(a, &draft->table) : rc;
 }
 
@@ -254,18 +255,19 @@ static int build_view(struct cqli_analysis *a, struct draft *draft)
     struct base_table *table = &draft->table;
     int rc = check_select(a, draft);
     if (rc == BASE_OK)
-        rc = put_keys(a, draft, s->partition_key, BASE_COLUMN_PARTITION_KEY,
-                      &table->partition_key_count);
+        rc = add_key_columns(a, draft, s->partition_key, BASE_COLUMN_PARTITION_KEY,
+                             &table->partition_key_count);
     if (rc == BASE_OK)
-        rc = put_keys(a, draft, s->clustering, BASE_COLUMN_CLUSTERING, &table->clustering_count);
+        rc = add_key_columns(a, draft, s->clustering, BASE_COLUMN_CLUSTERING,
+                             &table->clustering_count);
     if (rc == BASE_OK)
-        rc = put_order(a, draft);
+        rc = set_clustering_order(a, draft);
     if (rc == BASE_OK)
         rc = check_keys(a, draft);
     if (rc == BASE_OK)
-        rc = put_conditions(a, draft);
+        rc = set_conditions(a, draft);
     if (rc == BASE_OK)
-        rc = put_options(a, draft);
+        rc = set_options(a, draft);
     /* The other columns keep the base table's order, which is by name. */
     for (size_t i = 0; rc == BASE_OK && i < draft->from->column_count; i++)
         if (is_selected(s, draft->from->columns[i].name) &&
@@ -302,7 +304,7 @@ static int make_view_change(struct cqli_analysis *a, const struct base_keyspace 
 }
 
 /* Checks that the base table `from` exists and is not a view, and that the view's name is valid. */
-static int check_table(struct cqli_analysis *a, const struct base_table *from)
+static int check_base_and_name(struct cqli_analysis *a, const struct base_table *from)
 {
     struct base_slice view = a->statement->target.name;
     if (!from || from->view)
@@ -318,7 +320,7 @@ static int check_table(struct cqli_analysis *a, const struct base_table *from)
 }
 
 /* Checks that the base table has no counters and a nonzero gc_grace_seconds. */
-static int check_base(struct cqli_analysis *a, const struct base_table *from)
+static int check_base_supports_views(struct cqli_analysis *a, const struct base_table *from)
 {
     if (base_table_has_counters(from))
         return base_err_set(a->err, BASE_E_INVALID,
@@ -339,13 +341,14 @@ static int create_view(struct cqli_analysis *a, const struct base_keyspace *keys
                        const struct base_table *old)
 {
     const struct cql_statement *s = a->statement;
-    struct base_slice of = s->from.keyspace.data ? s->from.keyspace : a->context->keyspace;
-    if (!base_slice_equal(of, keyspace->name))
+    struct base_slice base_keyspace_name =
+        s->from.keyspace.data ? s->from.keyspace : a->context->keyspace;
+    if (!base_slice_equal(base_keyspace_name, keyspace->name))
         return base_err_set(a->err, BASE_E_INVALID,
                             "Cannot create a materialized view on a table in a different keyspace");
     const struct base_table *from =
         base_schema_table(a->context->schema, keyspace->name, s->from.name);
-    int rc = check_table(a, from);
+    int rc = check_base_and_name(a, from);
     if (rc != BASE_OK)
         return rc;
     if (old && !old->view)
@@ -361,7 +364,7 @@ static int create_view(struct cqli_analysis *a, const struct base_keyspace *keys
                                   "Cannot add already existing table \"%.*s\" to "
                                   "keyspace \"%.*s\"",
                                   BASE_SLICE_ARG(old->name), BASE_SLICE_ARG(old->keyspace));
-    rc = check_base(a, from);
+    rc = check_base_supports_views(a, from);
     return rc == BASE_OK ? make_view_change(a, keyspace, from) : rc;
 }
 
@@ -371,7 +374,7 @@ static int alter_view(struct cqli_analysis *a, const struct base_table *old)
     if (!table)
         return cqli_no_memory(a);
     *table = *old;
-    int rc = cqli_table_options(a, a->statement->properties, &table->options, NULL);
+    int rc = cqli_apply_table_options(a, a->statement->properties, &table->options, NULL);
     if (rc == BASE_OK)
         rc = check_options(a, table);
     if (rc == BASE_OK && table->options.default_time_to_live_s)
@@ -392,7 +395,7 @@ int cqli_analyze_view(struct cqli_analysis *a)
     const struct base_keyspace *keyspace;
     const struct cql_statement *s = a->statement;
     struct base_change *change = &a->out->change;
-    int rc = cqli_target_keyspace(a, &keyspace);
+    int rc = cqli_resolve_target_keyspace(a, &keyspace);
     change->name = s->target.name;
     if (rc != BASE_OK && (rc != BASE_E_NOTFOUND || s->kind == CQL_CREATE_VIEW))
         return rc;

@@ -26,7 +26,7 @@ struct where {
 /* Validation. */
 
 /* Returns whether the operands of an IN or multi-column relation are written out one by one. */
-static bool lists_operands(const struct cql_relation *relation)
+static bool has_explicit_operands(const struct cql_relation *relation)
 {
     bool is_in = relation->op == CQL_OP_IN, is_tuple = relation->left == CQL_LEFT_TUPLE;
     if (!is_in && !is_tuple)
@@ -47,14 +47,14 @@ static int check_relation(struct cqli_prepare *p, const struct cql_relation *rel
     struct base_slice name = relation->columns->name;
     const struct base_column *column = base_table_column(p->table, name);
     if (!column)
-        return cqli_undefined_column(p->err, p->table, name);
+        return cqli_undefined_column_error(p->err, p->table, name);
     if (relation->op != CQL_OP_IS_NOT_NULL && relation->left != CQL_LEFT_TUPLE &&
         !base_column_is_key(column))
         return base_err_set(p->err, BASE_E_INVALID,
                             "Non-primary key columns can only be restricted with 'IS NOT NULL' "
                             "(got: %.*s restricted illegally)",
                             BASE_SLICE_ARG(name));
-    if (!lists_operands(relation))
+    if (!has_explicit_operands(relation))
         return base_err_set(p->err, BASE_E_INVALID,
                             "Invalid operand %.*s in a materialized view's WHERE clause: write "
                             "each tuple as a list of values in parentheses",
@@ -81,7 +81,7 @@ static int check_relations(struct cqli_prepare *p, const struct cql_relation *re
         *end = copy;
         end = &copy->next;
     }
-    int rc = cqli_restrictions_of_select(p, filters, true, false, &restrictions);
+    int rc = cqli_restrictions_prepare_select(p, filters, true, false, &restrictions);
     return rc == BASE_OK ? cqli_restrictions_check_filtering(p, restrictions) : rc;
 }
 
@@ -151,17 +151,17 @@ static int evaluate_operands(struct cqli_prepare *p, const struct cql_relation *
 
 /* Conditions. */
 
-static enum base_view_test convert_operator(enum cql_operator op)
+static enum base_view_operator convert_operator(enum cql_operator op)
 {
-    static const enum base_view_test tests[] = {[CQL_OP_EQ] = BASE_VIEW_EQ,
-                                                [CQL_OP_LT] = BASE_VIEW_LT,
-                                                [CQL_OP_LE] = BASE_VIEW_LE,
-                                                [CQL_OP_GT] = BASE_VIEW_GT,
-                                                [CQL_OP_GE] = BASE_VIEW_GE,
-                                                [CQL_OP_IN] = BASE_VIEW_IN,
-                                                [CQL_OP_CONTAINS] = BASE_VIEW_CONTAINS,
-                                                [CQL_OP_CONTAINS_KEY] = BASE_VIEW_CONTAINS_KEY,
-                                                [CQL_OP_IS_NOT_NULL] = BASE_VIEW_NOT_NULL};
+    static const enum base_view_operator tests[] = {[CQL_OP_EQ] = BASE_VIEW_EQ,
+                                                    [CQL_OP_LT] = BASE_VIEW_LT,
+                                                    [CQL_OP_LE] = BASE_VIEW_LE,
+                                                    [CQL_OP_GT] = BASE_VIEW_GT,
+                                                    [CQL_OP_GE] = BASE_VIEW_GE,
+                                                    [CQL_OP_IN] = BASE_VIEW_IN,
+                                                    [CQL_OP_CONTAINS] = BASE_VIEW_CONTAINS,
+                                                    [CQL_OP_CONTAINS_KEY] = BASE_VIEW_CONTAINS_KEY,
+                                                    [CQL_OP_IS_NOT_NULL] = BASE_VIEW_NOT_NULL};
     BASE_ASSERT(op != CQL_OP_NE && op != CQL_OP_LIKE); /* check_relations() rejects them */
     return tests[op];
 }
@@ -203,7 +203,7 @@ static int add_relation(struct where *w, const struct cql_relation *relation)
     uint32_t width = count_columns(relation);
     if (relation->op == CQL_OP_IN || (width > 1 && relation->op != CQL_OP_EQ)) {
         struct base_view_condition *condition = add_condition(w, first, relation->op);
-        condition->more_columns = width - 1;
+        condition->extra_column_count = width - 1;
         return evaluate_operands(&w->prepare, relation, &condition->value);
     }
     /* The equality (c, d) = (1, 2) is stored as c = 1 AND d = 2. */

@@ -3,7 +3,7 @@
  *
  * Every strategy is accepted and its options are stored as written. Whichever is named, the storage
  * engine uses size-tiered compaction, with the threshold and bucket options if the strategy has
- * them (lsm_compaction_from()). A strategy affects only when and how much is compacted, never the
+ * them (lsm_compaction_parse_options()). A strategy affects only when and how much is compacted, never the
  * result of a read. */
 #include "cql/ddl/ddl_private.h"
 
@@ -14,18 +14,18 @@ struct number_option {
     double min, max;
     bool integer;
 };
-struct word_option {
+struct enum_option {
     const char *key, *words; /* `words` lists the allowed values as " A B " */
 };
 /* A compaction strategy and the options specific to it, grouped by the type of their values. */
 struct strategy {
     const char *name;
     struct number_option numbers[8];
-    struct word_option words[4];
+    struct enum_option words[4];
     const char *bools[2];
-    const char *sizes[4]; /* options that take a size, such as 100MiB */
-    bool size_tiers;      /* also accepts the size-tiered options */
-    bool thresholds; /* has min_threshold and max_threshold, which are stored even if omitted */
+    const char *sizes[4];         /* options that take a size, such as 100MiB */
+    bool has_size_tiered_options; /* also accepts the size-tiered options */
+    bool has_thresholds; /* has min_threshold and max_threshold, which are stored even if omitted */
 };
 
 static const struct number_option threshold_numbers[] = {
@@ -43,20 +43,22 @@ static const struct number_option size_tier_numbers[] = {{"bucket_low", 0, 1, fa
                                                          {"min_sstable_size", 0, 1e15, true}};
 
 static const struct strategy strategies[] = {
-    {.name = "SizeTieredCompactionStrategy", .size_tiers = true, .thresholds = true},
+    {.name = "SizeTieredCompactionStrategy",
+     .has_size_tiered_options = true,
+     .has_thresholds = true},
     {.name = "LeveledCompactionStrategy",
      .numbers = {{"sstable_size_in_mb", 1, 1e6, true}, {"fanout_size", 1, 1e6, true}},
      .bools = {"single_sstable_uplevel"},
-     .size_tiers = true, /* for level 0 */
-     .thresholds = true},
+     .has_size_tiered_options = true, /* for level 0 */
+     .has_thresholds = true},
     {.name = "TimeWindowCompactionStrategy",
      .numbers = {{"compaction_window_size", 1, 1e6, true},
                  {"expired_sstable_check_frequency_seconds", 0, 1e9, true}},
      .words = {{"compaction_window_unit", " MINUTES HOURS DAYS "},
                {"timestamp_resolution", " MICROSECONDS MILLISECONDS SECONDS NANOSECONDS "}},
      .bools = {"unsafe_aggressive_sstable_expiration"},
-     .size_tiers = true,
-     .thresholds = true},
+     .has_size_tiered_options = true,
+     .has_thresholds = true},
     {.name = "UnifiedCompactionStrategy",
      .numbers = {{"base_shard_count", 1, 1e6, true},
                  {"sstable_growth", 0, 1, false},
@@ -69,8 +71,8 @@ static const struct strategy strategies[] = {
 
 /* Removes the option from `map`, if present, and checks that its value is one of the allowed
  * words. */
-static int check_word(struct cqli_analysis *a, struct cqli_map *map,
-                      const struct word_option *option)
+static int check_enum_option(struct cqli_analysis *a, struct cqli_map *map,
+                             const struct enum_option *option)
 {
     struct base_slice value = cqli_map_take(map, option->key);
     if (!value.data)
@@ -117,20 +119,21 @@ static int check_scaling(struct cqli_analysis *a, struct cqli_map *map)
     for (size_t i = 0; value.data && i <= value.len; i++) {
         if (i < value.len && value.data[i] != ',')
             continue;
-        struct base_slice one = base_slice(value.data + start, i - start);
+        struct base_slice parameter = base_slice(value.data + start, i - start);
         int64_t w;
         start = i + 1;
-        while (one.len && one.data[0] == ' ')
-            one = base_slice(one.data + 1, one.len - 1);
-        bool letter = one.len > 1 && (one.data[0] == 'T' || one.data[0] == 'L');
-        if (base_slice_equal(one, LIT("N")) ||
-            (letter ? cqli_slice_to_i64(base_slice(one.data + 1, one.len - 1), &w) && w >= 2
-                    : cqli_slice_to_i64(one, &w)))
+        while (parameter.len && parameter.data[0] == ' ')
+            parameter = base_slice(parameter.data + 1, parameter.len - 1);
+        bool letter = parameter.len > 1 && (parameter.data[0] == 'T' || parameter.data[0] == 'L');
+        if (base_slice_equal(parameter, LIT("N")) ||
+            (letter ? cqli_slice_to_i64(base_slice(parameter.data + 1, parameter.len - 1), &w) &&
+                          w >= 2
+                    : cqli_slice_to_i64(parameter, &w)))
             continue;
         return base_err_set(
             a->err, BASE_E_CONFIG,
             "Scaling parameter %.*s must be N, L<n> or T<n> with n >= 2, or an integer",
-            BASE_SLICE_ARG(one));
+            BASE_SLICE_ARG(parameter));
     }
     return BASE_OK;
 }
@@ -150,29 +153,29 @@ static int check_numbers(struct cqli_analysis *a, struct cqli_map *map,
 static int check_strategy(struct cqli_analysis *a, const struct strategy *strategy,
                           struct cqli_map *map)
 {
-    static const struct word_option overlapping = {"provide_overlapping_tombstones",
+    static const struct enum_option overlapping = {"provide_overlapping_tombstones",
                                                    " NONE ROW CELL "};
     int rc = check_numbers(a, map, common_numbers, BASE_COUNT(common_numbers));
-    if (rc == BASE_OK && strategy->thresholds)
+    if (rc == BASE_OK && strategy->has_thresholds)
         rc = check_numbers(a, map, threshold_numbers, BASE_COUNT(threshold_numbers));
     if (rc == BASE_OK)
-        rc = check_word(a, map, &overlapping);
+        rc = check_enum_option(a, map, &overlapping);
     for (size_t i = 0; rc == BASE_OK && i < BASE_COUNT(common_bools); i++)
         rc = cqli_map_check_bool(a, map, common_bools[i], NULL);
-    if (rc == BASE_OK && strategy->size_tiers)
+    if (rc == BASE_OK && strategy->has_size_tiered_options)
         rc = check_numbers(a, map, size_tier_numbers, BASE_COUNT(size_tier_numbers));
     if (rc == BASE_OK)
         rc = check_numbers(a, map, strategy->numbers, BASE_COUNT(strategy->numbers));
     for (size_t i = 0; rc == BASE_OK && i < BASE_COUNT(strategy->words) && strategy->words[i].key;
          i++)
-        rc = check_word(a, map, &strategy->words[i]);
+        rc = check_enum_option(a, map, &strategy->words[i]);
     for (size_t i = 0; rc == BASE_OK && i < BASE_COUNT(strategy->bools) && strategy->bools[i]; i++)
         rc = cqli_map_check_bool(a, map, strategy->bools[i], NULL);
     for (size_t i = 0; rc == BASE_OK && i < BASE_COUNT(strategy->sizes) && strategy->sizes[i]; i++)
         rc = check_size(a, map, strategy->sizes[i]);
-    if (rc == BASE_OK && !strategy->thresholds)
+    if (rc == BASE_OK && !strategy->has_thresholds)
         rc = check_scaling(a, map);
-    return rc == BASE_OK ? cqli_map_check_rest(a, map, strategy->name) : rc;
+    return rc == BASE_OK ? cqli_map_check_empty(a, map, strategy->name) : rc;
 }
 
 static int check_threshold_order(struct cqli_analysis *a, const struct base_options *options)
@@ -200,7 +203,7 @@ static int build_stored_options(struct cqli_analysis *a, const struct strategy *
                                 struct cqli_map *map, struct base_options *out)
 {
     int rc = cqli_map_put(a, map, "class", base_slice_str(strategy->name));
-    for (int i = 0; rc == BASE_OK && strategy->thresholds && i < 2; i++) {
+    for (int i = 0; rc == BASE_OK && strategy->has_thresholds && i < 2; i++) {
         const char *key = i ? "max_threshold" : "min_threshold";
         struct base_slice value = cqli_map_take(map, key);
         rc = cqli_map_put(a, map, key, value.data ? value : i ? LIT("32") : LIT("4"));
@@ -210,23 +213,23 @@ static int build_stored_options(struct cqli_analysis *a, const struct strategy *
     return rc == BASE_OK ? check_threshold_order(a, out) : rc;
 }
 
-int cqli_compaction_options(struct cqli_analysis *a, const struct cql_term *value,
-                            struct base_options *out)
+int cqli_parse_compaction_options(struct cqli_analysis *a, const struct cql_term *value,
+                                  struct base_options *out)
 {
-    struct cqli_map map, kept;
+    struct cqli_map map, stored;
     int rc = cqli_map_from_term(a, "compaction", value, &map);
     if (rc != BASE_OK)
         return rc;
-    struct base_slice class = cqli_map_take(&map, "class"), name = cqli_short_class(class);
+    struct base_slice class = cqli_map_take(&map, "class"), name = cqli_strip_java_package(class);
     if (!class.data)
         return base_err_set(a->err, BASE_E_CONFIG,
                             "Missing sub-option 'class' for the 'compaction' option.");
     for (size_t i = 0; i < BASE_COUNT(strategies); i++) {
         if (!base_slice_equal(name, base_slice_str(strategies[i].name)))
             continue;
-        kept = map;
+        stored = map;
         rc = check_strategy(a, &strategies[i], &map);
-        return rc == BASE_OK ? build_stored_options(a, &strategies[i], &kept, out) : rc;
+        return rc == BASE_OK ? build_stored_options(a, &strategies[i], &stored, out) : rc;
     }
     return base_err_set(a->err, BASE_E_CONFIG,
                         "Unable to find compaction strategy class '%.*s': the supported classes "

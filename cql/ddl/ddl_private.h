@@ -38,7 +38,8 @@ int cqli_no_memory(struct cqli_analysis *a);
 /* Finds the keyspace of the statement's target, which defaults to the session's, and stores its
  * name in the change. Returns INVALID if there is no keyspace name, UNAUTHORIZED if the statement
  * may not modify that keyspace, and NOTFOUND if it does not exist. */
-BASE_MUST int cqli_target_keyspace(struct cqli_analysis *a, const struct base_keyspace **out);
+BASE_MUST int cqli_resolve_target_keyspace(struct cqli_analysis *a,
+                                           const struct base_keyspace **out);
 /* Parses `text` as a type, resolving user-defined types in `keyspace`. */
 BASE_MUST int cqli_resolve_type(struct cqli_analysis *a, const struct base_keyspace *keyspace,
                                 struct base_slice text, const struct base_type **out);
@@ -59,12 +60,13 @@ BASE_MUST int cqli_analyze_view_where(struct cqli_analysis *a, const struct base
 
 /* Applies the properties of a WITH clause to *options, which holds the defaults or the table's
  * current options. The ID property is stored in *id, and is rejected if `id` is NULL. */
-BASE_MUST int cqli_table_options(struct cqli_analysis *a, const struct cql_property *properties,
-                                 struct base_table_options *options, struct base_uuid *id);
+BASE_MUST int cqli_apply_table_options(struct cqli_analysis *a,
+                                       const struct cql_property *properties,
+                                       struct base_table_options *options, struct base_uuid *id);
 /* Applies the statement's properties to `keyspace`. If `create` is set, replication is
  * mandatory. */
-BASE_MUST int cqli_keyspace_options(struct cqli_analysis *a, struct base_keyspace *keyspace,
-                                    bool create);
+BASE_MUST int cqli_apply_keyspace_options(struct cqli_analysis *a, struct base_keyspace *keyspace,
+                                          bool create);
 
 /* An option map that is being validated (cql/ddl/option_map.c). */
 struct cqli_map {
@@ -90,16 +92,16 @@ BASE_MUST int cqli_map_check_number(struct cqli_analysis *a, struct cqli_map *ma
 BASE_MUST int cqli_map_check_bool(struct cqli_analysis *a, struct cqli_map *map, const char *key,
                                   bool *out);
 /* Returns CONFIG, naming an option that `of` does not recognize, unless the map is empty. */
-BASE_MUST int cqli_map_check_rest(struct cqli_analysis *a, const struct cqli_map *map,
-                                  const char *of);
+BASE_MUST int cqli_map_check_empty(struct cqli_analysis *a, const struct cqli_map *map,
+                                   const char *of);
 /* Validates the map `value` of the compaction property and sets *out to the options to store. */
-BASE_MUST int cqli_compaction_options(struct cqli_analysis *a, const struct cql_term *value,
-                                      struct base_options *out);
+BASE_MUST int cqli_parse_compaction_options(struct cqli_analysis *a, const struct cql_term *value,
+                                            struct base_options *out);
 /* Copies the map's entries into the arena, sorted by key. */
 BASE_MUST int cqli_map_to_options(struct cqli_analysis *a, struct cqli_map *map,
                                   struct base_options *out);
 /* Returns a class name without its Java package. */
-struct base_slice cqli_short_class(struct base_slice name);
+struct base_slice cqli_strip_java_package(struct base_slice name);
 
 /* These three functions parse the text of a literal and return false if it is not of that type. */
 bool cqli_slice_to_i64(struct base_slice text, int64_t *out);

@@ -13,7 +13,7 @@ struct writer {
     bool has_option; /* the WITH clause has been started */
 };
 
-static void put(struct writer *w, struct base_slice s)
+static void put_slice(struct writer *w, struct base_slice s)
 {
     if (w->rc == BASE_OK)
         w->rc = base_buf_put_slice(w->out, s);
@@ -21,7 +21,7 @@ static void put(struct writer *w, struct base_slice s)
 
 static void put_text(struct writer *w, const char *text)
 {
-    put(w, base_slice_str(text));
+    put_slice(w, base_slice_str(text));
 }
 
 static void put_name(struct writer *w, struct base_slice name)
@@ -79,7 +79,7 @@ static void put_map(struct writer *w, const struct base_options *options, const 
             put_text(w, "'");
             put_text(w, package);
             put_text(w, ".");
-            put(w, options->items[i].value); /* a known class name, which needs no escaping */
+            put_slice(w, options->items[i].value); /* a known class name, which needs no escaping */
             put_text(w, "'");
         } else {
             put_string(w, options->items[i].value);
@@ -146,8 +146,8 @@ static void put_column(struct writer *w, struct base_slice name, const struct ba
 
 /* Returns the dropped column named `name` that has the smallest id greater than `after`, or NULL.
  * For one name, id order is the order in which the columns were dropped. */
-static const struct base_dropped_column *next_drop(const struct base_table *t,
-                                                   struct base_slice name, uint32_t after)
+static const struct base_dropped_column *find_next_drop(const struct base_table *t,
+                                                        struct base_slice name, uint32_t after)
 {
     const struct base_dropped_column *next = NULL;
     for (size_t i = 0; i < t->dropped_count; i++) {
@@ -175,28 +175,28 @@ static void put_primary_key(struct writer *w, const struct base_table *t)
  * its first definition, and the statements written by put_drops() drop it and add it again. */
 static void put_columns(struct writer *w, const struct base_table *t, bool internals)
 {
-    bool single = t->partition_key_count == 1 && t->clustering_count == 0;
-    const char *before = "\n    ";
+    bool has_single_key = t->partition_key_count == 1 && t->clustering_count == 0;
+    const char *separator = "\n    ";
     for (int pass = 0; pass < 2 * (BASE_COLUMN_REGULAR + 1); pass++)
         for (size_t i = 0; i < t->column_count; i++) {
             const struct base_column *column = &t->columns[i];
             if ((int)column->kind != pass / 2 ||
                 base_type_is_multicell(column->type) != (pass % 2 == 1) ||
-                (internals && next_drop(t, column->name, 0)))
+                (internals && find_next_drop(t, column->name, 0)))
                 continue;
-            put_text(w, before);
+            put_text(w, separator);
             put_column(w, column->name, column->type, column->kind == BASE_COLUMN_STATIC);
-            put_text(w, single && i == 0 ? " PRIMARY KEY" : "");
-            before = ",\n    ";
+            put_text(w, has_single_key && i == 0 ? " PRIMARY KEY" : "");
+            separator = ",\n    ";
         }
     for (size_t i = 0; internals && i < t->dropped_count; i++) {
         const struct base_dropped_column *drop = &t->dropped[i];
-        if (next_drop(t, drop->name, 0) != drop)
+        if (find_next_drop(t, drop->name, 0) != drop)
             continue;
-        put_text(w, before);
+        put_text(w, separator);
         put_column(w, drop->name, drop->type, drop->is_static);
     }
-    if (single)
+    if (has_single_key)
         return;
     put_text(w, ",\n    ");
     put_primary_key(w, t);
@@ -229,8 +229,8 @@ static void put_drops(struct writer *w, const struct base_table *t)
 {
     for (size_t i = 0; i < t->dropped_count; i++) {
         struct base_slice name = t->dropped[i].name;
-        const struct base_dropped_column *drop = next_drop(t, name, 0), *next;
-        const struct base_column *now = base_table_column(t, name);
+        const struct base_dropped_column *drop = find_next_drop(t, name, 0), *next;
+        const struct base_column *current = base_table_column(t, name);
         if (drop != &t->dropped[i])
             continue;
         for (; drop; drop = next) {
@@ -241,12 +241,12 @@ static void put_drops(struct writer *w, const struct base_table *t)
             put_text(w, " USING TIMESTAMP ");
             put_i64(w, drop->dropped_us);
             put_text(w, ";");
-            next = next_drop(t, name, drop->id);
+            next = find_next_drop(t, name, drop->id);
             if (next)
                 put_alter_add(w, t, name, next->type, next->is_static);
         }
-        if (now)
-            put_alter_add(w, t, name, now->type, now->kind == BASE_COLUMN_STATIC);
+        if (current)
+            put_alter_add(w, t, name, current->type, current->kind == BASE_COLUMN_STATIC);
     }
 }
 
@@ -274,13 +274,13 @@ static void put_id(struct writer *w, const struct base_table *table)
 
 /* Writes the table options. A view omits default_time_to_live because its rows expire with those of
  * the base table. */
-static void put_table_options(struct writer *w, const struct base_table_options *o, bool of_view)
+static void put_table_options(struct writer *w, const struct base_table_options *o, bool is_view)
 {
     for (size_t i = 0; i < base_table_option_count; i++) {
         const struct base_table_option *row = &base_table_option_list[i];
-        if (of_view && row->offset == offsetof(struct base_table_options, default_time_to_live_s))
+        if (is_view && row->offset == offsetof(struct base_table_options, default_time_to_live_s))
             continue;
-        union base_table_option_place at = base_table_option_at(o, row);
+        union base_table_option_ref at = base_table_option_get_ref(o, row);
         if (row->on && !*at.flag) /* Cassandra 5 lacks this option, so it is omitted when off. */
             continue;
         put_option(w, row->name);
@@ -395,7 +395,7 @@ static void put_literal(struct writer *w, const struct base_type *type, struct b
     if (is_scalar && base_type_traits[type->kind]->literals & BASE_LITERAL_STRING)
         put_string(w, base_buf_view(&text));
     else
-        put(w, base_buf_view(&text));
+        put_slice(w, base_buf_view(&text));
     base_buf_fini(&text);
 }
 
@@ -428,7 +428,7 @@ static void put_condition(struct writer *w, const struct base_table *table,
     const struct base_column *column = base_table_column_by_id(table, c->column);
     BASE_ASSERT(column); /* guaranteed by schema validation */
     const struct base_type *type = column->type;
-    size_t width = 1 + (size_t)c->more_columns;
+    size_t width = 1 + (size_t)c->extra_column_count;
     put_text(w, width > 1 ? "(" : "");
     put_names(w, column, width);
     put_text(w, width > 1 ? ")" : "");

@@ -11,9 +11,9 @@ struct base_table;
  * NOMEM or LIMIT. */
 BASE_MUST int cql_describe_table_as_declared(const struct base_table *table, struct base_buf *out);
 
-/* The node settings that DESCRIBE CLUSTER reports. The node passes them to cql_describe_run()
+/* The node settings that DESCRIBE CLUSTER reports. The node passes them to cql_execute_describe()
  * (cql/ddl/describe_statement.c). */
-struct cql_describe_facts {
+struct cql_describe_cluster_info {
     const char *cluster_name, *snitch;
 };
 

@@ -31,12 +31,12 @@ static int no_memory(struct describe *d)
 }
 
 /* Returns INVALID with the message that `name` was not found in `keyspace`. `what` precedes the
- * name, as in "Table ", and `where` precedes the keyspace. Either may be empty. */
+ * name, as in "Table ", and `keyspace_prefix` precedes the keyspace. Either may be empty. */
 static int not_found_error(struct describe *d, const char *what, struct base_slice name,
-                           const char *where, struct base_slice keyspace)
+                           const char *keyspace_prefix, struct base_slice keyspace)
 {
     return base_err_set(d->err, BASE_E_INVALID, "%s'%.*s' not found in %s'%.*s'", what,
-                        BASE_SLICE_ARG(name), where, BASE_SLICE_ARG(keyspace));
+                        BASE_SLICE_ARG(name), keyspace_prefix, BASE_SLICE_ARG(keyspace));
 }
 
 /* Cells. */
@@ -48,7 +48,8 @@ static int put_cell(struct describe *d, struct base_slice bytes)
     int rc = base_buf_put_slice(&d->out->rows, base_slice(len, sizeof len));
     if (rc == BASE_OK)
         rc = base_buf_put_slice(&d->out->rows, bytes);
-    return rc == BASE_OK ? BASE_OK : base_err_set(d->err, rc, "DESCRIBE: %s", base_err_words(rc));
+    return rc == BASE_OK ? BASE_OK
+                         : base_err_set(d->err, rc, "DESCRIBE: %s", base_err_describe(rc));
 }
 
 static int put_name_cell(struct describe *d, struct base_slice name)
@@ -56,12 +57,12 @@ static int put_name_cell(struct describe *d, struct base_slice name)
     base_buf_reset(&d->text);
     int rc = cql_put_identifier(name, &d->text);
     return rc == BASE_OK ? put_cell(d, base_buf_view(&d->text))
-                         : base_err_set(d->err, rc, "DESCRIBE: %s", base_err_words(rc));
+                         : base_err_set(d->err, rc, "DESCRIBE: %s", base_err_describe(rc));
 }
 
 /* Starts a row by writing its keyspace_name, type and name cells. */
-static int put_element(struct describe *d, struct base_slice keyspace, const char *type,
-                       struct base_slice name)
+static int begin_row(struct describe *d, struct base_slice keyspace, const char *type,
+                     struct base_slice name)
 {
     int rc = put_name_cell(d, keyspace);
     if (rc == BASE_OK)
@@ -74,10 +75,10 @@ static int put_element(struct describe *d, struct base_slice keyspace, const cha
 
 /* Writes d->text as the create_statement cell. `rc` is the status of the call that filled
  * d->text. */
-static int put_text_cell(struct describe *d, int rc)
+static int put_create_statement_cell(struct describe *d, int rc)
 {
     return rc == BASE_OK ? put_cell(d, base_buf_view(&d->text))
-                         : base_err_set(d->err, rc, "DESCRIBE: %s", base_err_words(rc));
+                         : base_err_set(d->err, rc, "DESCRIBE: %s", base_err_describe(rc));
 }
 
 /* Sorting in Cassandra's order. */
@@ -108,7 +109,7 @@ static struct named *new_list(struct describe *d, size_t count)
     return base_arena_zalloc(d->arena, (count + 1) * sizeof(struct named));
 }
 
-static void sort(struct named *list, size_t count)
+static void sort_by_name(struct named *list, size_t count)
 {
     if (count > 1)
         qsort(list, count, sizeof *list, compare_named);
@@ -120,7 +121,7 @@ static struct named *sorted_tables(struct describe *d, const struct base_keyspac
     for (size_t i = 0; list && i < keyspace->table_count; i++)
         list[i] = (struct named){keyspace->tables[i]->name, keyspace->tables[i]};
     if (list)
-        sort(list, keyspace->table_count);
+        sort_by_name(list, keyspace->table_count);
     return list;
 }
 
@@ -130,7 +131,7 @@ static struct named *sorted_types(struct describe *d, const struct base_keyspace
     for (size_t i = 0; list && i < keyspace->type_count; i++)
         list[i] = (struct named){keyspace->types[i].name, &keyspace->types[i]};
     if (list)
-        sort(list, keyspace->type_count);
+        sort_by_name(list, keyspace->type_count);
     return list;
 }
 
@@ -149,14 +150,14 @@ static struct named *sorted_keyspaces(struct describe *d, size_t *count)
                 list[n++] = (struct named){keyspace->name, keyspace};
         }
     if (list)
-        sort(list, n);
+        sort_by_name(list, n);
     *count = n;
     return list;
 }
 
 /* Lookup. */
 
-static const struct base_keyspace *keyspace_named(struct describe *d, struct base_slice name)
+static const struct base_keyspace *lookup_keyspace(struct describe *d, struct base_slice name)
 {
     const struct base_keyspace *keyspace = base_schema_keyspace(d->context->schema, name);
     return keyspace || !d->context->system ? keyspace
@@ -175,15 +176,15 @@ static bool is_system(struct describe *d, const struct base_keyspace *keyspace)
 static int find_keyspace(struct describe *d, struct base_slice name,
                          const struct base_keyspace **out)
 {
-    *out = keyspace_named(d, name);
+    *out = lookup_keyspace(d, name);
     return *out ? BASE_OK
                 : base_err_set(d->err, BASE_E_INVALID, "'%.*s' not found in keyspaces",
                                BASE_SLICE_ARG(name));
 }
 
 /* Finds the keyspace `named`, or the session's keyspace if no name is given. */
-static int target_keyspace(struct describe *d, struct base_slice named,
-                           const struct base_keyspace **out)
+static int resolve_keyspace(struct describe *d, struct base_slice named,
+                            const struct base_keyspace **out)
 {
     struct base_slice name = named.data ? named : d->context->keyspace;
     *out = NULL;
@@ -198,40 +199,41 @@ static int target_keyspace(struct describe *d, struct base_slice named,
 static int put_index(struct describe *d, const struct base_table *table,
                      const struct base_index *index)
 {
-    int rc = put_element(d, table->keyspace, "index", index->name);
+    int rc = begin_row(d, table->keyspace, "index", index->name);
     if (rc != BASE_OK)
         return rc;
     base_buf_reset(&d->text);
-    return put_text_cell(d, cql_describe_index(table, index, &d->text));
+    return put_create_statement_cell(d, cql_describe_index(table, index, &d->text));
 }
 
 static int put_view(struct describe *d, const struct base_table *view)
 {
-    int rc = put_element(d, view->keyspace, "materialized_view", view->name);
+    int rc = begin_row(d, view->keyspace, "materialized_view", view->name);
     if (rc != BASE_OK)
         return rc;
     const struct base_table *table =
         base_schema_table_by_id(d->context->schema, view->view->table_id);
     base_buf_reset(&d->text);
-    return put_text_cell(
+    return put_create_statement_cell(
         d, cqli_describe_view(view, table, d->statement->describe.with_internals, &d->text));
 }
 
 /* Writes the row of a table and, unless this is a listing, the rows of its indexes and views. */
 static int put_table(struct describe *d, const struct base_table *table)
 {
-    int rc = put_element(d, table->keyspace, "table", table->name);
+    int rc = begin_row(d, table->keyspace, "table", table->name);
     if (rc != BASE_OK || !d->has_create_statement)
         return rc;
     base_buf_reset(&d->text);
-    rc = put_text_cell(d, cqli_describe_table(table, cqli_keyspace_is_virtual(table->keyspace),
-                                              d->statement->describe.with_internals, &d->text));
+    rc = put_create_statement_cell(
+        d, cqli_describe_table(table, cqli_keyspace_is_virtual(table->keyspace),
+                               d->statement->describe.with_internals, &d->text));
     struct named *list = rc == BASE_OK ? new_list(d, table->index_count) : NULL;
     if (!list)
         return rc == BASE_OK ? no_memory(d) : rc;
     for (size_t i = 0; i < table->index_count; i++)
         list[i] = (struct named){table->indexes[i].name, &table->indexes[i]};
-    sort(list, table->index_count);
+    sort_by_name(list, table->index_count);
     for (size_t i = 0; rc == BASE_OK && i < table->index_count; i++)
         rc = put_index(d, table, list[i].object);
     for (size_t i = 0; rc == BASE_OK && i < table->view_count; i++)
@@ -241,11 +243,11 @@ static int put_table(struct describe *d, const struct base_table *table)
 
 static int put_type(struct describe *d, const struct base_user_type *type)
 {
-    int rc = put_element(d, type->keyspace, "type", type->name);
+    int rc = begin_row(d, type->keyspace, "type", type->name);
     if (rc != BASE_OK || !d->has_create_statement)
         return rc;
     base_buf_reset(&d->text);
-    return put_text_cell(d, cql_describe_type(type, &d->text));
+    return put_create_statement_cell(d, cql_describe_type(type, &d->text));
 }
 
 /* The user-defined types of a keyspace, with a flag for each one that has been printed. */
@@ -314,13 +316,13 @@ static int put_tables(struct describe *d, const struct base_keyspace *keyspace)
 
 static int put_keyspace(struct describe *d, const struct base_keyspace *keyspace)
 {
-    int rc = put_element(d, keyspace->name, "keyspace", keyspace->name);
+    int rc = begin_row(d, keyspace->name, "keyspace", keyspace->name);
     if (rc != BASE_OK || !d->has_create_statement)
         return rc;
     base_buf_reset(&d->text);
-    rc = put_text_cell(d, cqli_keyspace_is_virtual(keyspace->name)
-                              ? cqli_describe_virtual_keyspace(keyspace, &d->text)
-                              : cql_describe_keyspace(keyspace, &d->text));
+    rc = put_create_statement_cell(d, cqli_keyspace_is_virtual(keyspace->name)
+                                          ? cqli_describe_virtual_keyspace(keyspace, &d->text)
+                                          : cql_describe_keyspace(keyspace, &d->text));
     if (rc != BASE_OK || d->statement->describe.only)
         return rc;
     rc = put_types(d, keyspace);
@@ -365,8 +367,8 @@ static int put_nothing(struct describe *d, const struct base_keyspace *keyspace)
     return BASE_OK;
 }
 
-static const struct base_table *table_in(const struct base_keyspace *keyspace,
-                                         struct base_slice name)
+static const struct base_table *find_table(const struct base_keyspace *keyspace,
+                                           struct base_slice name)
 {
     for (size_t i = 0; i < keyspace->table_count; i++)
         if (base_slice_equal(keyspace->tables[i]->name, name))
@@ -384,30 +386,30 @@ static int describe_type(struct describe *d, const struct base_keyspace *keyspac
 }
 
 /* Describes one named table, index, type, view, function or aggregate. */
-static int describe_element(struct describe *d)
+static int describe_named_object(struct describe *d)
 {
     const struct cql_name *target = &d->statement->target;
     struct base_slice name = target->name;
     const struct base_keyspace *keyspace;
     const struct base_table *table;
     const struct base_index *index;
-    int rc = target_keyspace(d, target->keyspace, &keyspace);
+    int rc = resolve_keyspace(d, target->keyspace, &keyspace);
     if (rc != BASE_OK)
         return rc;
     switch (d->statement->describe.what) {
     case CQL_DESCRIBE_TABLE:
-        table = table_in(keyspace, name);
+        table = find_table(keyspace, name);
         return table && !table->view
                    ? put_table(d, table)
                    : not_found_error(d, "Table ", name, "keyspace ", keyspace->name);
     case CQL_DESCRIBE_INDEX:
-        index = base_keyspace_index(keyspace, name, &table);
+        index = base_keyspace_find_index(keyspace, name, &table);
         return index ? put_index(d, table, index)
                      : not_found_error(d, "Table for existing index ", name, "", keyspace->name);
     case CQL_DESCRIBE_TYPE:
         return describe_type(d, keyspace, name);
     case CQL_DESCRIBE_VIEW:
-        table = table_in(keyspace, name);
+        table = find_table(keyspace, name);
         return table && table->view
                    ? put_view(d, table)
                    : not_found_error(d, "Materialized view ", name, "", keyspace->name);
@@ -425,17 +427,18 @@ static int describe_any(struct describe *d)
 {
     const struct cql_name *target = &d->statement->target;
     const struct base_keyspace *keyspace =
-        target->keyspace.data ? NULL : keyspace_named(d, target->name);
-    struct base_slice in = target->keyspace.data ? target->keyspace : d->context->keyspace;
+        target->keyspace.data ? NULL : lookup_keyspace(d, target->name);
+    struct base_slice keyspace_name =
+        target->keyspace.data ? target->keyspace : d->context->keyspace;
     if (keyspace)
         return put_keyspace(d, keyspace);
-    int rc = find_keyspace(d, in.len ? in : target->name, &keyspace);
+    int rc = find_keyspace(d, keyspace_name.len ? keyspace_name : target->name, &keyspace);
     if (rc != BASE_OK)
         return rc;
-    const struct base_table *table = table_in(keyspace, target->name);
+    const struct base_table *table = find_table(keyspace, target->name);
     if (table)
         return table->view ? put_view(d, table) : put_table(d, table);
-    const struct base_index *index = base_keyspace_index(keyspace, target->name, &table);
+    const struct base_index *index = base_keyspace_find_index(keyspace, target->name, &table);
     return index ? put_index(d, table, index)
                  : not_found_error(d, "", target->name, "keyspace ", keyspace->name);
 }
@@ -443,17 +446,18 @@ static int describe_any(struct describe *d)
 static int describe_keyspace(struct describe *d)
 {
     const struct base_keyspace *keyspace;
-    int rc = target_keyspace(d, d->statement->target.name, &keyspace);
+    int rc = resolve_keyspace(d, d->statement->target.name, &keyspace);
     return rc == BASE_OK ? put_keyspace(d, keyspace) : rc;
 }
 
-static int describe_cluster(struct describe *d, const struct cql_describe_facts *facts)
+static int describe_cluster(struct describe *d,
+                            const struct cql_describe_cluster_info *cluster_info)
 {
-    struct base_slice snitch = base_slice_str(facts->snitch),
+    struct base_slice snitch = base_slice_str(cluster_info->snitch),
                       package = BASE_SLICE_LIT("org.apache.cassandra.locator.");
     if (snitch.len > package.len && memcmp(snitch.data, package.data, package.len) == 0)
         snitch = base_slice(snitch.data + package.len, snitch.len - package.len);
-    int rc = put_cell(d, base_slice_str(facts->cluster_name));
+    int rc = put_cell(d, base_slice_str(cluster_info->cluster_name));
     if (rc == BASE_OK)
         rc = put_cell(d, BASE_SLICE_LIT("Murmur3Partitioner"));
     if (rc == BASE_OK)
@@ -462,11 +466,11 @@ static int describe_cluster(struct describe *d, const struct cql_describe_facts 
     return rc;
 }
 
-static int describe(struct describe *d, const struct cql_describe_facts *facts)
+static int describe(struct describe *d, const struct cql_describe_cluster_info *cluster_info)
 {
     switch (d->statement->describe.what) {
     case CQL_DESCRIBE_CLUSTER:
-        return describe_cluster(d, facts);
+        return describe_cluster(d, cluster_info);
     case CQL_DESCRIBE_SCHEMA:
         return describe_keyspaces(d, false);
     case CQL_DESCRIBE_FULL_SCHEMA:
@@ -487,7 +491,7 @@ static int describe(struct describe *d, const struct cql_describe_facts *facts)
     case CQL_DESCRIBE_VIEW:
     case CQL_DESCRIBE_FUNCTION:
     case CQL_DESCRIBE_AGGREGATE:
-        return describe_element(d);
+        return describe_named_object(d);
     case CQL_DESCRIBE_ANY:
         return describe_any(d);
     }
@@ -500,7 +504,7 @@ static int make_columns(struct describe *d)
 {
     static const char *const element[] = {"keyspace_name", "type", "name", "create_statement"};
     static const char *const cluster[] = {"cluster", "partitioner", "snitch"};
-    enum cql_describe_what what = d->statement->describe.what;
+    enum cql_describe_target what = d->statement->describe.what;
     const char *const *names = what == CQL_DESCRIBE_CLUSTER ? cluster : element;
     d->has_create_statement = what != CQL_DESCRIBE_CLUSTER && what != CQL_DESCRIBE_KEYSPACES &&
                               what != CQL_DESCRIBE_TABLES && what != CQL_DESCRIBE_TYPES &&
@@ -519,9 +523,10 @@ static int make_columns(struct describe *d)
     return BASE_OK;
 }
 
-int cql_describe_run(struct base_arena *arena, const struct cql_statement *statement,
-                     const struct cql_context *context, const struct cql_describe_facts *facts,
-                     struct cql_result *out, struct base_err *err)
+int cql_execute_describe(struct base_arena *arena, const struct cql_statement *statement,
+                         const struct cql_context *context,
+                         const struct cql_describe_cluster_info *cluster_info,
+                         struct cql_result *out, struct base_err *err)
 {
     struct describe d = {
         .arena = arena, .statement = statement, .context = context, .err = err, .out = out};
@@ -529,7 +534,7 @@ int cql_describe_run(struct base_arena *arena, const struct cql_statement *state
     base_buf_init(&d.text, 1 << 24);
     int rc = make_columns(&d);
     if (rc == BASE_OK)
-        rc = describe(&d, facts);
+        rc = describe(&d, cluster_info);
     if (rc != BASE_OK) {
         base_buf_reset(&out->rows);
         out->row_count = 0;

@@ -34,7 +34,7 @@ static int check_factor(struct cqli_analysis *a, struct base_slice value)
 }
 
 /* Validates the options of SimpleStrategy and fills in the default replication factor. */
-static int simple_strategy(struct cqli_analysis *a, struct cqli_map *map)
+static int check_simple_strategy(struct cqli_analysis *a, struct cqli_map *map)
 {
     struct base_slice factor = cqli_map_take(map, "replication_factor");
     if (!factor.data)
@@ -56,8 +56,8 @@ static bool has_option(const struct cqli_map *map, struct base_slice key)
     return false;
 }
 
-static const struct cql_centre *find_centre(const struct cql_context *context,
-                                            struct base_slice name)
+static const struct cql_datacenter *find_datacenter(const struct cql_context *context,
+                                                    struct base_slice name)
 {
     for (size_t i = 0; i < context->centre_count; i++)
         if (base_slice_equal(context->centres[i].name, name))
@@ -66,15 +66,15 @@ static const struct cql_centre *find_centre(const struct cql_context *context,
 }
 
 /* Adds a datacenter's replication factor to `map`, unless it already has one. */
-static int put_centre(struct cqli_analysis *a, struct cqli_map *map, struct base_slice centre,
-                      struct base_slice factor)
+static int add_datacenter_factor(struct cqli_analysis *a, struct cqli_map *map,
+                                 struct base_slice datacenter, struct base_slice factor)
 {
-    if (has_option(map, centre))
+    if (has_option(map, datacenter))
         return BASE_OK;
     if (map->count == BASE_COUNT(map->items))
         return base_err_set(a->err, BASE_E_LIMIT, "replication: too many options (limit %zu)",
                             map->count);
-    map->items[map->count++] = (struct base_option){centre, factor};
+    map->items[map->count++] = (struct base_option){datacenter, factor};
     return BASE_OK;
 }
 
@@ -87,14 +87,14 @@ static int expand_factor(struct cqli_analysis *a, const struct base_options *old
         base_slice_equal(base_options_get(old, "class"), BASE_SLICE_LIT("NetworkTopologyStrategy"));
     int rc = BASE_OK;
     for (size_t i = 0; was_topology && rc == BASE_OK && i < old->count; i++)
-        if (find_centre(a->context, old->items[i].key))
-            rc = put_centre(a, map, old->items[i].key, old->items[i].value);
+        if (find_datacenter(a->context, old->items[i].key))
+            rc = add_datacenter_factor(a, map, old->items[i].key, old->items[i].value);
     for (size_t i = 0; rc == BASE_OK && i < a->context->centre_count; i++)
-        rc = put_centre(a, map, a->context->centres[i].name, factor);
+        rc = add_datacenter_factor(a, map, a->context->centres[i].name, factor);
     return rc;
 }
 
-static void drop_zeros(struct cqli_map *map)
+static void remove_zero_factors(struct cqli_map *map)
 {
     size_t kept = 0;
     for (size_t i = 0; i < map->count; i++)
@@ -104,25 +104,26 @@ static void drop_zeros(struct cqli_map *map)
 }
 
 /* Warns of each data centre that loses its replicas while some of its nodes are down. */
-static void warn_of_dropped_centres(struct cqli_analysis *a, const struct base_options *old,
-                                    const struct cqli_map *now)
+static void warn_of_dropped_datacenters(struct cqli_analysis *a, const struct base_options *old,
+                                        const struct cqli_map *new_options)
 {
     for (size_t i = 0; i < old->count; i++) {
-        const struct cql_centre *centre = find_centre(a->context, old->items[i].key);
-        if (centre && centre->down && !has_option(now, centre->name))
+        const struct cql_datacenter *datacenter = find_datacenter(a->context, old->items[i].key);
+        if (datacenter && datacenter->down && !has_option(new_options, datacenter->name))
             cqli_ddl_warn(a,
                           "Datacenter %.*s is removed from keyspace %.*s while %u of its %u nodes "
                           "are down: writes that only those nodes have are lost if the ranges move "
                           "without them",
-                          BASE_SLICE_ARG(centre->name), BASE_SLICE_ARG(a->statement->target.name),
-                          centre->down, centre->members);
+                          BASE_SLICE_ARG(datacenter->name),
+                          BASE_SLICE_ARG(a->statement->target.name), datacenter->down,
+                          datacenter->members);
     }
 }
 
 /* Validates the options of NetworkTopologyStrategy and rewrites `map` to hold one nonzero factor
  * per datacenter, if the datacenters are known. `old` holds the previous options. */
-static int topology_strategy(struct cqli_analysis *a, const struct base_options *old,
-                             struct cqli_map *map)
+static int check_topology_strategy(struct cqli_analysis *a, const struct base_options *old,
+                                   struct cqli_map *map)
 {
     for (size_t i = 0; i < map->count; i++) {
         int rc = check_factor(a, map->items[i].value);
@@ -138,14 +139,14 @@ static int topology_strategy(struct cqli_analysis *a, const struct base_options 
     }
     int rc = factor.data ? expand_factor(a, old, factor, map) : BASE_OK;
     for (size_t i = 0; rc == BASE_OK && i < map->count; i++)
-        if (!find_centre(a->context, map->items[i].key))
+        if (!find_datacenter(a->context, map->items[i].key))
             rc = base_err_set(a->err, BASE_E_CONFIG,
                               "Unrecognized strategy option {%.*s} passed to "
                               "NetworkTopologyStrategy for keyspace %.*s",
                               BASE_SLICE_ARG(map->items[i].key),
                               BASE_SLICE_ARG(a->statement->target.name));
-    drop_zeros(map);
-    warn_of_dropped_centres(a, old, map);
+    remove_zero_factors(map);
+    warn_of_dropped_datacenters(a, old, map);
     if (rc == BASE_OK && map->count == 0)
         rc = base_err_set(a->err, BASE_E_CONFIG,
                           "Configuration for at least one datacenter must be present");
@@ -155,7 +156,7 @@ static int topology_strategy(struct cqli_analysis *a, const struct base_options 
 /* Warns, as Cassandra does, if a replication factor exceeds the number of nodes. */
 
 static void warn_of_factor(struct cqli_analysis *a, struct base_slice value, unsigned members,
-                           struct base_slice centre)
+                           struct base_slice datacenter)
 {
     int64_t factor;
     if (cqli_slice_to_i64(value, &factor) && factor > members)
@@ -163,23 +164,24 @@ static void warn_of_factor(struct cqli_analysis *a, struct base_slice value, uns
                       "Your replication factor %lld for keyspace %.*s is higher than the number of "
                       "nodes %u%s%.*s",
                       (long long)factor, BASE_SLICE_ARG(a->statement->target.name), members,
-                      centre.len ? " for datacenter " : "", BASE_SLICE_ARG(centre));
+                      datacenter.len ? " for datacenter " : "", BASE_SLICE_ARG(datacenter));
 }
 
 /* Adds the warnings for the new replication options. There is no warning to run repair after
  * raising a replication factor, because the data is streamed to the new replicas automatically. */
-static void warn_of_high_factors(struct cqli_analysis *a, const struct base_options *now)
+static void warn_of_high_factors(struct cqli_analysis *a, const struct base_options *new_options)
 {
     const struct cql_context *context = a->context;
     unsigned members = 0;
     for (size_t i = 0; i < context->centre_count; i++)
         members += context->centres[i].members;
-    for (size_t i = 0; i < now->count && members && !cqli_is_system(a->statement->target.name);
+    for (size_t i = 0;
+         i < new_options->count && members && !cqli_is_system_keyspace(a->statement->target.name);
          i++) {
-        const struct base_option *o = &now->items[i];
-        const struct cql_centre *centre = find_centre(context, o->key);
-        if (centre)
-            warn_of_factor(a, o->value, centre->members, centre->name);
+        const struct base_option *o = &new_options->items[i];
+        const struct cql_datacenter *datacenter = find_datacenter(context, o->key);
+        if (datacenter)
+            warn_of_factor(a, o->value, datacenter->members, datacenter->name);
         else
             warn_of_factor(a, o->value, members, (struct base_slice){0});
     }
@@ -194,13 +196,13 @@ static int replication(struct cqli_analysis *a, const struct cql_term *term,
     int rc = cqli_map_from_term(a, "replication", term, &map);
     if (rc != BASE_OK)
         return rc;
-    struct base_slice class = cqli_map_take(&map, "class"), name = cqli_short_class(class);
+    struct base_slice class = cqli_map_take(&map, "class"), name = cqli_strip_java_package(class);
     if (!class.data)
         return base_err_set(a->err, BASE_E_CONFIG, "Missing mandatory replication strategy class");
     if (base_slice_equal(name, BASE_SLICE_LIT("SimpleStrategy")))
-        rc = simple_strategy(a, &map);
+        rc = check_simple_strategy(a, &map);
     else if (base_slice_equal(name, BASE_SLICE_LIT("NetworkTopologyStrategy")))
-        rc = topology_strategy(a, out, &map);
+        rc = check_topology_strategy(a, out, &map);
     else if (base_slice_equal(name, BASE_SLICE_LIT("LocalStrategy")))
         rc = base_err_set(
             a->err, BASE_E_INVALID,
@@ -215,15 +217,16 @@ static int replication(struct cqli_analysis *a, const struct cql_term *term,
     return rc == BASE_OK ? cqli_map_to_options(a, &map, out) : rc;
 }
 
-int cqli_keyspace_options(struct cqli_analysis *a, struct base_keyspace *keyspace, bool create)
+int cqli_apply_keyspace_options(struct cqli_analysis *a, struct base_keyspace *keyspace,
+                                bool create)
 {
-    bool replicated = !create;
+    bool has_replication = !create;
     for (const struct cql_property *p = a->statement->properties; p; p = p->next) {
         if (base_slice_equal(p->name, BASE_SLICE_LIT("replication"))) {
             int rc = replication(a, p->value, &keyspace->replication);
             if (rc != BASE_OK)
                 return rc;
-            replicated = true;
+            has_replication = true;
             keyspace->grows = a->context->internal &&
                               base_slice_equal(keyspace->name, BASE_SLICE_LIT("system_auth"));
         } else if (base_slice_equal(p->name, BASE_SLICE_LIT("durable_writes"))) {
@@ -239,7 +242,7 @@ int cqli_keyspace_options(struct cqli_analysis *a, struct base_keyspace *keyspac
                                 BASE_SLICE_ARG(p->name));
         }
     }
-    if (!replicated)
+    if (!has_replication)
         return base_err_set(a->err, BASE_E_INVALID, "Missing mandatory option 'replication'");
     warn_of_high_factors(a, &keyspace->replication);
     return BASE_OK;

@@ -142,15 +142,15 @@ int cqli_map_check_number(struct cqli_analysis *a, struct cqli_map *map, const c
 {
     struct base_slice value = cqli_map_take(map, key);
     double v;
-    int64_t whole;
+    int64_t integer_value;
     if (!value.data)
         return BASE_OK;
-    if (integer ? !cqli_slice_to_i64(value, &whole) : !cqli_slice_to_double(value, &v))
+    if (integer ? !cqli_slice_to_i64(value, &integer_value) : !cqli_slice_to_double(value, &v))
         return base_err_set(a->err, BASE_E_CONFIG,
                             "Unable to parse value %.*s of %s option %s: not a number",
                             BASE_SLICE_ARG(value), map->what, key);
     if (integer)
-        v = (double)whole;
+        v = (double)integer_value;
     if (!(v >= min && v <= max))
         return base_err_set(a->err, BASE_E_CONFIG, "%s option %s is out of range (got %.*s)",
                             map->what, key, BASE_SLICE_ARG(value));
@@ -172,15 +172,15 @@ int cqli_map_check_bool(struct cqli_analysis *a, struct cqli_map *map, const cha
     return BASE_OK;
 }
 
-int cqli_map_check_rest(struct cqli_analysis *a, const struct cqli_map *map, const char *of)
+int cqli_map_check_empty(struct cqli_analysis *a, const struct cqli_map *map, const char *consumer)
 {
     return map->count == 0 ? BASE_OK
                            : base_err_set(a->err, BASE_E_CONFIG,
                                           "Properties specified [%.*s] are not understood by %s",
-                                          BASE_SLICE_ARG(map->items[0].key), of);
+                                          BASE_SLICE_ARG(map->items[0].key), consumer);
 }
 
-struct base_slice cqli_short_class(struct base_slice name)
+struct base_slice cqli_strip_java_package(struct base_slice name)
 {
     for (size_t i = name.len; i > 0; i--)
         if (name.data[i - 1] == '.')

@@ -4,8 +4,8 @@
  * ignored. The exceptions are options that cannot affect query results. The following are accepted
  * and stored but have no effect yet: caching, additional_write_policy, the index intervals,
  * crc_check_chance, allow_auto_snapshot, incremental_backups, cdc (as on a node with cdc_enabled:
- * false), extensions other than tombstone_gc, and the name of the compaction strategy (see
- * compaction_options.c). speculative_retry and read_repair take effect only in a cluster. */
+ * false), extensions other than set_tombstone_gc, and the name of the compaction strategy (see
+ * compaction_options.c). speculative_retry and set_read_repair take effect only in a cluster. */
 #include "base/compress.h"
 #include "base/schema/tombstone_gc.h"
 #include "cql/cql.h"
@@ -80,7 +80,7 @@ static int get_bool(const struct option *o, bool *out)
 
 /* Setters of scalar options. Each validates the value and stores it in the field `at`. */
 
-static int fp_chance(const struct option *o, union base_table_option_place at)
+static int set_bloom_filter_fp_chance(const struct option *o, union base_table_option_ref at)
 {
     int rc = get_double(o, at.number);
     if (rc == BASE_OK && !(*at.number > 6.71e-05 && *at.number <= 1))
@@ -91,7 +91,7 @@ static int fp_chance(const struct option *o, union base_table_option_place at)
     return rc;
 }
 
-static int crc_chance(const struct option *o, union base_table_option_place at)
+static int set_crc_check_chance(const struct option *o, union base_table_option_ref at)
 {
     int rc = get_double(o, at.number);
     if (rc == BASE_OK && !(*at.number >= 0 && *at.number <= 1))
@@ -102,15 +102,15 @@ static int crc_chance(const struct option *o, union base_table_option_place at)
     return rc;
 }
 
-/* Returns true if `s` ends with `tail`, ignoring case, and is longer. Sets `*head` to the part
+/* Returns true if `s` ends with `suffix`, ignoring case, and is longer. Sets `*head` to the part
  * before it. */
-static bool ends_with_nocase(struct base_slice s, const char *tail, struct base_slice *head)
+static bool ends_with_nocase(struct base_slice s, const char *suffix, struct base_slice *prefix)
 {
-    size_t len = strlen(tail);
+    size_t len = strlen(suffix);
     if (s.len <= len ||
-        !base_slice_equal_nocase(base_slice(s.data + s.len - len, len), base_slice_str(tail)))
+        !base_slice_equal_nocase(base_slice(s.data + s.len - len, len), base_slice_str(suffix)))
         return false;
-    *head = base_slice(s.data, s.len - len);
+    *prefix = base_slice(s.data, s.len - len);
     return true;
 }
 
@@ -177,7 +177,7 @@ static int put_policy(struct base_slice s, struct base_buf *out)
     return rc == BASE_OK ? base_buf_put_slice(out, LIT(")")) : rc;
 }
 
-static int retry_policy(const struct option *o, union base_table_option_place at)
+static int set_retry_policy(const struct option *o, union base_table_option_ref at)
 {
     int rc = require_scalar(o);
     if (rc != BASE_OK)
@@ -198,7 +198,7 @@ static int retry_policy(const struct option *o, union base_table_option_place at
                               BASE_SLICE_ARG(o->value->text), BASE_SLICE_ARG(o->name));
 }
 
-static int read_repair(const struct option *o, union base_table_option_place at)
+static int set_read_repair(const struct option *o, union base_table_option_ref at)
 {
     int rc = require_scalar(o);
     if (rc != BASE_OK)
@@ -214,7 +214,7 @@ static int read_repair(const struct option *o, union base_table_option_place at)
     return BASE_OK;
 }
 
-static int transactional_mode(const struct option *o, union base_table_option_place at)
+static int set_transactional_mode(const struct option *o, union base_table_option_ref at)
 {
     int rc = require_scalar(o);
     if (rc != BASE_OK)
@@ -229,8 +229,8 @@ static int transactional_mode(const struct option *o, union base_table_option_pl
 }
 
 /* Accepts transactional_migration_from = 'none', which Cassandra prints alongside
- * transactional_mode. */
-static int migration_from(const struct option *o)
+ * set_transactional_mode. */
+static int check_migration_from(const struct option *o)
 {
     int rc = require_scalar(o);
     if (rc != BASE_OK || base_slice_equal_nocase(o->value->text, LIT("none")))
@@ -241,7 +241,7 @@ static int migration_from(const struct option *o)
                         BASE_SLICE_ARG(o->value->text));
 }
 
-static int memtable(const struct option *o, union base_table_option_place at)
+static int set_memtable(const struct option *o, union base_table_option_ref at)
 {
     int rc = require_scalar(o);
     if (rc != BASE_OK)
@@ -257,7 +257,7 @@ static int memtable(const struct option *o, union base_table_option_place at)
 
 /* Setters of map options. */
 
-static int caching(const struct option *o, union base_table_option_place at)
+static int set_caching(const struct option *o, union base_table_option_ref at)
 {
     struct cqli_map map;
     int64_t rows;
@@ -281,7 +281,7 @@ static int caching(const struct option *o, union base_table_option_place at)
                             "only 'ALL', 'NONE', and integer "
                             "values are allowed",
                             BASE_SLICE_ARG(rows_text));
-    rc = cqli_map_check_rest(o->a, &map, "caching");
+    rc = cqli_map_check_empty(o->a, &map, "caching");
     if (rc == BASE_OK)
         rc = cqli_map_put(o->a, &map, "keys", keys);
     if (rc == BASE_OK)
@@ -290,13 +290,14 @@ static int caching(const struct option *o, union base_table_option_place at)
 }
 
 /* Validates chunk_length_in_kb, which must be a power of two. If it is absent, adds the default to
- * `kept`. */
-static int chunk_length(struct cqli_analysis *a, struct cqli_map *map, struct cqli_map *kept)
+ * `stored`. */
+static int check_chunk_length(struct cqli_analysis *a, struct cqli_map *map,
+                              struct cqli_map *stored)
 {
     struct base_slice text = cqli_map_take(map, "chunk_length_in_kb");
     int64_t kb;
     if (!text.data)
-        return cqli_map_put(a, kept, "chunk_length_in_kb", LIT("16"));
+        return cqli_map_put(a, stored, "chunk_length_in_kb", LIT("16"));
     if (!cqli_slice_to_i64(text, &kb))
         return base_err_set(a->err, BASE_E_CONFIG, "Invalid value for chunk_length_in_kb");
     if (kb <= 0)
@@ -306,8 +307,9 @@ static int chunk_length(struct cqli_analysis *a, struct cqli_map *map, struct cq
     return BASE_OK;
 }
 
-/* Validates min_compress_ratio. The value 0 is removed from `kept`, the options to store. */
-static int min_ratio(struct cqli_analysis *a, struct cqli_map *map, struct cqli_map *kept)
+/* Validates min_compress_ratio. The value 0 is removed from `stored`, the options to store. */
+static int check_min_compress_ratio(struct cqli_analysis *a, struct cqli_map *map,
+                                    struct cqli_map *stored)
 {
     struct base_slice text = cqli_map_take(map, "min_compress_ratio");
     double v;
@@ -321,11 +323,11 @@ static int min_ratio(struct cqli_analysis *a, struct cqli_map *map, struct cqli_
         return base_err_set(a->err, BASE_E_CONFIG,
                             "min_compress_ratio can either be 0 or greater than or equal to 1");
     if (v == 0)
-        (void)cqli_map_take(kept, "min_compress_ratio");
+        (void)cqli_map_take(stored, "min_compress_ratio");
     return BASE_OK;
 }
 
-static int lz4_options(struct cqli_analysis *a, struct cqli_map *map)
+static int check_lz4_options(struct cqli_analysis *a, struct cqli_map *map)
 {
     struct base_slice type = cqli_map_take(map, "lz4_compressor_type"),
                       level = cqli_map_take(map, "lz4_high_compressor_level");
@@ -343,18 +345,18 @@ static int lz4_options(struct cqli_analysis *a, struct cqli_map *map)
     return BASE_OK;
 }
 
-/* Validates the options of compressor `name` and removes them from `map`. `kept` holds the options
+/* Validates the options of compressor `name` and removes them from `map`. `stored` holds the options
  * to store. */
 static int check_compression(struct cqli_analysis *a, struct base_slice name, struct cqli_map *map,
-                             struct cqli_map *kept)
+                             struct cqli_map *stored)
 {
-    int rc = chunk_length(a, map, kept);
+    int rc = check_chunk_length(a, map, stored);
     if (rc == BASE_OK)
-        rc = min_ratio(a, map, kept);
+        rc = check_min_compress_ratio(a, map, stored);
     if (rc == BASE_OK && base_slice_equal(name, LIT("ZstdCompressor")))
         rc = cqli_map_check_number(a, map, "compression_level", -131072, 22, true);
     if (rc == BASE_OK && base_slice_equal(name, LIT("LZ4Compressor")))
-        rc = lz4_options(a, map);
+        rc = check_lz4_options(a, map);
     if (rc == BASE_OK && map->count)
         rc = base_err_set(a->err, BASE_E_CONFIG, "Unknown compression options %.*s",
                           BASE_SLICE_ARG(map->items[0].key));
@@ -363,14 +365,14 @@ static int check_compression(struct cqli_analysis *a, struct base_slice name, st
 
 /* Validates and stores the compression option. An empty map, or 'enabled' other than true, disables
  * compression. */
-static int compression(const struct option *o, union base_table_option_place at)
+static int compression(const struct option *o, union base_table_option_ref at)
 {
-    struct cqli_map map, kept;
+    struct cqli_map map, stored;
     int rc = cqli_map_from_term(o->a, "compression", o->value, &map);
     if (rc != BASE_OK)
         return rc;
     struct base_slice enabled = cqli_map_take(&map, "enabled"),
-                      class = cqli_map_take(&map, "class"), name = cqli_short_class(class);
+                      class = cqli_map_take(&map, "class"), name = cqli_strip_java_package(class);
     if (o->value->item_count == 0 ||
         (enabled.data && !base_slice_equal_nocase(enabled, LIT("true")))) {
         if (map.count || class.data)
@@ -394,11 +396,11 @@ static int compression(const struct option *o, union base_table_option_place at)
             "Could not create Compression for type %.*s: the supported classes are LZ4Compressor, "
             "ZstdCompressor, SnappyCompressor, DeflateCompressor and NoopCompressor",
             BASE_SLICE_ARG(class));
-    kept = map;
-    rc = check_compression(o->a, name, &map, &kept);
+    stored = map;
+    rc = check_compression(o->a, name, &map, &stored);
     if (rc == BASE_OK)
-        rc = cqli_map_put(o->a, &kept, "class", name);
-    return rc == BASE_OK ? cqli_map_to_options(o->a, &kept, at.map) : rc;
+        rc = cqli_map_put(o->a, &stored, "class", name);
+    return rc == BASE_OK ? cqli_map_to_options(o->a, &stored, at.map) : rc;
 }
 
 static int check_tombstone_gc(const struct option *o, struct base_slice mode)
@@ -412,8 +414,8 @@ static int check_tombstone_gc(const struct option *o, struct base_slice mode)
                               BASE_SLICE_ARG(mode));
 }
 
-/* Stores the extensions map. Only its tombstone_gc entry is validated. */
-static int extensions(const struct option *o, union base_table_option_place at)
+/* Stores the extensions map. Only its set_tombstone_gc entry is validated. */
+static int extensions(const struct option *o, union base_table_option_ref at)
 {
     struct cqli_map map;
     int rc = cqli_map_from_term(o->a, "extensions", o->value, &map);
@@ -423,9 +425,9 @@ static int extensions(const struct option *o, union base_table_option_place at)
     return rc == BASE_OK ? cqli_map_to_options(o->a, &map, at.map) : rc;
 }
 
-/* Sets ScyllaDB's option tombstone_gc = {'mode': …}, which is stored as an extension. An empty map
+/* Sets ScyllaDB's option set_tombstone_gc = {'mode': …}, which is stored as an extension. An empty map
  * removes it. */
-static int tombstone_gc(const struct option *o, struct base_table_options *t)
+static int set_tombstone_gc(const struct option *o, struct base_table_options *t)
 {
     struct cqli_map map, all = {.what = "extensions"};
     int rc = cqli_map_from_term(o->a, BASE_TOMBSTONE_GC_KEY, o->value, &map);
@@ -446,9 +448,9 @@ static int tombstone_gc(const struct option *o, struct base_table_options *t)
     return rc == BASE_OK ? cqli_map_to_options(o->a, &all, &t->extensions) : rc;
 }
 
-static int compaction(const struct option *o, union base_table_option_place at)
+static int compaction(const struct option *o, union base_table_option_ref at)
 {
-    return cqli_compaction_options(o->a, o->value, at.map);
+    return cqli_parse_compaction_options(o->a, o->value, at.map);
 }
 
 /* Dispatch. */
@@ -456,26 +458,26 @@ static int compaction(const struct option *o, union base_table_option_place at)
 /* Options that need more validation than their kind and range. */
 static const struct {
     const char *name;
-    int (*set)(const struct option *o, union base_table_option_place at);
+    int (*set)(const struct option *o, union base_table_option_ref at);
 } setters[] = {
-    {"additional_write_policy", retry_policy},
-    {"bloom_filter_fp_chance", fp_chance},
-    {"caching", caching},
+    {"additional_write_policy", set_retry_policy},
+    {"bloom_filter_fp_chance", set_bloom_filter_fp_chance},
+    {"caching", set_caching},
     {"compaction", compaction},
     {"compression", compression},
-    {"crc_check_chance", crc_chance},
+    {"crc_check_chance", set_crc_check_chance},
     {"extensions", extensions},
-    {"memtable", memtable},
-    {"read_repair", read_repair},
-    {"speculative_retry", retry_policy},
-    {"transactional_mode", transactional_mode},
+    {"memtable", set_memtable},
+    {"read_repair", set_read_repair},
+    {"speculative_retry", set_retry_policy},
+    {"transactional_mode", set_transactional_mode},
 };
 
 /* Validates a value of the option described by `row` and stores it in `t`. */
 static int set_option(const struct option *o, const struct base_table_option *row,
                       struct base_table_options *t)
 {
-    union base_table_option_place at = base_table_option_at(t, row);
+    union base_table_option_ref at = base_table_option_get_ref(t, row);
     for (size_t i = 0; i < BASE_COUNT(setters); i++)
         if (strcmp(setters[i].name, row->name) == 0)
             return setters[i].set(o, at);
@@ -504,9 +506,9 @@ static int set_property(const struct option *o, struct base_table_options *t, st
         if (base_slice_equal(o->name, base_slice_str(base_table_option_list[i].name)))
             return set_option(o, &base_table_option_list[i], t);
     if (base_slice_equal(o->name, LIT(BASE_TOMBSTONE_GC_KEY)))
-        return tombstone_gc(o, t);
+        return set_tombstone_gc(o, t);
     if (base_slice_equal(o->name, LIT("transactional_migration_from")))
-        return migration_from(o);
+        return check_migration_from(o);
     return base_slice_equal(o->name, LIT("id"))
                ? set_id(o, id)
                : base_err_set(o->a->err, BASE_E_SYNTAX, "Unknown property '%.*s'",
@@ -520,8 +522,8 @@ static bool has_property(const struct cql_property *p, struct base_slice name)
     return p;
 }
 
-int cqli_table_options(struct cqli_analysis *a, const struct cql_property *properties,
-                       struct base_table_options *options, struct base_uuid *id)
+int cqli_apply_table_options(struct cqli_analysis *a, const struct cql_property *properties,
+                             struct base_table_options *options, struct base_uuid *id)
 {
     for (const struct cql_property *p = properties; p; p = p->next) {
         struct option o = {a, p->name, p->value};
@@ -545,24 +547,25 @@ int cqli_table_options(struct cqli_analysis *a, const struct cql_property *prope
 
 /* Settings for the storage engine. */
 
-static double option_number(const struct base_options *options, const char *key, double otherwise)
+static double option_number(const struct base_options *options, const char *key,
+                            double default_value)
 {
     struct base_slice text = base_options_get(options, key);
     double v;
-    return text.data && cqli_slice_to_double(text, &v) ? v : otherwise;
+    return text.data && cqli_slice_to_double(text, &v) ? v : default_value;
 }
 
-static bool option_bool(const struct base_options *options, const char *key, bool otherwise)
+static bool option_bool(const struct base_options *options, const char *key, bool default_value)
 {
     struct base_slice text = base_options_get(options, key);
     bool v;
-    return text.data && cqli_slice_to_bool(text, &v) ? v : otherwise;
+    return text.data && cqli_slice_to_bool(text, &v) ? v : default_value;
 }
 
 void cql_table_storage(const struct base_table_options *options, struct cql_storage *out)
 {
     struct base_slice class = base_options_get(&options->compression, "class");
-    int compressor = class.data ? base_compressor_by_name(cqli_short_class(class)) : -1;
+    int compressor = class.data ? base_compressor_by_name(cqli_strip_java_package(class)) : -1;
     *out = (struct cql_storage){
         .compressor = compressor > 0 && option_bool(&options->compression, "enabled", true)
                           ? compressor

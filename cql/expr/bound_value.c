@@ -17,22 +17,22 @@ static bool needs_normalization(const struct base_type *type)
     return false;
 }
 
-static const char *type_noun(const struct base_type *type, char text[CQLI_TYPE_TEXT])
+static const char *type_noun(const struct base_type *type, char text[CQLI_TYPE_TEXT_SIZE])
 {
     return type->kind == BASE_TYPE_UDT      ? "UDT"
-           : type->kind == BASE_TYPE_VECTOR ? cqli_type_text_of(type, text)
+           : type->kind == BASE_TYPE_VECTOR ? cqli_format_type(type, text)
                                             : base_type_traits[type->kind]->name;
 }
 
 /* Reports why `bytes`, which are known to be invalid, are not a value of `type`. */
-static int explain_refusal(const struct base_type *type, struct base_slice bytes,
-                           struct base_err *err)
+static int explain_invalid_value(const struct base_type *type, struct base_slice bytes,
+                                 struct base_err *err)
 {
-    char text[CQLI_TYPE_TEXT];
+    char text[CQLI_TYPE_TEXT_SIZE];
     struct base_elements it;
     const bool fields = base_type_has_fields(type);
     if (type->kind < BASE_TYPE_LIST)
-        return base_scalar_refuse(type, bytes, err);
+        return base_scalar_report_invalid(type, bytes, err);
     if (!base_elements_begin(&it, type, bytes))
         return base_err_set(err, BASE_E_INVALID, "Not enough bytes to read a %s",
                             type_noun(type, text));
@@ -48,7 +48,7 @@ static int explain_refusal(const struct base_type *type, struct base_slice bytes
             return base_err_set(err, BASE_E_INVALID, "null is not supported inside collections");
         const struct base_type *inner = base_type_element(type, i);
         if (!is_null && base_value_validate(inner, element, NULL) != BASE_OK)
-            return explain_refusal(inner, element, err);
+            return explain_invalid_value(inner, element, err);
     }
     if (base_reader_left(&it.reader))
         return fields
@@ -65,9 +65,9 @@ int cqli_value_check_and_normalize(struct base_arena *arena, const struct base_t
                                    struct base_err *err)
 {
     *out = (struct base_slice){0};
-    const bool filled = base_type_traits[type->kind]->empty == BASE_EMPTY_INNER;
-    if ((filled && bytes.len == 0) || base_value_validate(type, bytes, NULL) != BASE_OK) {
-        int rc = explain_refusal(type, bytes, err);
+    const bool forbids_empty = base_type_traits[type->kind]->empty == BASE_EMPTY_JSON_ONLY;
+    if ((forbids_empty && bytes.len == 0) || base_value_validate(type, bytes, NULL) != BASE_OK) {
+        int rc = explain_invalid_value(type, bytes, err);
         return rc == BASE_OK ? base_err_set(err, BASE_E_INVALID, "Invalid value") : rc;
     }
     if (!needs_normalization(type)) {

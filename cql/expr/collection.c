@@ -16,32 +16,32 @@
 
 /* Returns true if `term` consists only of numeric literals and arithmetic, so that its type can
  * still be chosen. */
-static bool is_flexible(const struct cql_term *term)
+static bool is_numeric_constant(const struct cql_term *term)
 {
     if (term->kind == CQL_TERM_INTEGER || term->kind == CQL_TERM_FLOAT)
         return true;
     if (term->kind == CQL_TERM_TUPLE && term->item_count == 1)
-        return is_flexible(term->items);
+        return is_numeric_constant(term->items);
     if (term->kind == CQL_TERM_NEGATE)
-        return is_flexible(term->items);
-    return term->kind == CQL_TERM_BINARY && is_flexible(term->items) &&
-           is_flexible(term->items->next);
+        return is_numeric_constant(term->items);
+    return term->kind == CQL_TERM_BINARY && is_numeric_constant(term->items) &&
+           is_numeric_constant(term->items->next);
 }
 
 /* Returns true if `type` accepts every literal in `term`. */
-static bool leaves_fit(const struct cql_term *term, const struct base_type *type)
+static bool all_literals_fit(const struct cql_term *term, const struct base_type *type)
 {
     if (cqli_term_is_literal(term))
-        return cqli_literal_match(term, type) != CQLI_MATCH_NOT;
+        return cqli_literal_match(term, type) != CQLI_MATCH_NONE;
     for (const struct cql_term *item = term->items; item; item = item->next)
-        if (!leaves_fit(item, type))
+        if (!all_literals_fit(item, type))
             return false;
     return true;
 }
 
-bool cqli_term_flexible_fits(const struct cql_term *term, const struct base_type *type)
+bool cqli_term_is_assignable_number(const struct cql_term *term, const struct base_type *type)
 {
-    return base_type_is_number(type) && is_flexible(term) && leaves_fit(term, type);
+    return base_type_is_number(type) && is_numeric_constant(term) && all_literals_fit(term, type);
 }
 
 bool cqli_term_is_temporal(const struct cql_term *term)
@@ -56,7 +56,7 @@ bool cqli_term_is_temporal(const struct cql_term *term)
 }
 
 /* Returns true if the syntax and item count of the collection literal `term` suit `type`. */
-static bool takes_items(const struct cql_term *term, const struct base_type *type)
+static bool is_literal_shape_valid(const struct cql_term *term, const struct base_type *type)
 {
     switch (term->kind) {
     case CQL_TERM_MAP:
@@ -98,27 +98,27 @@ static int match_items(struct cqli_scope *scope, const struct cql_term *term,
                        const struct base_type *type, enum cqli_match *out)
 {
     uint32_t i = 0;
-    *out = CQLI_MATCH_NOT;
-    if (!takes_items(term, type))
+    *out = CQLI_MATCH_NONE;
+    if (!is_literal_shape_valid(term, type))
         return BASE_OK;
-    enum cqli_match least = CQLI_MATCH_EXACT;
+    enum cqli_match worst = CQLI_MATCH_EXACT;
     for (const struct cql_term *item = term->items; item; item = item->next, i++) {
         const uint32_t at = item_index(type, item, i);
-        enum cqli_match match = CQLI_MATCH_NOT;
+        enum cqli_match match = CQLI_MATCH_NONE;
         int rc = at < type->param_count ? cqli_term_match(scope, item, type->params[at], &match)
                                         : BASE_OK;
-        if (rc != BASE_OK || match == CQLI_MATCH_NOT)
+        if (rc != BASE_OK || match == CQLI_MATCH_NONE)
             return rc;
-        least = match < least ? match : least;
+        worst = match < worst ? match : worst;
     }
-    *out = least;
+    *out = worst;
     return BASE_OK;
 }
 
 /* Rewrites the UDT literal {a: x} as a map literal whose key is the value of column a. That is its
  * meaning in a selector where a map is expected. */
-static int map_of_columns(struct cqli_scope *scope, const struct cql_term *term,
-                          const struct cql_term **out)
+static int rewrite_as_map_of_columns(struct cqli_scope *scope, const struct cql_term *term,
+                                     const struct cql_term **out)
 {
     struct cql_term *terms = base_arena_zalloc(scope->p->arena,
                                                (2 * term->item_count + 1) * sizeof *terms),
@@ -147,20 +147,20 @@ static bool is_map_of_columns(const struct cqli_scope *scope, const struct cql_t
 int cqli_term_match(struct cqli_scope *scope, const struct cql_term *term,
                     const struct base_type *type, enum cqli_match *out)
 {
-    *out = CQLI_MATCH_NOT;
+    *out = CQLI_MATCH_NONE;
     if (cqli_term_is_literal(term)) {
         *out = cqli_literal_match(term, type);
         return BASE_OK;
     }
     if (term->kind == CQL_TERM_NULL || term->kind == CQL_TERM_BIND) {
-        *out = term->kind == CQL_TERM_NULL && type->kind == BASE_TYPE_COUNTER ? CQLI_MATCH_NOT
+        *out = term->kind == CQL_TERM_NULL && type->kind == BASE_TYPE_COUNTER ? CQLI_MATCH_NONE
                                                                               : CQLI_MATCH_WEAK;
         return BASE_OK;
     }
     if (term->kind == CQL_TERM_TUPLE && term->item_count == 1 && type->kind != BASE_TYPE_TUPLE)
         return cqli_term_match(scope, term->items, type, out);
     if (is_map_of_columns(scope, term, type)) {
-        int rc = map_of_columns(scope, term, &term);
+        int rc = rewrite_as_map_of_columns(scope, term, &term);
         if (rc != BASE_OK)
             return rc;
     }
@@ -172,15 +172,15 @@ int cqli_term_match(struct cqli_scope *scope, const struct cql_term *term,
     }
     if (cqli_term_is_temporal(term)) {
         *out = type->kind == BASE_TYPE_TIMESTAMP || type->kind == BASE_TYPE_DATE ? CQLI_MATCH_WEAK
-                                                                                 : CQLI_MATCH_NOT;
+                                                                                 : CQLI_MATCH_NONE;
         return BASE_OK;
     }
-    const struct cqli_expr *own;
-    int rc = cqli_term_prepare_typed(scope, term, &own);
+    const struct cqli_expr *prepared;
+    int rc = cqli_term_prepare_typed(scope, term, &prepared);
     if (rc != BASE_OK)
         return rc;
-    *out = cqli_type_match(type, own->type);
-    if (*out == CQLI_MATCH_NOT && cqli_term_flexible_fits(term, type))
+    *out = cqli_type_match(type, prepared->type);
+    if (*out == CQLI_MATCH_NONE && cqli_term_is_assignable_number(term, type))
         *out = CQLI_MATCH_WEAK;
     return BASE_OK;
 }
@@ -189,23 +189,23 @@ int cqli_term_match(struct cqli_scope *scope, const struct cql_term *term,
 
 /* Builds the type of a collection literal from its element types. Leaves *out unchanged if one of
  * them is unknown. */
-static int collection_of(struct cqli_scope *scope, const struct cql_term *term,
-                         const struct base_type *params[2], const struct base_type **out)
+static int make_collection_type(struct cqli_scope *scope, const struct cql_term *term,
+                                const struct base_type *params[2], const struct base_type **out)
 {
     const bool map = term->kind == CQL_TERM_MAP;
     if (!params[0] || (map && !params[1]))
         return BASE_OK;
-    *out = cqli_type_collection(scope->p->arena,
-                                map                           ? BASE_TYPE_MAP
-                                : term->kind == CQL_TERM_LIST ? BASE_TYPE_LIST
-                                                              : BASE_TYPE_SET,
-                                params, map ? 2 : 1);
+    *out = cqli_make_collection_type(scope->p->arena,
+                                     map                           ? BASE_TYPE_MAP
+                                     : term->kind == CQL_TERM_LIST ? BASE_TYPE_LIST
+                                                                   : BASE_TYPE_SET,
+                                     params, map ? 2 : 1);
     return *out ? BASE_OK : cqli_prepare_no_memory(scope->p);
 }
 
 /* Finds the first intrinsic type among every `step`-th item, starting at `item`. */
-static int first_type(struct cqli_scope *scope, const struct cql_term *item, unsigned step,
-                      const struct base_type **out)
+static int find_first_type(struct cqli_scope *scope, const struct cql_term *item, unsigned step,
+                           const struct base_type **out)
 {
     int rc = BASE_OK;
     *out = NULL;
@@ -219,8 +219,8 @@ static int first_type(struct cqli_scope *scope, const struct cql_term *item, uns
 
 /* Builds the type of a tuple literal. Leaves *out unchanged if an item has no intrinsic type or the
  * nesting is too deep. */
-static int tuple_type(struct cqli_scope *scope, const struct cql_term *term,
-                      const struct base_type **out)
+static int infer_tuple_type(struct cqli_scope *scope, const struct cql_term *term,
+                            const struct base_type **out)
 {
     const struct base_type **params =
         base_arena_zalloc(scope->p->arena, (term->item_count + 1) * sizeof *params);
@@ -234,7 +234,7 @@ static int tuple_type(struct cqli_scope *scope, const struct cql_term *term,
         if (rc != BASE_OK || !params[i])
             return rc;
     }
-    *out = cqli_type_collection(scope->p->arena, BASE_TYPE_TUPLE, params, i);
+    *out = cqli_make_collection_type(scope->p->arena, BASE_TYPE_TUPLE, params, i);
     return *out ? BASE_OK : cqli_prepare_no_memory(scope->p);
 }
 
@@ -242,31 +242,31 @@ int cqli_term_type(struct cqli_scope *scope, const struct cql_term *term,
                    const struct base_type **out)
 {
     const struct base_type *params[2] = {NULL, NULL};
-    const struct cqli_expr *own;
+    const struct cqli_expr *prepared;
     const bool map = term->kind == CQL_TERM_MAP;
     *out = NULL;
     if (term->kind == CQL_TERM_TUPLE)
         return term->item_count == 1 ? cqli_term_type(scope, term->items, out)
-                                     : tuple_type(scope, term, out);
+                                     : infer_tuple_type(scope, term, out);
     if (cqli_term_has_intrinsic_type(term)) {
         if ((term->kind == CQL_TERM_CALL && scope->p->calls->takes_receiver(term)) ||
             cqli_term_is_temporal(term))
             return BASE_OK;
-        int rc = cqli_term_prepare_typed(scope, term, &own);
-        *out = rc == BASE_OK ? own->type : NULL;
+        int rc = cqli_term_prepare_typed(scope, term, &prepared);
+        *out = rc == BASE_OK ? prepared->type : NULL;
         return rc;
     }
     if ((!map && term->kind != CQL_TERM_LIST && term->kind != CQL_TERM_SET) ||
         term->depth > BASE_TYPE_DEPTH_MAX)
         return BASE_OK; /* not a collection, or nested too deeply for any type */
-    int rc = first_type(scope, term->items, map ? 2 : 1, &params[0]);
+    int rc = find_first_type(scope, term->items, map ? 2 : 1, &params[0]);
     if (rc == BASE_OK && map && term->items)
-        rc = first_type(scope, term->items->next, 2, &params[1]);
-    return rc == BASE_OK ? collection_of(scope, term, params, out) : rc;
+        rc = find_first_type(scope, term->items->next, 2, &params[1]);
+    return rc == BASE_OK ? make_collection_type(scope, term, params, out) : rc;
 }
 
 /* Ranks the preferred types of literals. A type with a higher rank holds more values. */
-static int rank(const struct base_type *type)
+static int type_rank(const struct base_type *type)
 {
     switch (type->kind) {
     case BASE_TYPE_INT:
@@ -287,17 +287,17 @@ static int rank(const struct base_type *type)
 }
 
 /* Sets *out to whether every `step`-th item, starting at `item`, fits `type`. */
-static int fits_all(struct cqli_scope *scope, const struct cql_term *item, unsigned step,
-                    const struct base_type *type, bool *out)
+static int check_all_fit(struct cqli_scope *scope, const struct cql_term *item, unsigned step,
+                         const struct base_type *type, bool *out)
 {
     int rc = BASE_OK;
     *out = true;
     while (item && rc == BASE_OK && *out) {
         enum cqli_match match;
         rc = cqli_term_match(scope, item, type, &match);
-        const struct base_type *preferred = cqli_literal_preferred(item);
-        *out = rc == BASE_OK && match != CQLI_MATCH_NOT &&
-               (!preferred || rank(preferred) <= rank(type));
+        const struct base_type *preferred = cqli_literal_preferred_type(item);
+        *out = rc == BASE_OK && match != CQLI_MATCH_NONE &&
+               (!preferred || type_rank(preferred) <= type_rank(type));
         for (unsigned i = 0; item && i < step; i++)
             item = item->next;
     }
@@ -306,8 +306,8 @@ static int fits_all(struct cqli_scope *scope, const struct cql_term *item, unsig
 
 /* Finds the first inferred type among every `step`-th item that fits all of those items. Only a few
  * distinct types are tried, because there can be many items. */
-static int common_type(struct cqli_scope *scope, const struct cql_term *items, unsigned step,
-                       const struct base_type **out)
+static int infer_common_type(struct cqli_scope *scope, const struct cql_term *items, unsigned step,
+                             const struct base_type **out)
 {
     const struct base_type *type = NULL, *failed[6];
     size_t failed_count = 0;
@@ -316,12 +316,12 @@ static int common_type(struct cqli_scope *scope, const struct cql_term *items, u
     *out = NULL;
     for (const struct cql_term *item = items;
          item && rc == BASE_OK && !fits && failed_count < BASE_COUNT(failed);) {
-        rc = cqli_term_compatible(scope, item, &type);
-        bool again = !type;
+        rc = cqli_term_infer_type(scope, item, &type);
+        bool should_skip = !type;
         for (size_t i = 0; i < failed_count && rc == BASE_OK; i++)
-            again = again || cqli_type_same(failed[i], type);
-        if (rc == BASE_OK && !again) {
-            rc = fits_all(scope, items, step, type, &fits);
+            should_skip = should_skip || cqli_type_same(failed[i], type);
+        if (rc == BASE_OK && !should_skip) {
+            rc = check_all_fit(scope, items, step, type, &fits);
             failed[failed_count++] = type;
         }
         for (unsigned i = 0; item && i < step; i++)
@@ -331,22 +331,22 @@ static int common_type(struct cqli_scope *scope, const struct cql_term *items, u
     return rc;
 }
 
-int cqli_term_compatible(struct cqli_scope *scope, const struct cql_term *term,
+int cqli_term_infer_type(struct cqli_scope *scope, const struct cql_term *term,
                          const struct base_type **out)
 {
     const struct base_type *params[2] = {NULL, NULL};
     const bool map = term->kind == CQL_TERM_MAP;
     if (term->kind == CQL_TERM_TUPLE && term->item_count == 1)
-        return cqli_term_compatible(scope, term->items, out);
-    if ((*out = cqli_literal_preferred(term)))
+        return cqli_term_infer_type(scope, term->items, out);
+    if ((*out = cqli_literal_preferred_type(term)))
         return BASE_OK;
     if ((!map && term->kind != CQL_TERM_LIST && term->kind != CQL_TERM_SET) || !term->items ||
         term->depth > BASE_TYPE_DEPTH_MAX)
         return cqli_term_type(scope, term, out);
-    int rc = common_type(scope, term->items, map ? 2 : 1, &params[0]);
+    int rc = infer_common_type(scope, term->items, map ? 2 : 1, &params[0]);
     if (rc == BASE_OK && map)
-        rc = common_type(scope, term->items->next, 2, &params[1]);
-    return rc == BASE_OK ? collection_of(scope, term, params, out) : rc;
+        rc = infer_common_type(scope, term->items->next, 2, &params[1]);
+    return rc == BASE_OK ? make_collection_type(scope, term, params, out) : rc;
 }
 
 /* Preparation. */
@@ -368,12 +368,12 @@ static const char *literal_name(const struct cql_term *term, const struct base_t
 }
 
 /* Reports a collection literal whose syntax or item count does not suit the receiver `to`. */
-static int refuse_items(struct cqli_scope *scope, const struct cql_term *term,
-                        const struct cqli_receiver *to)
+static int invalid_literal_error(struct cqli_scope *scope, const struct cql_term *term,
+                                 const struct cqli_receiver *to)
 {
-    char type[CQLI_TYPE_TEXT];
+    char type[CQLI_TYPE_TEXT_SIZE];
     struct base_err *err = scope->p->err;
-    cqli_type_text_of(to->type, type);
+    cqli_format_type(to->type, type);
     if (term->kind == CQL_TERM_TUPLE && to->type->kind == BASE_TYPE_TUPLE)
         return base_err_set(
             err, BASE_E_INVALID,
@@ -393,12 +393,12 @@ static int refuse_items(struct cqli_scope *scope, const struct cql_term *term,
 }
 
 /* Reports that the i-th item of a literal is not of the type `wanted`. */
-static int refuse_item(struct cqli_scope *scope, const struct cql_term *item, uint32_t i,
-                       const struct cqli_receiver *to, const struct base_type *wanted)
+static int invalid_item_error(struct cqli_scope *scope, const struct cql_term *item, uint32_t i,
+                              const struct cqli_receiver *to, const struct base_type *wanted)
 {
-    char type[CQLI_TYPE_TEXT], text[CQLI_TERM_TEXT];
+    char type[CQLI_TYPE_TEXT_SIZE], text[CQLI_TERM_TEXT_SIZE];
     struct base_err *err = scope->p->err;
-    cqli_type_text_of(wanted, type);
+    cqli_format_type(wanted, type);
     switch (to->type->kind) {
     case BASE_TYPE_TUPLE:
         return base_err_set(err, BASE_E_INVALID,
@@ -411,25 +411,25 @@ static int refuse_item(struct cqli_scope *scope, const struct cql_term *item, ui
     case BASE_TYPE_MAP:
         return base_err_set(
             err, BASE_E_INVALID, "Invalid map literal for %.*s: %s %s is not of type %s",
-            BASE_SLICE_ARG(to->name), i % 2 ? "value" : "key", cqli_term_text(item, text), type);
+            BASE_SLICE_ARG(to->name), i % 2 ? "value" : "key", cqli_format_term(item, text), type);
     default:
         return base_err_set(err, BASE_E_INVALID,
                             "Invalid %s literal for %.*s: value %s is not of type %s",
                             to->type->kind == BASE_TYPE_SET      ? "set"
                             : to->type->kind == BASE_TYPE_VECTOR ? "vector"
                                                                  : "list",
-                            BASE_SLICE_ARG(to->name), cqli_term_text(item, text), type);
+                            BASE_SLICE_ARG(to->name), cqli_format_term(item, text), type);
     }
 }
 
 /* Builds the receiver name of the i-th item, such as "key(m)", "value(s)", "u.field" or "t[0]". */
-static int item_name(struct cqli_scope *scope, const struct cql_term *item, uint32_t i,
-                     const struct cqli_receiver *to, struct base_slice *out)
+static int make_item_name(struct cqli_scope *scope, const struct cql_term *item, uint32_t i,
+                          const struct cqli_receiver *to, struct base_slice *out)
 {
     struct cqli_prepare *p = scope->p;
     if (!base_type_has_fields(to->type))
-        return cqli_inner_name(p, to->type->kind == BASE_TYPE_MAP && i % 2 == 0 ? "key" : "value",
-                               to->name, out);
+        return cqli_make_element_name(
+            p, to->type->kind == BASE_TYPE_MAP && i % 2 == 0 ? "key" : "value", to->name, out);
     size_t len = to->name.len + item->field.len + 16;
     char *text = base_arena_alloc(p->arena, len);
     if (!text)
@@ -447,9 +447,9 @@ static int prepare_items(struct cqli_scope *scope, const struct cql_term *term,
 {
     const struct base_type *type = to->type;
     const bool udt = type->kind == BASE_TYPE_UDT;
-    char text[CQLI_TYPE_TEXT];
-    if (!takes_items(term, type))
-        return refuse_items(scope, term, to);
+    char text[CQLI_TYPE_TEXT_SIZE];
+    if (!is_literal_shape_valid(term, type))
+        return invalid_literal_error(scope, term, to);
     struct cqli_expr *expr = cqli_expr_new(scope->p, CQLI_EXPR_COLLECTION, type,
                                            udt ? type->param_count : term->item_count);
     struct cqli_receiver inner[2] = {{{0}, NULL}, {{0}, NULL}};
@@ -461,19 +461,19 @@ static int prepare_items(struct cqli_scope *scope, const struct cql_term *term,
         if (at >= type->param_count)
             return base_err_set(scope->p->err, BASE_E_INVALID,
                                 "Unknown field '%.*s' in value of user defined type %s",
-                                BASE_SLICE_ARG(item->field), cqli_type_text_of(type, text));
+                                BASE_SLICE_ARG(item->field), cqli_format_type(type, text));
         struct cqli_receiver *receiver = &inner[type->kind == BASE_TYPE_MAP ? at : 0];
         enum cqli_match match = CQLI_MATCH_WEAK;
         int rc = BASE_OK;
         if (!receiver->type || type->kind == BASE_TYPE_TUPLE || udt)
-            rc = item_name(scope, item, i, to, &receiver->name);
+            rc = make_item_name(scope, item, i, to, &receiver->name);
         receiver->type = type->params[at];
         if (rc == BASE_OK && (cqli_term_is_literal(item) ||
                               /* calls are checked when they are prepared */
                               !cqli_term_has_intrinsic_type(item)))
             rc = cqli_term_match(scope, item, receiver->type, &match);
-        if (rc == BASE_OK && match == CQLI_MATCH_NOT)
-            rc = refuse_item(scope, item, i, to, receiver->type);
+        if (rc == BASE_OK && match == CQLI_MATCH_NONE)
+            rc = invalid_item_error(scope, item, i, to, receiver->type);
         if (rc == BASE_OK)
             rc = cqli_term_prepare(scope, item, receiver, &expr->items[udt ? at : i]);
         if (rc != BASE_OK)
@@ -526,13 +526,13 @@ static int prepare_constant(struct cqli_scope *scope, const struct cql_term *ter
 }
 
 /* Reports a term that has neither an intrinsic type nor a receiver. */
-static int refuse_untyped(struct cqli_scope *scope, const struct cql_term *term)
+static int untyped_term_error(struct cqli_scope *scope, const struct cql_term *term)
 {
-    char text[CQLI_TERM_TEXT];
+    char text[CQLI_TERM_TEXT_SIZE];
     return base_err_set(
         scope->p->err, BASE_E_INVALID,
         "Cannot infer type for term %s in selection clause (try using a cast to force a type)",
-        cqli_term_text(term, text));
+        cqli_format_term(term, text));
 }
 
 /* Prepares a term that has an intrinsic type, and checks it against the receiver `to`, which may be
@@ -542,15 +542,15 @@ static int prepare_typed(struct cqli_scope *scope, const struct cql_term *term,
 {
     const bool call = term->kind == CQL_TERM_CALL || term->kind == CQL_TERM_BINARY ||
                       term->kind == CQL_TERM_NEGATE;
-    char text[CQLI_TERM_TEXT], type[CQLI_TYPE_TEXT];
+    char text[CQLI_TERM_TEXT_SIZE], type[CQLI_TYPE_TEXT_SIZE];
     if (to && call)
         return scope->p->calls->prepare(scope, term, to, out);
     int rc = cqli_term_prepare_typed(scope, term, out);
-    if (rc != BASE_OK || !to || cqli_type_match(to->type, (*out)->type) != CQLI_MATCH_NOT)
+    if (rc != BASE_OK || !to || cqli_type_match(to->type, (*out)->type) != CQLI_MATCH_NONE)
         return rc;
     return base_err_set(scope->p->err, BASE_E_INVALID, "Cannot assign value %s to %.*s of type %s",
-                        cqli_term_text(term, text), BASE_SLICE_ARG(to->name),
-                        cqli_type_text_of(to->type, type));
+                        cqli_format_term(term, text), BASE_SLICE_ARG(to->name),
+                        cqli_format_type(to->type, type));
 }
 
 int cqli_term_prepare(struct cqli_scope *scope, const struct cql_term *term,
@@ -562,17 +562,17 @@ int cqli_term_prepare(struct cqli_scope *scope, const struct cql_term *term,
     if (term->kind == CQL_TERM_TUPLE && term->item_count == 1 &&
         (!to || to->type->kind != BASE_TYPE_TUPLE))
         return cqli_term_prepare(scope, term->items, to, out);
-    struct cqli_receiver found = {BASE_SLICE_LIT("[selection]"), NULL};
+    struct cqli_receiver inferred = {BASE_SLICE_LIT("[selection]"), NULL};
     if (!to) {
-        int rc = cqli_term_type(scope, term, &found.type);
+        int rc = cqli_term_type(scope, term, &inferred.type);
         if (rc != BASE_OK)
             return rc;
-        if (!found.type)
-            return refuse_untyped(scope, term);
-        to = &found;
+        if (!inferred.type)
+            return untyped_term_error(scope, term);
+        to = &inferred;
     }
     if (is_map_of_columns(scope, term, to->type)) {
-        int rc = map_of_columns(scope, term, &term);
+        int rc = rewrite_as_map_of_columns(scope, term, &term);
         if (rc != BASE_OK)
             return rc;
     }

@@ -14,7 +14,8 @@ int cqli_eval_no_memory(struct cqli_eval *eval)
     return base_err_no_memory(eval->err, NULL);
 }
 
-int cqli_eval_take(struct cqli_eval *eval, struct base_buf *buf, int rc, struct cql_value *out)
+int cqli_eval_finish_buffer(struct cqli_eval *eval, struct base_buf *buf, int rc,
+                            struct cql_value *out)
 {
     *out = (struct cql_value){0};
     if (rc == BASE_OK)
@@ -112,26 +113,26 @@ static int eval_collection(const struct cqli_expr *expr, struct cqli_eval *eval,
         base_buf_fini(&buf);
         buf = sorted;
     }
-    return cqli_eval_take(eval, &buf, rc, out);
+    return cqli_eval_finish_buffer(eval, &buf, rc, out);
 }
 
 int cqli_eval_corrupt(struct cqli_eval *eval, const struct base_type *type)
 {
-    char text[CQLI_TYPE_TEXT];
+    char text[CQLI_TYPE_TEXT_SIZE];
     return base_err_set(eval->err, BASE_E_CORRUPT, "corrupt value of type %s",
-                        cqli_type_text_of(type, text));
+                        cqli_format_type(type, text));
 }
 
-/* Extracts field `expr->number` from the serialized UDT `whole`. A field that the value lacks is
+/* Extracts field `expr->number` from the serialized UDT `container`. A field that the value lacks is
  * null. */
-static int eval_field(const struct cqli_expr *expr, struct cqli_eval *eval, struct base_slice whole,
-                      struct cql_value *out)
+static int eval_field(const struct cqli_expr *expr, struct cqli_eval *eval,
+                      struct base_slice container, struct cql_value *out)
 {
     struct base_elements it;
     struct base_slice element = {0};
     bool is_null = true;
     const struct base_type *type = expr->items[0]->type;
-    if (!base_elements_begin(&it, type, whole))
+    if (!base_elements_begin(&it, type, container))
         return cqli_eval_corrupt(eval, type);
     for (uint32_t i = 0; i <= expr->number; i++) {
         is_null = true;
@@ -163,13 +164,13 @@ static bool is_in_range(const struct range *range, struct base_slice key)
             base_value_compare(type, key, range->upto.bytes) <= 0);
 }
 
-/* Scans the serialized set or map `whole` and records the entries within the bounds in `range`. */
-static int walk_range(struct range *range, struct cqli_eval *eval, struct base_slice whole)
+/* Scans the serialized set or map `container` and records the entries within the bounds in `range`. */
+static int scan_range(struct range *range, struct cqli_eval *eval, struct base_slice container)
 {
     struct base_elements it;
     int rc = BASE_OK;
     range->found = null_value();
-    if (!base_elements_begin(&it, range->type, whole))
+    if (!base_elements_begin(&it, range->type, container))
         return cqli_eval_corrupt(eval, range->type);
     while (it.left && rc == BASE_OK) {
         struct base_slice key, value;
@@ -191,9 +192,9 @@ static int walk_range(struct range *range, struct cqli_eval *eval, struct base_s
     return rc;
 }
 
-/* Evaluates c[key] or c[from..to] on the serialized set or map `whole`. */
-static int eval_range(const struct cqli_expr *expr, struct cqli_eval *eval, struct base_slice whole,
-                      struct cql_value *out)
+/* Evaluates c[key] or c[from..to] on the serialized set or map `container`. */
+static int eval_range(const struct cqli_expr *expr, struct cqli_eval *eval,
+                      struct base_slice container, struct cql_value *out)
 {
     struct range range = {.type = expr->items[0]->type, .from = null_value(), .upto = null_value()};
     const bool slice = expr->kind == CQLI_EXPR_SLICE;
@@ -211,7 +212,7 @@ static int eval_range(const struct cqli_expr *expr, struct cqli_eval *eval, stru
             return base_err_set(eval->err, BASE_E_INVALID,
                                 "Invalid unset value for element selection");
         range.upto = range.from;
-        rc = walk_range(&range, eval, whole);
+        rc = scan_range(&range, eval, container);
         *out = rc == BASE_OK ? range.found : null_value();
         return rc;
     }
@@ -220,7 +221,7 @@ static int eval_range(const struct cqli_expr *expr, struct cqli_eval *eval, stru
     range.out = &buf;
     rc = base_buf_put(&buf, "\0\0\0\0", 4);
     if (rc == BASE_OK)
-        rc = walk_range(&range, eval, whole);
+        rc = scan_range(&range, eval, container);
     /* null, like a column with no elements */
     if (rc == BASE_OK && !range.count && !range.type->frozen) {
         base_buf_fini(&buf);
@@ -228,12 +229,12 @@ static int eval_range(const struct cqli_expr *expr, struct cqli_eval *eval, stru
     }
     if (rc == BASE_OK)
         base_put_be32(buf.data, range.count);
-    return cqli_eval_take(eval, &buf, rc, out);
+    return cqli_eval_finish_buffer(eval, &buf, rc, out);
 }
 
 /* Evaluates list[i]. The result is null if the index is out of range. */
-static int eval_index(const struct cqli_expr *expr, struct cqli_eval *eval, struct base_slice whole,
-                      struct cql_value *out)
+static int eval_list_index(const struct cqli_expr *expr, struct cqli_eval *eval,
+                           struct base_slice container, struct cql_value *out)
 {
     const struct base_type *type = expr->items[0]->type;
     struct base_elements it;
@@ -245,7 +246,7 @@ static int eval_index(const struct cqli_expr *expr, struct cqli_eval *eval, stru
         return rc;
     if (index.state != CQL_VALUE_SET || index.bytes.len != 4)
         return base_err_set(eval->err, BASE_E_INVALID, "Invalid null value for list index");
-    if (!base_elements_begin(&it, type, whole))
+    if (!base_elements_begin(&it, type, container))
         return cqli_eval_corrupt(eval, type);
     for (int64_t left = (int32_t)base_get_be32(index.bytes.data); left >= 0 && it.left; left--) {
         if (!base_elements_next(&it, &element, &is_null))
@@ -257,25 +258,27 @@ static int eval_index(const struct cqli_expr *expr, struct cqli_eval *eval, stru
 }
 
 /* Evaluates a field, element or slice of items[0]. The result is null if that value is. */
-static int eval_part(const struct cqli_expr *expr, struct cqli_eval *eval, struct cql_value *out)
+static int eval_subselection(const struct cqli_expr *expr, struct cqli_eval *eval,
+                             struct cql_value *out)
 {
-    struct cql_value whole;
-    int rc = cqli_expr_eval(expr->items[0], eval, &whole);
+    struct cql_value container;
+    int rc = cqli_expr_eval(expr->items[0], eval, &container);
     set_null(out);
-    if (rc != BASE_OK || whole.state != CQL_VALUE_SET)
+    if (rc != BASE_OK || container.state != CQL_VALUE_SET)
         return rc;
     if (expr->kind == CQLI_EXPR_FIELD)
-        return eval_field(expr, eval, whole.bytes, out);
-    return expr->items[0]->type->kind == BASE_TYPE_LIST ? eval_index(expr, eval, whole.bytes, out)
-                                                        : eval_range(expr, eval, whole.bytes, out);
+        return eval_field(expr, eval, container.bytes, out);
+    return expr->items[0]->type->kind == BASE_TYPE_LIST
+               ? eval_list_index(expr, eval, container.bytes, out)
+               : eval_range(expr, eval, container.bytes, out);
 }
 
 /* Tree evaluation. */
 
 static int eval_call(const struct cqli_expr *expr, struct cqli_eval *eval, struct cql_value *out)
 {
-    struct cql_value few[4], *args = few;
-    if (expr->item_count > BASE_COUNT(few) &&
+    struct cql_value inline_args[4], *args = inline_args;
+    if (expr->item_count > BASE_COUNT(inline_args) &&
         !(args = base_arena_alloc(eval->arena, expr->item_count * sizeof *args)))
         return cqli_eval_no_memory(eval);
     for (uint32_t i = 0; i < expr->item_count; i++) {
@@ -309,14 +312,14 @@ int cqli_expr_eval(const struct cqli_expr *expr, struct cqli_eval *eval, struct 
         return cqli_row_value(eval->row, expr->column, out, eval->err);
     case CQLI_EXPR_COLLECTION:
         return eval_collection(expr, eval, out);
-    case CQLI_EXPR_ROW:
+    case CQLI_EXPR_CELL_FUNCTION:
         return expr->function->run(expr, NULL, eval, out);
-    case CQLI_EXPR_AS:
+    case CQLI_EXPR_REINTERPRET:
         return cqli_expr_eval(expr->items[0], eval, out);
     case CQLI_EXPR_FIELD:
     case CQLI_EXPR_ELEMENT:
     case CQLI_EXPR_SLICE:
-        return eval_part(expr, eval, out);
+        return eval_subselection(expr, eval, out);
     case CQLI_EXPR_CALL:
         return eval_call(expr, eval, out);
     case CQLI_EXPR_AGGREGATE:
@@ -337,7 +340,7 @@ int cqli_function_run(const struct cqli_expr *call, const struct cql_value *args
                       struct cqli_eval *eval, struct cql_value *out)
 {
     *out = (struct cql_value){.state = CQL_VALUE_NULL};
-    if (!(call->function->flags & CQLI_FN_NULLS))
+    if (!(call->function->flags & CQLI_FN_ACCEPTS_NULLS))
         for (uint32_t i = 0; i < call->item_count; i++)
             if (cqli_value_is_missing(call->items[i]->type, &args[i]))
                 return BASE_OK;

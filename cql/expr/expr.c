@@ -25,7 +25,7 @@ static void set_flags(struct cqli_expr *expr)
 {
     expr->is_constant = expr->kind == CQLI_EXPR_CONSTANT;
     expr->has_aggregate = expr->kind == CQLI_EXPR_AGGREGATE;
-    expr->reads_nothing =
+    expr->has_no_inputs =
         !expr->column && expr->kind != CQLI_EXPR_BIND && expr->kind != CQLI_EXPR_AGGREGATE;
     expr->pure = !expr->function || !(expr->function->flags & CQLI_FN_IMPURE);
     for (uint32_t i = 0; i < expr->item_count; i++) {
@@ -33,7 +33,7 @@ static void set_flags(struct cqli_expr *expr)
         if (!item)
             continue;
         expr->has_aggregate = expr->has_aggregate || item->has_aggregate;
-        expr->reads_nothing = expr->reads_nothing && item->reads_nothing;
+        expr->has_no_inputs = expr->has_no_inputs && item->has_no_inputs;
         expr->pure = expr->pure && item->pure;
     }
 }
@@ -43,7 +43,7 @@ int cqli_expr_finish(struct cqli_prepare *p, struct cqli_expr *expr, const struc
     BASE_ASSERT(expr->type);
     set_flags(expr);
     *out = expr;
-    if (expr->is_constant || !expr->reads_nothing || !expr->pure)
+    if (expr->is_constant || !expr->has_no_inputs || !expr->pure)
         return BASE_OK;
     /* Fold the expression into a constant. Evaluation errors are thus reported at prepare time. */
     struct cqli_eval eval = {.arena = p->arena, .err = p->err};
@@ -94,17 +94,17 @@ bool cqli_expr_has_aggregate(const struct cqli_expr *expr)
     return expr->has_aggregate;
 }
 
-int cqli_expr_bind(const struct cqli_expr *expr)
+int cqli_expr_bind_number(const struct cqli_expr *expr)
 {
     return expr->kind == CQLI_EXPR_BIND ? (int)expr->number : -1;
 }
 
-void cqli_expr_columns(const struct cqli_expr *expr,
-                       void (*each)(void *ctx, const struct base_column *column), void *ctx)
+void cqli_expr_for_each_column(const struct cqli_expr *expr,
+                               void (*each)(void *ctx, const struct base_column *column), void *ctx)
 {
     if (expr->column)
         each(ctx, expr->column);
     for (uint32_t i = 0; i < expr->item_count; i++)
         if (expr->items[i])
-            cqli_expr_columns(expr->items[i], each, ctx);
+            cqli_expr_for_each_column(expr->items[i], each, ctx);
 }

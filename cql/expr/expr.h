@@ -37,7 +37,7 @@ struct cqli_prepare;
 /* Preparation context. */
 /* The function library. `prepare` prepares a call, cast or operator. `takes_receiver` returns true
  * if a call takes its result type from its receiver. */
-struct cqli_calls {
+struct cqli_function_library {
     int (*prepare)(struct cqli_scope *scope, const struct cql_term *term,
                    const struct cqli_receiver *receiver, const struct cqli_expr **out);
     bool (*takes_receiver)(const struct cql_term *term);
@@ -47,9 +47,9 @@ struct cqli_calls {
 };
 /* Resolves `row.column` in a transaction, where `row` names a row that was read earlier. Such
  * values are numbered after the bind markers, so an expression treats them as bound values. */
-struct cqli_names {
-    int (*find)(const struct cqli_names *names, struct cqli_prepare *p, const struct cql_term *term,
-                uint32_t *number, const struct base_type **type);
+struct cqli_let_resolver {
+    int (*find)(const struct cqli_let_resolver *names, struct cqli_prepare *p,
+                const struct cql_term *term, uint32_t *number, const struct base_type **type);
 };
 
 struct cqli_prepare {
@@ -60,8 +60,8 @@ struct cqli_prepare {
     /* bind_count entries, indexed by marker number. `type` is NULL until the marker is prepared. */
     struct cql_column_spec *binds;
     size_t bind_count;
-    const struct cqli_calls *calls;
-    const struct cqli_names *names; /* NULL if there are no named rows */
+    const struct cqli_function_library *calls;
+    const struct cqli_let_resolver *names; /* NULL if there are no named rows */
     struct base_err *err;
 };
 /* Records an allocation failure in p->err and returns NOMEM. */
@@ -91,15 +91,16 @@ BASE_MUST int cqli_expr_prepare_selector(struct cqli_prepare *p, const struct cq
 const struct base_type *cqli_expr_type(const struct cqli_expr *expr);
 /* Sets *out to the name that Cassandra gives the selector's result column, such as "v", "count",
  * "system.max(v)", "ttl(v)" or "a + 1". The name is allocated in the arena. */
-BASE_MUST int cqli_expr_name(struct cqli_prepare *p, const struct cql_term *term,
-                             struct base_slice *out);
+BASE_MUST int cqli_selector_column_name(struct cqli_prepare *p, const struct cql_term *term,
+                                        struct base_slice *out);
 bool cqli_expr_has_aggregate(const struct cqli_expr *expr);
 /* Returns the marker number if the expression is a bare bind marker, and -1 otherwise. */
-int cqli_expr_bind(const struct cqli_expr *expr);
+int cqli_expr_bind_number(const struct cqli_expr *expr);
 /* Calls `each` for every column reference in the expression, including those in writetime() and
  * ttl(). A column may be reported more than once. */
-void cqli_expr_columns(const struct cqli_expr *expr,
-                       void (*each)(void *ctx, const struct base_column *column), void *ctx);
+void cqli_expr_for_each_column(const struct cqli_expr *expr,
+                               void (*each)(void *ctx, const struct base_column *column),
+                               void *ctx);
 
 /* Evaluation. */
 
@@ -150,14 +151,16 @@ BASE_MUST int cqli_expr_eval(const struct cqli_expr *expr, struct cqli_eval *eva
 struct cqli_restrictions;
 /* Decodes the clustering key `ckey` into `values`, one per clustering column, allocated in the
  * arena. May return CORRUPT or NOMEM. */
-BASE_MUST int cqli_ckey_values(const struct base_table *table, struct base_slice ckey,
-                               struct base_arena *arena, struct base_slice *values,
-                               struct base_err *err);
+BASE_MUST int cqli_ckey_decode_values(const struct base_table *table, struct base_slice ckey,
+                                      struct base_arena *arena, struct base_slice *values,
+                                      struct base_err *err);
 /* Stores in `values`, row after row, the clustering values of the rows that a write addresses. The
  * values are those the statement gave, because an encoded key need not preserve their exact
  * bytes. */
-BASE_MUST int cqli_restrictions_rows(const struct cqli_restrictions *r, struct cqli_eval *eval,
-                                     const struct base_slices *rows, struct base_slice *values);
+BASE_MUST int cqli_restrictions_clustering_values(const struct cqli_restrictions *r,
+                                                  struct cqli_eval *eval,
+                                                  const struct base_slices *rows,
+                                                  struct base_slice *values);
 /* Returns true if IN restricts a partition key column (if `of_partition` is set) or a clustering
  * column (if not). As in Cassandra, an IN that lists exactly one value counts as =. */
 bool cqli_restrictions_have_in(const struct cqli_restrictions *r, bool of_partition);

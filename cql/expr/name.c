@@ -37,7 +37,7 @@ static int put_items(const struct cql_term *term, const char *open, const char *
 }
 
 /* Returns true for the cell metadata selectors, whose names take no "system." prefix. */
-static bool is_metadata(const struct cql_term *call)
+static bool is_cell_metadata_call(const struct cql_term *call)
 {
     return is_named(call, "writetime") || is_named(call, "maxwritetime") || is_named(call, "ttl");
 }
@@ -51,7 +51,7 @@ static int put_call(const struct cql_term *call, struct cqli_prepare *column, st
     int rc = BASE_OK;
     if (call->name.keyspace.len)
         rc = base_buf_printf(out, "%.*s.", BASE_SLICE_ARG(call->name.keyspace));
-    else if (column && !is_metadata(call))
+    else if (column && !is_cell_metadata_call(call))
         rc = base_buf_put_str(out, "system.");
     if (rc == BASE_OK)
         rc = base_buf_put_slice(out, call->name.name);
@@ -109,14 +109,14 @@ static bool is_noop_cast(struct cqli_prepare *p, const struct cql_term *term)
     struct cqli_scope scope = {.p = p, .selection = true};
     const struct base_type *from, *to;
     return cqli_term_type(&scope, term->items, &from) == BASE_OK && from &&
-           cqli_term_named_type(&scope, term->text, &to) == BASE_OK && cqli_type_same(from, to);
+           cqli_parse_type_name(&scope, term->text, &to) == BASE_OK && cqli_type_same(from, to);
 }
 
 static int put_cast(const struct cql_term *term, struct cqli_prepare *column, struct base_buf *out)
 {
     if (term->kind == CQL_TERM_CAST && column && is_noop_cast(column, term))
         return cqli_term_put(term->items, column, out);
-    if (term->kind == CQL_TERM_HINT) {
+    if (term->kind == CQL_TERM_TYPE_HINT) {
         int rc = put_type("(", term->text, ")", out);
         return rc == BASE_OK ? cqli_term_put(term->items, column, out) : rc;
     }
@@ -148,7 +148,7 @@ int cqli_term_put(const struct cql_term *term, struct cqli_prepare *column, stru
     case CQL_TERM_STAR:
         return base_buf_put_str(out, "*");
     case CQL_TERM_CAST:
-    case CQL_TERM_HINT:
+    case CQL_TERM_TYPE_HINT:
         return put_cast(term, column, out);
     case CQL_TERM_BINARY:
         snprintf(op, sizeof op, " %c ", term->op);
@@ -176,18 +176,19 @@ int cqli_term_put(const struct cql_term *term, struct cqli_prepare *column, stru
     return base_buf_put_slice(out, term->text);
 }
 
-const char *cqli_term_text(const struct cql_term *term, char text[CQLI_TERM_TEXT])
+const char *cqli_format_term(const struct cql_term *term, char text[CQLI_TERM_TEXT_SIZE])
 {
     struct base_buf buf;
     base_buf_init(&buf, CQL_TEXT_LEN_MAX * 4u);
     text[0] = 0;
     if (cqli_term_put(term, NULL, &buf) == BASE_OK)
-        snprintf(text, CQLI_TERM_TEXT, "%.*s", (int)buf.len, (const char *)buf.data);
+        snprintf(text, CQLI_TERM_TEXT_SIZE, "%.*s", (int)buf.len, (const char *)buf.data);
     base_buf_fini(&buf);
     return text;
 }
 
-int cqli_expr_name(struct cqli_prepare *p, const struct cql_term *term, struct base_slice *out)
+int cqli_selector_column_name(struct cqli_prepare *p, const struct cql_term *term,
+                              struct base_slice *out)
 {
     struct base_buf buf;
     *out = (struct base_slice){0};

@@ -9,20 +9,20 @@ int cqli_prepare_no_memory(struct cqli_prepare *p)
     return base_err_no_memory(p->err, NULL);
 }
 
-static int prepare_table(struct cqli_prepare *p, struct base_slice keyspace, struct base_slice name,
-                         const struct base_table **out)
+static int find_table(struct cqli_prepare *p, struct base_slice keyspace, struct base_slice name,
+                      const struct base_table **out)
 {
-    const struct base_schema *const places[] = {p->context->schema, p->context->system};
-    bool found = false;
-    for (size_t i = 0; i < BASE_COUNT(places); i++) {
-        if (!places[i])
+    const struct base_schema *const schemas[] = {p->context->schema, p->context->system};
+    bool has_keyspace = false;
+    for (size_t i = 0; i < BASE_COUNT(schemas); i++) {
+        if (!schemas[i])
             continue;
-        found = found || base_schema_keyspace(places[i], keyspace);
-        *out = base_schema_table(places[i], keyspace, name);
+        has_keyspace = has_keyspace || base_schema_keyspace(schemas[i], keyspace);
+        *out = base_schema_table(schemas[i], keyspace, name);
         if (*out)
             return BASE_OK;
     }
-    if (!found)
+    if (!has_keyspace)
         return base_err_set(p->err, BASE_E_INVALID, "keyspace %.*s does not exist",
                             BASE_SLICE_ARG(keyspace));
     return base_err_set(p->err, BASE_E_INVALID, "table %.*s does not exist", BASE_SLICE_ARG(name));
@@ -37,5 +37,5 @@ int cqli_prepare_table(struct cqli_prepare *p, const struct cql_name *name,
         return base_err_set(p->err, BASE_E_INVALID,
                             "No keyspace has been specified. USE a keyspace, or explicitly specify "
                             "keyspace.tablename");
-    return prepare_table(p, keyspace, name->name, out);
+    return find_table(p, keyspace, name->name, out);
 }

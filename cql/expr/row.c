@@ -118,7 +118,7 @@ static void set_slot_null(struct cqli_row_slot *slot)
 }
 
 /* Sets the slot to the bytes from offset `at` to the end of the scratch buffer. */
-static void scratch_value(struct cqli_row *row, struct cqli_row_slot *slot, size_t at)
+static void set_slot_from_scratch(struct cqli_row *row, struct cqli_row_slot *slot, size_t at)
 {
     slot->value = (struct cql_value){CQL_VALUE_SET, {NULL, row->scratch.len - at}};
     slot->at = at + 1;
@@ -126,7 +126,7 @@ static void scratch_value(struct cqli_row *row, struct cqli_row_slot *slot, size
 
 /* Loads the original clustering values, which a row carries when its key does not decode to the
  * bytes that were written. */
-static int load_originals(struct cqli_row *row, struct base_slice originals)
+static int load_original_clustering(struct cqli_row *row, struct base_slice originals)
 {
     const struct cqli_fetch *fetch = row->fetch;
     struct base_reader in = base_reader(originals);
@@ -163,7 +163,7 @@ static int load_clustering(struct cqli_row *row, struct base_err *err)
             return base_err_set(err, BASE_E_CORRUPT,
                                 "corrupt clustering key in table %.*s: found only %zu components",
                                 BASE_SLICE_ARG(table->name), i);
-        scratch_value(row, slot, at);
+        set_slot_from_scratch(row, slot, at);
     }
     return BASE_OK;
 }
@@ -182,29 +182,30 @@ static int load_cell(struct cqli_row *row, struct cqli_row_slot *slot, const str
         return rc != BASE_OK ? rc : BASE_E_CORRUPT;
     base_put_be64(row->scratch.data + at, (uint64_t)total);
     row->scratch.len += 8;
-    scratch_value(row, slot, at);
+    set_slot_from_scratch(row, slot, at);
     return BASE_OK;
 }
 
 /* Assembles the cells of a multi-cell column, starting at *cell, into one value. Leaves *cell at
  * the first cell of the next column. */
-static int load_cells(struct cqli_row *row, const struct base_column *column, struct base_cells *it,
-                      struct base_cell *cell, int *more, struct base_err *err)
+static int load_multicell_column(struct cqli_row *row, const struct base_column *column,
+                                 struct base_cells *it, struct base_cell *cell, int *more,
+                                 struct base_err *err)
 {
     struct cqli_row_slot *slot = &row->slots[column - row->fetch->table->columns];
-    struct base_implode im;
+    struct base_cell_assembler im;
     bool is_null;
-    int rc = base_implode_begin(&im, column->type, &row->scratch, err);
+    int rc = base_cell_assembler_begin(&im, column->type, &row->scratch, err);
     while (rc == BASE_OK && *more > 0 && cell->column == column->id) {
-        rc = base_implode_add(&im, cell, err);
+        rc = base_cell_assembler_add(&im, cell, err);
         *more = base_cells_next(it, cell);
     }
     if (rc == BASE_OK)
-        rc = base_implode_end(&im, &is_null, err);
+        rc = base_cell_assembler_end(&im, &is_null, err);
     if (rc != BASE_OK)
         return rc;
     if (!is_null)
-        scratch_value(row, slot, im.start);
+        set_slot_from_scratch(row, slot, im.start);
     return BASE_OK;
 }
 
@@ -227,7 +228,7 @@ static int load_columns(struct cqli_row *row, struct base_cells it, const uint32
         } else if (cell.column > column->id) {
             i++;
         } else if (base_type_is_multicell(column->type)) {
-            rc = load_cells(row, column, &it, &cell, &more, err);
+            rc = load_multicell_column(row, column, &it, &cell, &more, err);
         } else {
             if (!is_dead(&cell))
                 rc = load_cell(row, &row->slots[columns[i]], &cell);
@@ -251,7 +252,7 @@ static int load_row(struct cqli_row *row, struct base_slice encoded, const uint3
     if (!base_row_decode(encoded, &head))
         return BASE_E_CORRUPT;
     int rc = !keys                ? BASE_OK
-             : head.originals.len ? load_originals(row, head.originals)
+             : head.originals.len ? load_original_clustering(row, head.originals)
                                   : load_clustering(row, err);
     return rc == BASE_OK && count ? load_columns(row, base_cells_begin(&head), columns, count, err)
                                   : rc;
@@ -281,7 +282,7 @@ int cqli_row_load(struct cqli_row *row, const struct base_live_row *live, struct
         rc = load_row(row, live->static_row, fetch->statics, fetch->static_count, false, err);
     if (rc != BASE_OK)
         return base_err_set(err, rc, "cannot read a row of table %.*s: %s",
-                            BASE_SLICE_ARG(fetch->table->name), base_err_words(rc));
+                            BASE_SLICE_ARG(fetch->table->name), base_err_describe(rc));
     resolve_scratch_offsets(row, fetch->regulars, fetch->regular_count);
     resolve_scratch_offsets(row, fetch->statics, fetch->static_count);
     resolve_scratch_offsets(row, NULL, fetch->clustering_count);
@@ -304,40 +305,40 @@ int cqli_row_value(struct cqli_row *row, const struct base_column *column, struc
 }
 
 /* An iterator over the live cells of one column. */
-struct cell_walk {
+struct cell_iterator {
     struct base_cells it;
     uint32_t column;
     bool any;
 };
 
-static int walk_begin(const struct cqli_row *row, const struct base_column *column,
-                      struct cell_walk *walk, struct base_err *err)
+static int cell_iterator_begin(const struct cqli_row *row, const struct base_column *column,
+                               struct cell_iterator *iter, struct base_err *err)
 {
     struct base_row head;
     struct base_slice encoded =
         column->kind == BASE_COLUMN_STATIC ? row->live.static_row : row->live.row;
-    *walk = (struct cell_walk){.column = column->id};
+    *iter = (struct cell_iterator){.column = column->id};
     if (encoded.len == 0)
         return BASE_OK;
     if (!base_row_decode(encoded, &head))
         return base_err_set(err, BASE_E_CORRUPT, "corrupt row in table %.*s",
                             BASE_SLICE_ARG(row->fetch->table->name));
-    walk->it = base_cells_begin(&head);
-    walk->any = true;
+    iter->it = base_cells_begin(&head);
+    iter->any = true;
     return BASE_OK;
 }
 
 /* Reads the column's next live cell. Returns 1 for a cell, 0 at the end and -1 if the row is
  * corrupt. */
-static int walk_next(struct cell_walk *walk, struct base_cell *cell)
+static int cell_iterator_next(struct cell_iterator *iter, struct base_cell *cell)
 {
     int more = 0;
-    while (walk->any && (more = base_cells_next(&walk->it, cell)) > 0 &&
-           cell->column <= walk->column) {
-        if (cell->column == walk->column && !is_dead(cell))
+    while (iter->any && (more = base_cells_next(&iter->it, cell)) > 0 &&
+           cell->column <= iter->column) {
+        if (cell->column == iter->column && !is_dead(cell))
             return 1;
     }
-    walk->any = false;
+    iter->any = false;
     return more < 0 ? -1 : 0;
 }
 
@@ -355,7 +356,7 @@ static int put_be32(struct base_buf *out, int32_t v)
     return base_buf_put(out, bytes, sizeof bytes);
 }
 
-static int32_t seconds_left(const struct cqli_row *row, const struct base_cell *cell)
+static int32_t remaining_ttl(const struct cqli_row *row, const struct base_cell *cell)
 {
     int64_t left = cell->local_s - row->now_s;
     return left > INT32_MAX ? INT32_MAX : left < 0 ? 0 : (int32_t)left;
@@ -363,22 +364,22 @@ static int32_t seconds_left(const struct cqli_row *row, const struct base_cell *
 
 /* Appends a cell's write time or remaining TTL, as a list element if `element` is set and as a bare
  * value otherwise. */
-static int put_time(const struct cqli_row *row, const struct base_cell *cell, bool ttl,
-                    bool element, struct base_buf *out)
+static int put_writetime_or_ttl(const struct cqli_row *row, const struct base_cell *cell, bool ttl,
+                                bool element, struct base_buf *out)
 {
     if (ttl && !(cell->flags & BASE_CELL_EXPIRING))
         return element ? put_be32(out, -1) : BASE_OK;
     int rc = element ? put_be32(out, ttl ? 4 : 8) : BASE_OK;
     if (rc != BASE_OK)
         return rc;
-    return ttl ? put_be32(out, seconds_left(row, cell)) : put_be64(out, cell->ts);
+    return ttl ? put_be32(out, remaining_ttl(row, cell)) : put_be64(out, cell->ts);
 }
 
 /* Computes writetime or ttl: one value for a single-cell column, a list for a multi-cell one. */
 static int get_cell_times(struct cqli_row *row, const struct base_column *column, bool ttl,
                           struct cql_value *out, struct base_err *err)
 {
-    struct cell_walk walk;
+    struct cell_iterator iter;
     struct base_cell cell;
     struct base_buf buf;
     int more = 0;
@@ -389,10 +390,10 @@ static int get_cell_times(struct cqli_row *row, const struct base_column *column
     if (!row)
         return BASE_OK;
     base_buf_init_in_arena(&buf, row->arena, SCRATCH_LEN_MAX);
-    int rc = walk_begin(row, column, &walk, err);
+    int rc = cell_iterator_begin(row, column, &iter, err);
     if (rc == BASE_OK && list)
         rc = put_be32(&buf, 0);
-    for (; rc == BASE_OK && (more = walk_next(&walk, &cell)) > 0; count++) {
+    for (; rc == BASE_OK && (more = cell_iterator_next(&iter, &cell)) > 0; count++) {
         uint16_t field = 0;
         if (fields &&
             (!base_path_get_field(cell.path, &field) || field >= column->type->param_count))
@@ -400,7 +401,7 @@ static int get_cell_times(struct cqli_row *row, const struct base_column *column
         for (; rc == BASE_OK && count < field; count++) /* null fields also have an entry */
             rc = put_be32(&buf, -1);
         if (rc == BASE_OK)
-            rc = put_time(row, &cell, ttl, list, &buf);
+            rc = put_writetime_or_ttl(row, &cell, ttl, list, &buf);
     }
     for (; rc == BASE_OK && fields && count && count < column->type->param_count; count++)
         rc = put_be32(&buf, -1);
@@ -408,7 +409,7 @@ static int get_cell_times(struct cqli_row *row, const struct base_column *column
         rc = BASE_E_CORRUPT;
     if (rc != BASE_OK)
         return base_err_set(err, rc, "cannot read the write times or TTLs of column %.*s: %s",
-                            BASE_SLICE_ARG(column->name), base_err_words(rc));
+                            BASE_SLICE_ARG(column->name), base_err_describe(rc));
     if (count == 0 || buf.len == 0)
         return BASE_OK;
     if (list)
@@ -419,19 +420,19 @@ static int get_cell_times(struct cqli_row *row, const struct base_column *column
 
 /* Computes maxwritetime, the greatest timestamp of the column's live cells, or null if it has
  * none. */
-static int greatest_time(struct cqli_row *row, const struct base_column *column,
-                         struct cql_value *out, struct base_err *err)
+static int get_max_writetime(struct cqli_row *row, const struct base_column *column,
+                             struct cql_value *out, struct base_err *err)
 {
-    struct cell_walk walk;
+    struct cell_iterator iter;
     struct base_cell cell;
     int64_t greatest = INT64_MIN;
     bool any = false;
     int more = 0;
     *out = (struct cql_value){.state = CQL_VALUE_NULL};
-    int rc = row ? walk_begin(row, column, &walk, err) : BASE_OK;
+    int rc = row ? cell_iterator_begin(row, column, &iter, err) : BASE_OK;
     if (rc != BASE_OK || !row)
         return rc;
-    for (; (more = walk_next(&walk, &cell)) > 0; any = true)
+    for (; (more = cell_iterator_next(&iter, &cell)) > 0; any = true)
         greatest = cell.ts > greatest ? cell.ts : greatest;
     if (more < 0)
         return base_err_set(err, BASE_E_CORRUPT,
@@ -450,7 +451,7 @@ static int greatest_time(struct cqli_row *row, const struct base_column *column,
 int cqli_row_writetime(struct cqli_row *row, const struct base_column *column, bool max,
                        struct cql_value *out, struct base_err *err)
 {
-    return max ? greatest_time(row, column, out, err)
+    return max ? get_max_writetime(row, column, out, err)
                : get_cell_times(row, column, false, out, err);
 }
 

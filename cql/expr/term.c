@@ -54,8 +54,8 @@ static int memo_put(struct cqli_scope *scope, const struct cql_term *term,
 /* Columns and their parts. */
 
 /* Prepares a `row.column` reference in a transaction. */
-static int prepare_reference(struct cqli_scope *scope, const struct cql_term *term,
-                             const struct cqli_expr **out)
+static int prepare_let_reference(struct cqli_scope *scope, const struct cql_term *term,
+                                 const struct cqli_expr **out)
 {
     struct cqli_prepare *p = scope->p;
     const struct base_type *type = NULL;
@@ -75,13 +75,13 @@ static int prepare_column(struct cqli_scope *scope, const struct cql_term *term,
 {
     struct cqli_prepare *p = scope->p;
     if (p->names)
-        return prepare_reference(scope, term, out);
+        return prepare_let_reference(scope, term, out);
     if (!scope->selection || !p->table)
         return base_err_set(p->err, BASE_E_SYNTAX, /* a syntax error in Cassandra too */
                             "expected a value, got column name '%.*s'", BASE_SLICE_ARG(term->text));
     const struct base_column *column = base_table_column(p->table, term->text);
     if (!column)
-        return cqli_undefined_column(p->err, p->table, term->text);
+        return cqli_undefined_column_error(p->err, p->table, term->text);
     struct cqli_expr *expr = cqli_expr_new(p, CQLI_EXPR_COLUMN, column->type, 0);
     if (!expr)
         return cqli_prepare_no_memory(p);
@@ -93,40 +93,40 @@ static int prepare_field(struct cqli_scope *scope, const struct cql_term *term,
                          const struct cqli_expr **out)
 {
     struct cqli_prepare *p = scope->p;
-    const struct cqli_expr *whole;
-    char type[CQLI_TYPE_TEXT], text[CQLI_TERM_TEXT];
+    const struct cqli_expr *container;
+    char type[CQLI_TYPE_TEXT_SIZE], text[CQLI_TERM_TEXT_SIZE];
     if (p->names && term->items->kind == CQL_TERM_COLUMN)
-        return prepare_reference(scope, term, out);
-    int rc = cqli_term_prepare(scope, term->items, NULL, &whole);
+        return prepare_let_reference(scope, term, out);
+    int rc = cqli_term_prepare(scope, term->items, NULL, &container);
     if (rc != BASE_OK)
         return rc;
-    if (whole->type->kind != BASE_TYPE_UDT)
+    if (container->type->kind != BASE_TYPE_UDT)
         return base_err_set(
             p->err, BASE_E_INVALID, "Invalid field selection: %s of type %s is not a user type",
-            cqli_term_text(term->items, text), cqli_type_text_of(whole->type, type));
+            cqli_format_term(term->items, text), cqli_format_type(container->type, type));
     uint32_t i = 0;
-    while (i < whole->type->param_count &&
-           !base_slice_equal(whole->type->field_names[i], term->text))
+    while (i < container->type->param_count &&
+           !base_slice_equal(container->type->field_names[i], term->text))
         i++;
-    if (i == whole->type->param_count)
+    if (i == container->type->param_count)
         return base_err_set(p->err, BASE_E_INVALID, "%s of type %s has no field %.*s",
-                            cqli_term_text(term->items, text), cqli_type_text_of(whole->type, type),
-                            BASE_SLICE_ARG(term->text));
-    struct cqli_expr *expr = cqli_expr_new(p, CQLI_EXPR_FIELD, whole->type->params[i], 1);
+                            cqli_format_term(term->items, text),
+                            cqli_format_type(container->type, type), BASE_SLICE_ARG(term->text));
+    struct cqli_expr *expr = cqli_expr_new(p, CQLI_EXPR_FIELD, container->type->params[i], 1);
     if (!expr)
         return cqli_prepare_no_memory(p);
-    expr->items[0] = whole;
+    expr->items[0] = container;
     expr->number = i;
     return cqli_expr_finish(p, expr, out);
 }
 
-static bool is_open(const struct cql_term *bound)
+static bool is_bound_omitted(const struct cql_term *bound)
 {
     return !bound || (bound->kind == CQL_TERM_NULL && !bound->text.len);
 }
 
-int cqli_inner_name(struct cqli_prepare *p, const char *what, struct base_slice name,
-                    struct base_slice *out)
+int cqli_make_element_name(struct cqli_prepare *p, const char *what, struct base_slice name,
+                           struct base_slice *out)
 {
     size_t len = strlen(what) + name.len + 3;
     char *text = base_arena_alloc(p->arena, len);
@@ -137,28 +137,28 @@ int cqli_inner_name(struct cqli_prepare *p, const char *what, struct base_slice 
 }
 
 /* Prepares an element selection c[key] or a slice c[from..to]. */
-static int prepare_part(struct cqli_scope *scope, const struct cql_term *term,
-                        const struct cqli_expr **out)
+static int prepare_element_or_slice(struct cqli_scope *scope, const struct cql_term *term,
+                                    const struct cqli_expr **out)
 {
     struct cqli_prepare *p = scope->p;
     const bool slice = term->kind == CQL_TERM_SLICE;
     const struct cql_term *from = term->items->next, *upto = slice && from ? from->next : NULL;
-    const struct cqli_expr *whole;
-    char type_text[CQLI_TYPE_TEXT], text[CQLI_TERM_TEXT];
-    int rc = cqli_term_prepare(scope, term->items, NULL, &whole);
+    const struct cqli_expr *container;
+    char type_text[CQLI_TYPE_TEXT_SIZE], text[CQLI_TERM_TEXT_SIZE];
+    int rc = cqli_term_prepare(scope, term->items, NULL, &container);
     if (rc != BASE_OK)
         return rc;
-    const struct base_type *type = whole->type;
+    const struct base_type *type = container->type;
     if (!base_type_is_collection(type))
         return base_err_set(p->err, BASE_E_INVALID,
                             "Invalid %s selection: %s is of type %s is not a collection",
-                            slice ? "slice" : "element", cqli_term_text(term->items, text),
-                            cqli_type_text_of(type, type_text));
+                            slice ? "slice" : "element", cqli_format_term(term->items, text),
+                            cqli_format_type(type, type_text));
     const bool list = type->kind == BASE_TYPE_LIST;
     if (list && (slice || !p->names)) /* a[0] is allowed on a row read by a transaction */
         return base_err_set(p->err, BASE_E_INVALID,
                             "%s selection is only allowed on sets and maps, but %s is a list",
-                            slice ? "Slice" : "Element", cqli_term_text(term->items, text));
+                            slice ? "Slice" : "Element", cqli_format_term(term->items, text));
     const struct base_type *result =
         slice ? base_type_freeze(p->arena, type) : type->params[type->kind == BASE_TYPE_MAP];
     struct cqli_expr *expr = result ? cqli_expr_new(p, slice ? CQLI_EXPR_SLICE : CQLI_EXPR_ELEMENT,
@@ -166,21 +166,21 @@ static int prepare_part(struct cqli_scope *scope, const struct cql_term *term,
                                     : NULL;
     if (!expr)
         return cqli_prepare_no_memory(p);
-    expr->items[0] = whole;
+    expr->items[0] = container;
     struct cqli_receiver key = {.type = list ? base_type_scalar(BASE_TYPE_INT) : type->params[0]};
-    rc = cqli_inner_name(p, type->kind == BASE_TYPE_MAP ? "key" : "value",
-                         base_slice_str(cqli_term_text(term->items, text)), &key.name);
-    if (rc == BASE_OK && (!slice || !is_open(from)))
+    rc = cqli_make_element_name(p, type->kind == BASE_TYPE_MAP ? "key" : "value",
+                                base_slice_str(cqli_format_term(term->items, text)), &key.name);
+    if (rc == BASE_OK && (!slice || !is_bound_omitted(from)))
         rc = cqli_term_prepare(scope, from, &key, &expr->items[1]);
-    if (rc == BASE_OK && slice && !is_open(upto))
+    if (rc == BASE_OK && slice && !is_bound_omitted(upto))
         rc = cqli_term_prepare(scope, upto, &key, &expr->items[2]);
     return rc == BASE_OK ? cqli_expr_finish(p, expr, out) : rc;
 }
 
 /* Type hints. */
 
-static const struct base_type *find_type(void *ctx, struct base_slice keyspace,
-                                         struct base_slice name)
+static const struct base_type *resolve_user_type(void *ctx, struct base_slice keyspace,
+                                                 struct base_slice name)
 {
     const struct cqli_prepare *p = ctx;
     if (!keyspace.len)
@@ -190,10 +190,10 @@ static const struct base_type *find_type(void *ctx, struct base_slice keyspace,
     return found ? found->type : NULL;
 }
 
-int cqli_term_named_type(struct cqli_scope *scope, struct base_slice text,
+int cqli_parse_type_name(struct cqli_scope *scope, struct base_slice text,
                          const struct base_type **out)
 {
-    const struct base_type_resolver resolver = {find_type, scope->p};
+    const struct base_type_resolver resolver = {resolve_user_type, scope->p};
     int rc = base_type_parse(scope->p->arena, text, &resolver, out, scope->p->err);
     if (rc != BASE_OK)
         return rc == BASE_E_NOTFOUND
@@ -205,21 +205,21 @@ int cqli_term_named_type(struct cqli_scope *scope, struct base_slice text,
 }
 
 /* Prepares a type hint, "(type) term", which acts as the receiver of its operand. */
-static int prepare_hint(struct cqli_scope *scope, const struct cql_term *term,
-                        const struct cqli_expr **out)
+static int prepare_type_hint(struct cqli_scope *scope, const struct cql_term *term,
+                             const struct cqli_expr **out)
 {
     struct cqli_receiver to;
-    char text[CQLI_TERM_TEXT], type[CQLI_TYPE_TEXT];
+    char text[CQLI_TERM_TEXT_SIZE], type[CQLI_TYPE_TEXT_SIZE];
     enum cqli_match match;
     const struct cqli_expr *inner;
-    int rc = cqli_term_named_type(scope, term->text, &to.type);
+    int rc = cqli_parse_type_name(scope, term->text, &to.type);
     if (rc == BASE_OK)
         rc = cqli_term_match(scope, term->items, to.type, &match);
     if (rc != BASE_OK)
         return rc;
-    if (match == CQLI_MATCH_NOT)
+    if (match == CQLI_MATCH_NONE)
         return base_err_set(scope->p->err, BASE_E_INVALID, "Cannot cast value %s to type %s",
-                            cqli_term_text(term->items, text), cqli_type_text_of(to.type, type));
+                            cqli_format_term(term->items, text), cqli_format_type(to.type, type));
     struct base_buf name;
     base_buf_init(&name, CQL_TEXT_LEN_MAX * 4u);
     rc =
@@ -234,7 +234,7 @@ static int prepare_hint(struct cqli_scope *scope, const struct cql_term *term,
         *out = inner;
         return rc;
     }
-    struct cqli_expr *expr = cqli_expr_new(scope->p, CQLI_EXPR_AS, to.type, 1);
+    struct cqli_expr *expr = cqli_expr_new(scope->p, CQLI_EXPR_REINTERPRET, to.type, 1);
     if (!expr)
         return cqli_prepare_no_memory(scope->p);
     expr->items[0] = inner;
@@ -250,7 +250,7 @@ bool cqli_term_has_intrinsic_type(const struct cql_term *term)
     case CQL_TERM_FIELD:
     case CQL_TERM_ELEMENT:
     case CQL_TERM_SLICE:
-    case CQL_TERM_HINT:
+    case CQL_TERM_TYPE_HINT:
     case CQL_TERM_CAST:
     case CQL_TERM_CALL:
     case CQL_TERM_BINARY:
@@ -277,10 +277,10 @@ int cqli_term_prepare_typed(struct cqli_scope *scope, const struct cql_term *ter
         break;
     case CQL_TERM_ELEMENT:
     case CQL_TERM_SLICE:
-        rc = prepare_part(scope, term, out);
+        rc = prepare_element_or_slice(scope, term, out);
         break;
-    case CQL_TERM_HINT:
-        rc = prepare_hint(scope, term, out);
+    case CQL_TERM_TYPE_HINT:
+        rc = prepare_type_hint(scope, term, out);
         break;
     default:
         rc = scope->p->calls->prepare(scope, term, NULL, out);

@@ -21,11 +21,11 @@ struct cqli_prepare;
 enum cqli_function_flag {
     /* Accepts nulls. Without this flag, a missing argument (see cqli_value_is_missing()) makes the
      * result null. */
-    CQLI_FN_NULLS = 1,
-    CQLI_FN_IMPURE = 2,    /* nondeterministic, or depends on more than its arguments */
-    CQLI_FN_AGGREGATE = 4, /* computed over a group of rows (cql/function/aggregate.c) */
-    CQLI_FN_OLD_NAME = 8,  /* also callable without underscores, as in Cassandra 4 */
-    CQLI_FN_RECEIVER = 16, /* takes its result type from its receiver */
+    CQLI_FN_ACCEPTS_NULLS = 1,
+    CQLI_FN_IMPURE = 2,              /* nondeterministic, or depends on more than its arguments */
+    CQLI_FN_AGGREGATE = 4,           /* computed over a group of rows (cql/function/aggregate.c) */
+    CQLI_FN_LEGACY_NAME = 8,         /* also callable without underscores, as in Cassandra 4 */
+    CQLI_FN_TYPE_FROM_RECEIVER = 16, /* takes its result type from its receiver */
 };
 /* Computes a function's result. *out is null on entry. */
 typedef int cqli_function_run_fn(const struct cqli_expr *call, const struct cql_value *args,
@@ -47,13 +47,13 @@ enum cqli_expr_kind {
     CQLI_EXPR_COLUMN,   /* the value of `column` */
     /* a list, set, map, tuple, UDT or vector of `items`; a NULL item is a null */
     CQLI_EXPR_COLLECTION,
-    CQLI_EXPR_CALL,      /* `function` applied to `items` */
-    CQLI_EXPR_AGGREGATE, /* `function` applied to `items` over a group of rows */
-    CQLI_EXPR_ROW,       /* a function of a column's cells, which evaluates `items` itself */
-    CQLI_EXPR_AS,        /* the bytes of items[0], reinterpreted as another type */
-    CQLI_EXPR_FIELD,     /* field `number` of items[0] */
-    CQLI_EXPR_ELEMENT,   /* items[0][items[1]] */
-    CQLI_EXPR_SLICE,     /* items[0][items[1] .. items[2]]; a bound may be NULL */
+    CQLI_EXPR_CALL,          /* `function` applied to `items` */
+    CQLI_EXPR_AGGREGATE,     /* `function` applied to `items` over a group of rows */
+    CQLI_EXPR_CELL_FUNCTION, /* a function of a column's cells, which evaluates `items` itself */
+    CQLI_EXPR_REINTERPRET,   /* the bytes of items[0], reinterpreted as another type */
+    CQLI_EXPR_FIELD,         /* field `number` of items[0] */
+    CQLI_EXPR_ELEMENT,       /* items[0][items[1]] */
+    CQLI_EXPR_SLICE,         /* items[0][items[1] .. items[2]]; a bound may be NULL */
 };
 struct cqli_function;
 struct cqli_expr {
@@ -63,7 +63,7 @@ struct cqli_expr {
     bool has_aggregate; /* the node is or contains an aggregate */
     /* The subtree has no column, bind marker or aggregate. If it is also pure, it is folded into a
      * constant. */
-    bool reads_nothing;
+    bool has_no_inputs;
     bool pure; /* deterministic for a given row and bound values: no now() or uuid() */
     struct cql_value value;
     uint32_t number;
@@ -96,7 +96,7 @@ struct cqli_scope {
 
 /* Type matching and literals (type.c). */
 
-enum cqli_match { CQLI_MATCH_NOT, CQLI_MATCH_WEAK, CQLI_MATCH_EXACT }; /* from worst to best */
+enum cqli_match { CQLI_MATCH_NONE, CQLI_MATCH_WEAK, CQLI_MATCH_EXACT }; /* from worst to best */
 
 /* Returns true if the types are equal apart from `frozen`, which does not affect values. */
 bool cqli_type_same(const struct base_type *a, const struct base_type *b);
@@ -104,15 +104,16 @@ bool cqli_type_same(const struct base_type *a, const struct base_type *b);
 enum cqli_match cqli_type_match(const struct base_type *to, const struct base_type *from);
 /* Returns a frozen type of the given kind with frozen parameters, allocated in the arena, or NULL
  * if allocation fails. */
-const struct base_type *cqli_type_collection(struct base_arena *arena, enum base_type_kind kind,
-                                             const struct base_type *const *params,
-                                             uint32_t param_count);
+const struct base_type *cqli_make_collection_type(struct base_arena *arena,
+                                                  enum base_type_kind kind,
+                                                  const struct base_type *const *params,
+                                                  uint32_t param_count);
 
 bool cqli_term_is_literal(
     const struct cql_term *term); /* true for scalar literals (STRING to BLOB) */
 /* Returns the type of a literal when no receiver determines it, or NULL if `term` is not a scalar
  * literal. */
-const struct base_type *cqli_literal_preferred(const struct cql_term *term);
+const struct base_type *cqli_literal_preferred_type(const struct cql_term *term);
 /* Returns EXACT if `type` is the literal's preferred type, WEAK if the type accepts this kind of
  * literal, and NOT otherwise. */
 enum cqli_match cqli_literal_match(const struct cql_term *term, const struct base_type *type);
@@ -139,14 +140,14 @@ BASE_MUST int cqli_term_type(struct cqli_scope *scope, const struct cql_term *te
                              const struct base_type **out);
 /* Like cqli_term_type(), but literals and collections of literals take their preferred type. Sets
  * *out to NULL if no type can be inferred. */
-BASE_MUST int cqli_term_compatible(struct cqli_scope *scope, const struct cql_term *term,
+BASE_MUST int cqli_term_infer_type(struct cqli_scope *scope, const struct cql_term *term,
                                    const struct base_type **out);
 /* Sets *out to how well `term` matches `type`. */
 BASE_MUST int cqli_term_match(struct cqli_scope *scope, const struct cql_term *term,
                               const struct base_type *type, enum cqli_match *out);
 /* Returns true if `term` consists only of numeric literals and arithmetic, and the numeric `type`
  * accepts each of those literals. */
-bool cqli_term_flexible_fits(const struct cql_term *term, const struct base_type *type);
+bool cqli_term_is_assignable_number(const struct cql_term *term, const struct base_type *type);
 /* Returns true for a literal plus or minus a duration, such as '2020-01-02' - 1d. Such a term has
  * no intrinsic type: it is a timestamp or a date, depending on its receiver. */
 bool cqli_term_is_temporal(const struct cql_term *term);
@@ -154,8 +155,8 @@ bool cqli_term_is_temporal(const struct cql_term *term);
 BASE_MUST int cqli_term_prepare(struct cqli_scope *scope, const struct cql_term *term,
                                 const struct cqli_receiver *receiver, const struct cqli_expr **out);
 /* Builds the name of an element's receiver, such as "key(m)" or "value(s)", in the arena. */
-BASE_MUST int cqli_inner_name(struct cqli_prepare *p, const char *what, struct base_slice name,
-                              struct base_slice *out);
+BASE_MUST int cqli_make_element_name(struct cqli_prepare *p, const char *what,
+                                     struct base_slice name, struct base_slice *out);
 /* Returns true for the kinds of term that have an intrinsic type: columns and their parts, type
  * hints, casts, calls and operators. */
 bool cqli_term_has_intrinsic_type(const struct cql_term *term);
@@ -164,16 +165,16 @@ BASE_MUST int cqli_term_prepare_typed(struct cqli_scope *scope, const struct cql
                                       const struct cqli_expr **out);
 /* Parses a type name into a frozen type. Unqualified user types are looked up in the statement's
  * keyspace. */
-BASE_MUST int cqli_term_named_type(struct cqli_scope *scope, struct base_slice text,
+BASE_MUST int cqli_parse_type_name(struct cqli_scope *scope, struct base_slice text,
                                    const struct base_type **out);
 
 /* Appends `term` as CQL text. If `column` is not NULL, uses the spelling of result column names, in
  * which functions are qualified by their keyspace. */
 BASE_MUST int cqli_term_put(const struct cql_term *term, struct cqli_prepare *column,
                             struct base_buf *out);
-#define CQLI_TERM_TEXT 256
+#define CQLI_TERM_TEXT_SIZE 256
 /* Writes `term` as CQL into `text`, truncated to fit, and returns `text`. For error messages. */
-const char *cqli_term_text(const struct cql_term *term, char text[CQLI_TERM_TEXT]);
+const char *cqli_format_term(const struct cql_term *term, char text[CQLI_TERM_TEXT_SIZE]);
 
 /* Evaluation (eval.c, bound_value.c). */
 
@@ -184,8 +185,8 @@ int cqli_eval_corrupt(struct cqli_eval *eval, const struct base_type *type);
 /* Copies the contents of `buf` into eval->arena as *out and frees `buf`. `rc` is the status of
  * building the buffer. If it is an error, nothing is copied and it is returned, with LIMIT
  * converted to INVALID. */
-BASE_MUST int cqli_eval_take(struct cqli_eval *eval, struct base_buf *buf, int rc,
-                             struct cql_value *out);
+BASE_MUST int cqli_eval_finish_buffer(struct cqli_eval *eval, struct base_buf *buf, int rc,
+                                      struct cql_value *out);
 #define CQLI_VALUE_LEN_MAX (256u << 20)
 
 /* Validates a bound value and normalizes it, which sorts its sets and maps. *out is either `bytes`

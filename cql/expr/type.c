@@ -28,25 +28,26 @@ enum cqli_match cqli_type_match(const struct base_type *to, const struct base_ty
     if (cqli_type_same(to, from))
         return CQLI_MATCH_EXACT;
     if (to->kind < BASE_TYPE_LIST)
-        return base_scalar_is_assignable(to, from) ? CQLI_MATCH_WEAK : CQLI_MATCH_NOT;
+        return base_scalar_is_assignable(to, from) ? CQLI_MATCH_WEAK : CQLI_MATCH_NONE;
     const bool fields = to->kind == BASE_TYPE_TUPLE;
     if (to->kind != from->kind || to->kind == BASE_TYPE_UDT || to->dimension != from->dimension ||
         to->param_count < from->param_count || (!fields && to->param_count != from->param_count))
-        return CQLI_MATCH_NOT;
+        return CQLI_MATCH_NONE;
     for (uint32_t i = 0; i < from->param_count; i++) {
         /* Set elements and map keys must sort identically. For example, a set<blob> does not accept
          * elements that were sorted as int. */
         const bool ordered = to->kind == BASE_TYPE_SET || (to->kind == BASE_TYPE_MAP && i == 0);
         if (ordered ? !cqli_type_same(to->params[i], from->params[i])
                     : !cqli_type_match(to->params[i], from->params[i]))
-            return CQLI_MATCH_NOT;
+            return CQLI_MATCH_NONE;
     }
     return CQLI_MATCH_WEAK;
 }
 
-const struct base_type *cqli_type_collection(struct base_arena *arena, enum base_type_kind kind,
-                                             const struct base_type *const *params,
-                                             uint32_t param_count)
+const struct base_type *cqli_make_collection_type(struct base_arena *arena,
+                                                  enum base_type_kind kind,
+                                                  const struct base_type *const *params,
+                                                  uint32_t param_count)
 {
     struct base_type *type = base_arena_zalloc(arena, sizeof *type);
     const struct base_type **copy = base_arena_alloc(arena, (param_count + 1) * sizeof *copy);
@@ -83,9 +84,9 @@ struct digits {
 };
 /* Extracts the significant digits of `text`. Returns false if there are more than a double can
  * hold. */
-static bool take_digits(struct base_slice text, struct digits *out)
+static bool extract_digits(struct base_slice text, struct digits *out)
 {
-    int64_t exponent = 0, before = 0; /* significant digits before the decimal point */
+    int64_t exponent = 0, integer_digits = 0; /* significant digits before the decimal point */
     size_t zeros = 0, i = text.len && text.data[0] == '-';
     bool fraction = false;
     *out = (struct digits){.count = 0};
@@ -96,10 +97,10 @@ static bool take_digits(struct base_slice text, struct digits *out)
             continue;
         }
         if (c == '0' && !out->count) {
-            before -= fraction;
+            integer_digits -= fraction;
             continue;
         }
-        before += !fraction;
+        integer_digits += !fraction;
         zeros = c == '0' ? zeros + 1 : 0;
         if (out->count < sizeof out->text)
             out->text[out->count++] = (char)c;
@@ -112,7 +113,7 @@ static bool take_digits(struct base_slice text, struct digits *out)
             exponent = exponent * 10 + (text.data[i] - '0');
     while (out->count && out->text[out->count - 1] == '0')
         out->count--;
-    out->exponent = out->count ? before + (negative ? -exponent : exponent) : 0;
+    out->exponent = out->count ? integer_digits + (negative ? -exponent : exponent) : 0;
     return out->count <= 17;
 }
 
@@ -126,7 +127,7 @@ static bool is_beyond_double(struct base_slice text)
 
 /* Returns true if `text` survives a round trip: parsed as a double and printed in its shortest
  * form, it is the same number. */
-static bool is_double(struct base_slice text)
+static bool is_exact_double(struct base_slice text)
 {
     uint8_t bytes[16];
     char shortest[40];
@@ -139,7 +140,7 @@ static bool is_double(struct base_slice text)
         return true;
     if (base_value_to_text(base_type_scalar(BASE_TYPE_DOUBLE), base_slice(bytes, 8), &printed,
                            NULL) != BASE_OK ||
-        !take_digits(text, &a) || !take_digits(base_buf_view(&printed), &b))
+        !extract_digits(text, &a) || !extract_digits(base_buf_view(&printed), &b))
         return false;
     return a.count == b.count && a.exponent == b.exponent && memcmp(a.text, b.text, a.count) == 0;
 }
@@ -160,7 +161,7 @@ static enum base_type_kind preferred_integer(struct base_slice text)
     return can_convert(BASE_TYPE_BIGINT, text, bytes) ? BASE_TYPE_BIGINT : BASE_TYPE_VARINT;
 }
 
-const struct base_type *cqli_literal_preferred(const struct cql_term *term)
+const struct base_type *cqli_literal_preferred_type(const struct cql_term *term)
 {
     uint8_t bytes[16];
     switch (term->kind) {
@@ -169,7 +170,7 @@ const struct base_type *cqli_literal_preferred(const struct cql_term *term)
     case CQL_TERM_INTEGER:
         return base_type_scalar(preferred_integer(term->text));
     case CQL_TERM_FLOAT:
-        return base_type_scalar(is_double(term->text) ? BASE_TYPE_DOUBLE : BASE_TYPE_DECIMAL);
+        return base_type_scalar(is_exact_double(term->text) ? BASE_TYPE_DOUBLE : BASE_TYPE_DECIMAL);
     case CQL_TERM_BOOLEAN:
         return base_type_scalar(BASE_TYPE_BOOLEAN);
     case CQL_TERM_DURATION:
@@ -197,8 +198,8 @@ static bool literal_fits(const struct cql_term *term, const struct base_type *ty
 enum cqli_match cqli_literal_match(const struct cql_term *term, const struct base_type *type)
 {
     if (!literal_fits(term, type))
-        return CQLI_MATCH_NOT;
-    const struct base_type *preferred = cqli_literal_preferred(term);
+        return CQLI_MATCH_NONE;
+    const struct base_type *preferred = cqli_literal_preferred_type(term);
     return preferred && preferred->kind == type->kind ? CQLI_MATCH_EXACT : CQLI_MATCH_WEAK;
 }
 
@@ -211,9 +212,10 @@ static const char *kind_name(enum cql_term_kind kind)
 }
 
 /* Reports, with Cassandra's message, a literal that does not parse as its type. */
-static int refuse_text(struct cqli_prepare *p, enum base_type_kind kind, struct base_slice text)
+static int invalid_literal_error(struct cqli_prepare *p, enum base_type_kind kind,
+                                 struct base_slice text)
 {
-    const char *form = base_type_traits[kind]->unreadable;
+    const char *form = base_type_traits[kind]->parse_error_format;
     if (kind == BASE_TYPE_BLOB && text.len > 2) /* skip the 0x */
         text = base_slice(text.data + 2, text.len - 2);
     int len = text.len > 200 ? 200 : (int)text.len;
@@ -228,7 +230,7 @@ int cqli_literal_prepare(struct cqli_prepare *p, const struct cql_term *term,
                          const struct cqli_receiver *receiver, struct cql_value *out)
 {
     const enum base_type_kind kind = receiver->type->kind;
-    char type[CQLI_TYPE_TEXT];
+    char type[CQLI_TYPE_TEXT_SIZE];
     *out = (struct cql_value){0};
     if (term->kind == CQL_TERM_FLOAT && kind != BASE_TYPE_DECIMAL && is_beyond_double(term->text))
         /* as in Cassandra, which also rejects it for decimals */
@@ -240,7 +242,7 @@ int cqli_literal_prepare(struct cqli_prepare *p, const struct cql_term *term,
                             "Invalid %s constant (%.*s) for \"%.*s\" of type %s",
                             kind_name(term->kind), term->text.len > 200 ? 200 : (int)term->text.len,
                             (const char *)term->text.data, BASE_SLICE_ARG(receiver->name),
-                            cqli_type_text_of(receiver->type, type));
+                            cqli_format_type(receiver->type, type));
     struct base_buf buf;
     base_buf_init(&buf, CQLI_VALUE_LEN_MAX);
     int rc = base_scalar_from_text(receiver->type, term->text, &buf);
@@ -248,7 +250,7 @@ int cqli_literal_prepare(struct cqli_prepare *p, const struct cql_term *term,
         rc = base_arena_copy(p->arena, base_buf_view(&buf), &out->bytes);
     base_buf_fini(&buf);
     if (rc == BASE_E_INVALID)
-        return refuse_text(p, kind, term->text);
+        return invalid_literal_error(p, kind, term->text);
     if (rc == BASE_E_LIMIT)
         return base_err_set(p->err, BASE_E_INVALID, "the number for \"%.*s\" has too many digits",
                             BASE_SLICE_ARG(receiver->name));

@@ -18,7 +18,7 @@ static bool is_float(const struct base_type *type)
     return type->kind == BASE_TYPE_FLOAT || type->kind == BASE_TYPE_DOUBLE;
 }
 
-static bool is_exact(const struct base_type *type)
+static bool is_arbitrary_precision(const struct base_type *type)
 {
     return type->kind == BASE_TYPE_VARINT || type->kind == BASE_TYPE_DECIMAL;
 }
@@ -57,7 +57,8 @@ static int retain_value(struct cqli_accumulator *a, struct base_slice value, str
 
 static const uint8_t zero[5]; /* 0 as a serialized decimal */
 
-static int add_exact(struct cqli_accumulator *a, struct base_slice value, struct base_err *err)
+static int add_arbitrary_precision(struct cqli_accumulator *a, struct base_slice value,
+                                   struct base_err *err)
 {
     struct base_buf sum;
     if (!a->has_value && a->type->kind == BASE_TYPE_VARINT)
@@ -73,7 +74,7 @@ static int add_exact(struct cqli_accumulator *a, struct base_slice value, struct
     else if (rc == BASE_E_LIMIT)
         rc = base_err_set(err, BASE_E_INVALID, "the sum has too many digits");
     else
-        rc = base_err_set(err, rc, "%s", base_err_words(rc));
+        rc = base_err_set(err, rc, "%s", base_err_describe(rc));
     base_buf_fini(&sum);
     return rc;
 }
@@ -83,16 +84,16 @@ static int add_exact(struct cqli_accumulator *a, struct base_slice value, struct
 static void add_float(struct cqli_accumulator *a, double v)
 {
     double before = a->floats.sum, corrected = v - a->floats.compensation;
-    if (a->floats.is_large) {
-        a->floats.large += (long double)v;
+    if (a->floats.has_overflowed) {
+        a->floats.wide_sum += (long double)v;
         return;
     }
-    a->floats.plain += v;
+    a->floats.naive_sum += v;
     a->floats.sum = before + corrected;
     a->floats.compensation = (a->floats.sum - before) - corrected;
     if (a->op == CQLI_AVG && isinf(a->floats.sum) && !isinf(v)) {
-        a->floats.is_large = true;
-        a->floats.large = (long double)before + (long double)v;
+        a->floats.has_overflowed = true;
+        a->floats.wide_sum = (long double)before + (long double)v;
     }
 }
 
@@ -117,17 +118,17 @@ int cqli_accumulator_add(struct cqli_accumulator *a, struct base_slice value, st
     case CQLI_AVG:
         break;
     }
-    if (is_exact(a->type))
-        return add_exact(a, value, err);
+    if (is_arbitrary_precision(a->type))
+        return add_arbitrary_precision(a, value, err);
     if (is_float(a->type))
-        add_float(a, cqli_number_double(a->type, value));
+        add_float(a, cqli_number_to_double(a->type, value));
     else
-        a->whole += cqli_number_i64(a->type, value);
+        a->integer_sum += cqli_number_to_i64(a->type, value);
     return BASE_OK;
 }
 
 /* Appends the sum or average of varints or decimals. */
-static int put_exact(const struct cqli_accumulator *a, struct base_buf *out)
+static int put_arbitrary_precision(const struct cqli_accumulator *a, struct base_buf *out)
 {
     const bool varint = a->type->kind == BASE_TYPE_VARINT;
     if (!a->has_value)
@@ -149,10 +150,10 @@ static int put_exact(const struct cqli_accumulator *a, struct base_buf *out)
 static int put_float(const struct cqli_accumulator *a, struct base_buf *out)
 {
     double total = a->floats.sum + a->floats.compensation;
-    if (isnan(total) && isinf(a->floats.plain)) /* all infinite inputs had the same sign */
-        total = a->floats.plain;
-    if (a->floats.is_large)
-        total = (double)(a->floats.large / (long double)a->count);
+    if (isnan(total) && isinf(a->floats.naive_sum)) /* all infinite inputs had the same sign */
+        total = a->floats.naive_sum;
+    if (a->floats.has_overflowed)
+        total = (double)(a->floats.wide_sum / (long double)a->count);
     else if (a->op == CQLI_AVG)
         total = a->count ? total / (double)a->count : 0;
     return a->type->kind == BASE_TYPE_FLOAT ? base_float_put((float)total, out)
@@ -170,15 +171,15 @@ int cqli_accumulator_result(const struct cqli_accumulator *a, struct cqli_eval *
     int rc;
     if (a->op == CQLI_COUNT)
         rc = cqli_number_put_i64(BASE_TYPE_BIGINT, (int64_t)a->count, &buf);
-    else if (is_exact(a->type))
-        rc = put_exact(a, &buf);
+    else if (is_arbitrary_precision(a->type))
+        rc = put_arbitrary_precision(a, &buf);
     else if (is_float(a->type))
         rc = put_float(a, &buf);
     else if (a->op == CQLI_SUM)
-        rc = cqli_number_put_i64(a->type->kind, (int64_t)(uint64_t)(unsigned __int128)a->whole,
-                                 &buf);
-    else
         rc = cqli_number_put_i64(a->type->kind,
-                                 a->count ? (int64_t)(a->whole / (__int128)a->count) : 0, &buf);
-    return cqli_eval_take(eval, &buf, rc, out);
+                                 (int64_t)(uint64_t)(unsigned __int128)a->integer_sum, &buf);
+    else
+        rc = cqli_number_put_i64(
+            a->type->kind, a->count ? (int64_t)(a->integer_sum / (__int128)a->count) : 0, &buf);
+    return cqli_eval_finish_buffer(eval, &buf, rc, out);
 }

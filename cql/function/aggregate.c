@@ -128,7 +128,7 @@ static int retain_first_value(struct cqli_aggregation *a, struct node *node,
 
 /* Feeds the current row to one node. An aggregate accumulates its argument. Any other node saves
  * its value if this is the group's first row. */
-static int add_node(struct cqli_aggregation *a, struct node *node, struct cqli_eval *eval)
+static int add_row_to_node(struct cqli_aggregation *a, struct node *node, struct cqli_eval *eval)
 {
     struct cql_value value = {0};
     const bool first_row = node->expr->kind != CQLI_EXPR_AGGREGATE;
@@ -154,7 +154,7 @@ static int add_node(struct cqli_aggregation *a, struct node *node, struct cqli_e
 int cqli_aggregation_add(struct cqli_aggregation *a, struct cqli_eval *eval)
 {
     for (size_t i = 0; i < a->node_count; i++) {
-        int rc = add_node(a, &a->nodes[i], eval);
+        int rc = add_row_to_node(a, &a->nodes[i], eval);
         if (rc != BASE_OK)
             return rc;
     }
@@ -176,16 +176,16 @@ int cqli_aggregation_result(struct cqli_aggregation *a, size_t index, struct cql
 
 /* Preparation. */
 
-#define OF(name, op)                                                                               \
+#define AGGREGATE(name, op)                                                                        \
     {                                                                                              \
         name, CQLI_FN_AGGREGATE, NULL, BASE_TYPE_BIGINT, 1, {0}, op                                \
     }
 static const struct cqli_function aggregates[] = {
-    OF("count", CQLI_COUNT), OF("min", CQLI_MIN), OF("max", CQLI_MAX),
-    OF("sum", CQLI_SUM),     OF("avg", CQLI_AVG),
+    AGGREGATE("count", CQLI_COUNT), AGGREGATE("min", CQLI_MIN), AGGREGATE("max", CQLI_MAX),
+    AGGREGATE("sum", CQLI_SUM),     AGGREGATE("avg", CQLI_AVG),
 };
 
-static const struct cqli_function *find(const struct cql_term *call)
+static const struct cqli_function *find_aggregate(const struct cql_term *call)
 {
     for (size_t i = 0; i < BASE_COUNT(aggregates); i++)
         if (base_slice_equal(call->name.name, base_slice_str(aggregates[i].name)))
@@ -195,16 +195,16 @@ static const struct cqli_function *find(const struct cql_term *call)
 
 bool cqli_call_is_aggregate(const struct cql_term *call)
 {
-    return find(call) != NULL;
+    return find_aggregate(call) != NULL;
 }
 
 int cqli_aggregate_prepare(struct cqli_scope *scope, const struct cql_term *call,
                            const struct cqli_expr **out)
 {
     struct cqli_prepare *p = scope->p;
-    const struct cqli_function *function = find(call);
+    const struct cqli_function *function = find_aggregate(call);
     const struct cql_term *arg = call->items;
-    char text[CQLI_TERM_TEXT], name[CQLI_TYPE_TEXT];
+    char text[CQLI_TERM_TEXT_SIZE], name[CQLI_TYPE_TEXT_SIZE];
     const struct base_type *type;
     if (!scope->selection)
         return base_err_set(p->err, BASE_E_INVALID,
@@ -218,19 +218,19 @@ int cqli_aggregate_prepare(struct cqli_scope *scope, const struct cql_term *call
         (arg->kind == CQL_TERM_STAR || cqli_term_is_literal(arg))) /* count(1) also counts rows */
         return cqli_call_make(scope, function, base_type_scalar(BASE_TYPE_BIGINT), NULL, NULL, 0,
                               out);
-    int rc = cqli_term_compatible(scope, arg, &type);
+    int rc = cqli_term_infer_type(scope, arg, &type);
     if (rc != BASE_OK)
         return rc;
     if (!type)
         return base_err_set(p->err, BASE_E_INVALID,
                             "Cannot infer type of argument %s in call to function system.%s: use "
                             "type casts to disambiguate",
-                            cqli_term_text(arg, text), function->name);
+                            cqli_format_term(arg, text), function->name);
     if (function->op >= CQLI_SUM && !base_type_is_number(type))
         return base_err_set(p->err, BASE_E_INVALID,
                             "Invalid call to function %s, none of its type signatures match "
                             "(expected a numeric type, got %s)",
-                            function->name, cqli_type_text_of(type, name));
+                            function->name, cqli_format_type(type, name));
     return cqli_call_make(scope, function,
                           function->op == CQLI_COUNT ? base_type_scalar(BASE_TYPE_BIGINT) : type,
                           &type, arg, 1, out);

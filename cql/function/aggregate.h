@@ -19,13 +19,13 @@ struct cqli_accumulator {
     enum cqli_aggregate op;
     const struct base_type *type; /* the type of the input values */
     uint64_t count;               /* number of values added */
-    __int128 whole;               /* SUM and AVG of fixed-size integers */
+    __int128 integer_sum;         /* SUM and AVG of fixed-size integers */
     struct {
-        double sum, compensation, plain;
-        long double large; /* AVG: the sum after it has overflowed a double */
-        bool is_large;
+        double sum, compensation, naive_sum;
+        long double wide_sum; /* AVG: the sum after it has overflowed a double */
+        bool has_overflowed;
         /* SUM and AVG of float and double. `sum` and `compensation` are the state of Kahan summation.
-     * `plain` is the sum without compensation, which is used when infinite inputs turn the Kahan
+     * `naive_sum` is the sum without compensation, which is used when infinite inputs turn the Kahan
      * sum into NaN. */
     } floats;
     bool has_value;

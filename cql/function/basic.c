@@ -44,7 +44,7 @@ static int run_token(const struct cqli_expr *call, const struct cql_value *args,
     base_buf_init(&key, CQLI_VALUE_LEN_MAX);
     for (uint32_t i = 0; rc == BASE_OK && i < call->item_count; i++) {
         uint8_t len[2];
-        if ((rc = base_key_check(args[i].bytes.len, eval->err)) != BASE_OK)
+        if ((rc = base_key_check_length(args[i].bytes.len, eval->err)) != BASE_OK)
             break;
         base_put_be16(len, (uint16_t)args[i].bytes.len);
         if (call->item_count > 1)
@@ -69,7 +69,7 @@ static int infer_token(struct cqli_scope *scope, const struct cqli_factory *fact
 {
     const struct base_table *table = scope->p->table;
     const struct cql_term *arg = call->items;
-    char text[CQLI_TERM_TEXT], type[CQLI_TYPE_TEXT];
+    char text[CQLI_TERM_TEXT_SIZE], type[CQLI_TYPE_TEXT_SIZE];
     (void)factory, (void)to;
     if (!table)
         return base_err_set(scope->p->err, BASE_E_INVALID, "token() requires a table");
@@ -83,12 +83,12 @@ static int infer_token(struct cqli_scope *scope, const struct cqli_factory *fact
         int rc = cqli_term_match(scope, arg, table->columns[i].type, &match);
         if (rc != BASE_OK)
             return rc;
-        if (match == CQLI_MATCH_NOT)
+        if (match == CQLI_MATCH_NONE)
             return base_err_set(scope->p->err, BASE_E_INVALID,
                                 "Type error: %s cannot be passed as argument %u of function "
                                 "system.token of type %s",
-                                cqli_term_text(arg, text), i,
-                                cqli_type_text_of(table->columns[i].type, type));
+                                cqli_format_term(arg, text), i,
+                                cqli_format_type(table->columns[i].type, type));
         types[i] = table->columns[i].type;
     }
     *result = base_type_scalar(BASE_TYPE_BIGINT);
@@ -107,9 +107,9 @@ static int run_to_json(const struct cqli_expr *call, const struct cql_value *arg
          (type->kind < BASE_TYPE_LIST && type->kind != BASE_TYPE_DURATION)))
         return cqli_eval_copy(eval, "null", 4, out);
     base_buf_init(&json, CQLI_VALUE_LEN_MAX);
-    return cqli_eval_take(eval, &json,
-                          base_value_to_json(call->items[0]->type, args[0].bytes, &json, eval->err),
-                          out);
+    return cqli_eval_finish_buffer(
+        eval, &json, base_value_to_json(call->items[0]->type, args[0].bytes, &json, eval->err),
+        out);
 }
 
 static int infer_to_json(struct cqli_scope *scope, const struct cqli_factory *factory,
@@ -118,7 +118,7 @@ static int infer_to_json(struct cqli_scope *scope, const struct cqli_factory *fa
 {
     (void)to;
     if (!types[0])
-        return cqli_factory_untyped(scope, factory, call, 0);
+        return cqli_factory_untyped_error(scope, factory, call, 0);
     *result = base_type_scalar(BASE_TYPE_TEXT);
     return BASE_OK;
 }
@@ -146,7 +146,7 @@ static int run_from_json(const struct cqli_expr *call, const struct cql_value *a
                            json.len > 200 ? 200 : (int)json.len, (const char *)json.data);
         base_err_set_function(eval->err, (const char *const[]){"from_json", "text"}, 2);
     }
-    return cqli_eval_take(eval, &value, rc, out);
+    return cqli_eval_finish_buffer(eval, &value, rc, out);
 }
 
 static int infer_from_json(struct cqli_scope *scope, const struct cqli_factory *factory,
@@ -164,12 +164,24 @@ static int infer_from_json(struct cqli_scope *scope, const struct cqli_factory *
 }
 
 static const struct cqli_factory factories[] = {
-    {{"to_json", CQLI_FN_NULLS | CQLI_FN_OLD_NAME, run_to_json, BASE_TYPE_TEXT, 1, {0}, 0},
+    {{"to_json",
+      CQLI_FN_ACCEPTS_NULLS | CQLI_FN_LEGACY_NAME,
+      run_to_json,
+      BASE_TYPE_TEXT,
+      1,
+      {0},
+      0},
      "any",
      1,
      1,
      infer_to_json},
-    {{"from_json", CQLI_FN_RECEIVER | CQLI_FN_OLD_NAME, run_from_json, BASE_TYPE_TEXT, 1, {0}, 0},
+    {{"from_json",
+      CQLI_FN_TYPE_FROM_RECEIVER | CQLI_FN_LEGACY_NAME,
+      run_from_json,
+      BASE_TYPE_TEXT,
+      1,
+      {0},
+      0},
      "text",
      1,
      1,

@@ -15,7 +15,7 @@ static int run_as_blob(const struct cqli_expr *call, const struct cql_value *arg
 static int run_from_blob(const struct cqli_expr *call, const struct cql_value *args,
                          struct cqli_eval *eval, struct cql_value *out)
 {
-    char type[CQLI_TYPE_TEXT];
+    char type[CQLI_TYPE_TEXT_SIZE];
     if (args[0].state != CQL_VALUE_SET)
         return BASE_OK;
     if (base_value_validate(call->type, args[0].bytes, NULL) == BASE_OK) {
@@ -33,27 +33,27 @@ static int run_from_blob(const struct cqli_expr *call, const struct cql_value *a
                           "In call to function system.%s, value %.*s is not a valid binary "
                           "representation for type %s",
                           call->function->name, (int)hex.len, (const char *)hex.data,
-                          cqli_type_text_of(call->type, type));
+                          cqli_format_type(call->type, type));
     base_buf_fini(&hex);
     return rc;
 }
 
-#define OF(type, name, id)                                                                         \
+#define BLOB_CONVERSIONS(type, name, id)                                                           \
     {#name "_as_blob",                                                                             \
-     CQLI_FN_NULLS | CQLI_FN_OLD_NAME,                                                             \
+     CQLI_FN_ACCEPTS_NULLS | CQLI_FN_LEGACY_NAME,                                                  \
      run_as_blob,                                                                                  \
      BASE_TYPE_BLOB,                                                                               \
      1,                                                                                            \
      {BASE_TYPE_##type},                                                                           \
      0},                                                                                           \
         {"blob_as_" #name,                                                                         \
-         CQLI_FN_NULLS | CQLI_FN_OLD_NAME,                                                         \
+         CQLI_FN_ACCEPTS_NULLS | CQLI_FN_LEGACY_NAME,                                              \
          run_from_blob,                                                                            \
          BASE_TYPE_##type,                                                                         \
          1,                                                                                        \
          {BASE_TYPE_BLOB},                                                                         \
          0},
 /* varchar is an alias of text. */
-static const struct cqli_function functions[] = {BASE_TYPE_NUMBERS(OF) BASE_TYPE_OTHERS(OF)
-                                                     OF(TEXT, varchar, 0)};
+static const struct cqli_function functions[] = {BASE_TYPE_NUMBERS(
+    BLOB_CONVERSIONS) BASE_TYPE_OTHERS(BLOB_CONVERSIONS) BLOB_CONVERSIONS(TEXT, varchar, 0)};
 const struct cqli_signatures cqli_functions_blob = {functions, BASE_COUNT(functions)};

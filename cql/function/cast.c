@@ -9,7 +9,7 @@
 #include "cql/core/message.h"
 
 /* Returns true for timestamp and date. */
-static bool has_date(enum base_type_kind kind)
+static bool is_timestamp_or_date(enum base_type_kind kind)
 {
     return kind == BASE_TYPE_TIMESTAMP || kind == BASE_TYPE_DATE;
 }
@@ -23,30 +23,31 @@ static bool can_cast(const struct base_type *from, const struct base_type *to)
                from->kind != BASE_TYPE_DURATION;
     if (base_type_is_number(from))
         return base_type_is_number(to) && to->kind != BASE_TYPE_COUNTER;
-    return has_date(to->kind) && (has_date(from->kind) || from->kind == BASE_TYPE_TIMEUUID);
+    return is_timestamp_or_date(to->kind) &&
+           (is_timestamp_or_date(from->kind) || from->kind == BASE_TYPE_TIMEUUID);
 }
 
 static int cast_to_text(const struct base_type *from, struct base_slice value,
                         struct cqli_eval *eval, struct base_buf *out)
 {
     if (from->kind == BASE_TYPE_DOUBLE)
-        return base_double_java_text(cqli_number_double(from, value), out);
+        return base_double_java_text(cqli_number_to_double(from, value), out);
     if (from->kind == BASE_TYPE_FLOAT)
-        return base_float_java_text(cqli_number_float(from, value), out);
+        return base_float_java_text(cqli_number_to_float(from, value), out);
     return base_value_to_text(from, value, out, eval->err);
 }
 
 /* Appends the low bits of a decimal's integer part. */
 static int put_decimal_bits(struct base_slice value, enum base_type_kind to, struct base_buf *out)
 {
-    struct base_buf whole;
-    base_buf_init(&whole, CQLI_VALUE_LEN_MAX);
-    int rc = base_decimal_to_varint(value, &whole);
+    struct base_buf integer;
+    base_buf_init(&integer, CQLI_VALUE_LEN_MAX);
+    int rc = base_decimal_to_varint(value, &integer);
     if (rc == BASE_OK)
-        rc = cqli_number_put_i64(to, base_varint_to_i64(base_buf_view(&whole)), out);
+        rc = cqli_number_put_i64(to, base_varint_to_i64(base_buf_view(&integer)), out);
     else if (rc == BASE_E_LIMIT) /* a huge power of ten has zeros in all its low bits */
         rc = cqli_number_put_i64(to, 0, out);
-    base_buf_fini(&whole);
+    base_buf_fini(&integer);
     return rc;
 }
 
@@ -57,23 +58,23 @@ static int cast_to_number(const struct base_type *from, enum base_type_kind to,
     const bool exact = from->kind == BASE_TYPE_VARINT || from->kind == BASE_TYPE_DECIMAL;
     switch (to) {
     case BASE_TYPE_VARINT:
-        return cqli_number_varint(from, value, out);
+        return cqli_number_to_varint(from, value, out);
     case BASE_TYPE_DECIMAL:
-        return cqli_number_decimal(from, value, out);
+        return cqli_number_to_decimal(from, value, out);
     case BASE_TYPE_DOUBLE:
         return exact ? cqli_number_from_exact(from, value, to, out)
-                     : base_double_put(cqli_number_double(from, value), out);
+                     : base_double_put(cqli_number_to_double(from, value), out);
     case BASE_TYPE_FLOAT:
         return exact ? cqli_number_from_exact(from, value, to, out)
-                     : base_float_put(cqli_number_float(from, value), out);
+                     : base_float_put(cqli_number_to_float(from, value), out);
     default:
         break;
     }
     if (from->kind == BASE_TYPE_DECIMAL)
         return put_decimal_bits(value, to, out);
-    int64_t v = cqli_number_i64(from, value);
+    int64_t v = cqli_number_to_i64(from, value);
     if (floating && to != BASE_TYPE_BIGINT) /* narrow through int, as Java does */
-        v = cqli_number_saturate(cqli_number_double(from, value), INT32_MIN, INT32_MAX);
+        v = cqli_number_saturate(cqli_number_to_double(from, value), INT32_MIN, INT32_MAX);
     return cqli_number_put_i64(to, v, out);
 }
 
@@ -82,11 +83,11 @@ static int cast_to_time(const struct base_type *from, enum base_type_kind to,
                         struct base_slice value, struct cqli_eval *eval, struct base_buf *out)
 {
     uint8_t bytes[8];
-    int64_t ms = cqli_time_ms(from, value);
+    int64_t ms = cqli_time_to_ms(from, value);
     base_put_be64(bytes, (uint64_t)ms);
     if (to == BASE_TYPE_TIMESTAMP)
         return base_buf_put(out, bytes, 8);
-    if (!cqli_time_date(ms, bytes))
+    if (!cqli_time_ms_to_date(ms, bytes))
         return base_err_set(eval->err, BASE_E_INVALID,
                             "timestamp %lld is out of range for type date", (long long)ms);
     return base_buf_put(out, bytes, 4);
@@ -97,7 +98,7 @@ static int run_cast(const struct cqli_expr *call, const struct cql_value *args,
 {
     const struct base_type *from = call->items[0]->type;
     const enum base_type_kind to = call->type->kind;
-    char a[CQLI_TYPE_TEXT], b[CQLI_TYPE_TEXT];
+    char a[CQLI_TYPE_TEXT_SIZE], b[CQLI_TYPE_TEXT_SIZE];
     struct base_buf buf;
     base_buf_init(&buf, CQLI_VALUE_LEN_MAX);
     int rc = base_type_is_textual(call->type) ? cast_to_text(from, args[0].bytes, eval, &buf)
@@ -105,13 +106,13 @@ static int run_cast(const struct cqli_expr *call, const struct cql_value *args,
                                               : cast_to_time(from, to, args[0].bytes, eval, &buf);
     if (rc == BASE_E_INVALID && base_type_is_number(from))
         rc = cqli_function_failed(eval->err,
-                                  (const char *const[]){"cast", cqli_type_text_of(from, a),
-                                                        cqli_type_text_of(call->type, b)},
+                                  (const char *const[]){"cast", cqli_format_type(from, a),
+                                                        cqli_format_type(call->type, b)},
                                   3,
                                   "execution of 'cast %s as %s' failed: the value cannot be "
                                   "represented in the target type",
                                   a, b);
-    return cqli_eval_take(eval, &buf, rc, out);
+    return cqli_eval_finish_buffer(eval, &buf, rc, out);
 }
 
 static const struct cqli_function cast = {"cast", 0, run_cast, BASE_TYPE_INT, 1, {0}, 0};
@@ -119,9 +120,9 @@ static const struct cqli_function cast = {"cast", 0, run_cast, BASE_TYPE_INT, 1,
 int cqli_cast_prepare(struct cqli_scope *scope, const struct cql_term *term,
                       const struct cqli_expr **out)
 {
-    const struct base_type *to, *from = cqli_literal_preferred(term->items);
-    char text[CQLI_TERM_TEXT], type[CQLI_TYPE_TEXT];
-    int rc = cqli_term_named_type(scope, term->text, &to);
+    const struct base_type *to, *from = cqli_literal_preferred_type(term->items);
+    char text[CQLI_TERM_TEXT_SIZE], type[CQLI_TYPE_TEXT_SIZE];
+    int rc = cqli_parse_type_name(scope, term->text, &to);
     if (rc == BASE_E_INVALID || (rc == BASE_OK && to->kind >= BASE_TYPE_LIST))
         /* Cassandra's grammar allows only native types */
         return base_err_set(scope->p->err, BASE_E_SYNTAX,
@@ -135,13 +136,13 @@ int cqli_cast_prepare(struct cqli_scope *scope, const struct cql_term *term,
         return base_err_set(scope->p->err, BASE_E_INVALID,
                             "Ambiguous call to function system.cast_as_%s: use type hint to "
                             "disambiguate, example '(int) ?'",
-                            cqli_type_text_of(to, type));
+                            cqli_format_type(to, type));
     if (cqli_type_same(from, to)) {
         const struct cqli_receiver same = {BASE_SLICE_LIT("[selection]"), to};
         return cqli_term_prepare(scope, term->items, &same, out);
     }
     if (!can_cast(from, to))
         return base_err_set(scope->p->err, BASE_E_INVALID, "%s cannot be cast to %s",
-                            cqli_term_text(term->items, text), cqli_type_text_of(to, type));
+                            cqli_format_term(term->items, text), cqli_format_type(to, type));
     return cqli_call_make(scope, &cast, to, &from, term->items, 1, out);
 }

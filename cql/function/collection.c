@@ -20,17 +20,17 @@ static int run_keys_or_values(const struct cqli_expr *call, const struct cql_val
     base_buf_init(&buf, CQLI_VALUE_LEN_MAX);
     int rc = base_buf_put(&buf, args[0].bytes.data, 4);
     while (rc == BASE_OK && it.left) {
-        struct base_slice half[2];
+        struct base_slice entry[2];
         bool is_null[2];
-        if (!base_elements_next(&it, &half[0], &is_null[0]) ||
-            !base_elements_next(&it, &half[1], &is_null[1]) || is_null[0] || is_null[1]) {
+        if (!base_elements_next(&it, &entry[0], &is_null[0]) ||
+            !base_elements_next(&it, &entry[1], &is_null[1]) || is_null[0] || is_null[1]) {
             rc = cqli_eval_corrupt(eval, type);
             break;
         }
-        rc = base_element_put(call->type, call->type->params[0], half[call->function->op == VALUES],
-                              false, &buf);
+        rc = base_element_put(call->type, call->type->params[0],
+                              entry[call->function->op == VALUES], false, &buf);
     }
-    return cqli_eval_take(eval, &buf, rc, out);
+    return cqli_eval_finish_buffer(eval, &buf, rc, out);
 }
 
 /* Implements collection_count. A serialized collection starts with its 4-byte element count. */
@@ -67,7 +67,7 @@ static int run_aggregate(const struct cqli_expr *call, const struct cql_value *a
 
 /* Type inference. */
 
-static bool takes_type(int op, const struct base_type *type)
+static bool accepts_type(int op, const struct base_type *type)
 {
     switch (op) {
     case KEYS:
@@ -81,7 +81,7 @@ static bool takes_type(int op, const struct base_type *type)
     }
 }
 
-static const char *wanted(int op)
+static const char *expected_type_name(int op)
 {
     return op <= VALUES  ? "map"
            : op == COUNT ? "collection"
@@ -94,37 +94,38 @@ static int infer(struct cqli_scope *scope, const struct cqli_factory *factory,
                  const struct base_type **types, const struct base_type **result)
 {
     const int op = factory->function.op;
-    char text[CQLI_TERM_TEXT], type[CQLI_TYPE_TEXT];
+    char text[CQLI_TERM_TEXT_SIZE], type[CQLI_TYPE_TEXT_SIZE];
     (void)to;
     if (!types[0])
-        return cqli_factory_untyped(scope, factory, call, 0);
-    if (!takes_type(op, types[0]))
+        return cqli_factory_untyped_error(scope, factory, call, 0);
+    if (!accepts_type(op, types[0]))
         return base_err_set(
             scope->p->err, BASE_E_INVALID,
             "Function system.%s requires a %s argument, but found argument %s of type %s",
-            factory->function.name, wanted(op), cqli_term_text(call->items, text),
-            cqli_type_text_of(types[0], type));
+            factory->function.name, expected_type_name(op), cqli_format_term(call->items, text),
+            cqli_format_type(types[0], type));
     if (op == COUNT)
         *result = base_type_scalar(BASE_TYPE_INT);
     else if (op <= VALUES)
-        *result = cqli_type_collection(scope->p->arena, op == KEYS ? BASE_TYPE_SET : BASE_TYPE_LIST,
-                                       &types[0]->params[op == VALUES], 1);
+        *result =
+            cqli_make_collection_type(scope->p->arena, op == KEYS ? BASE_TYPE_SET : BASE_TYPE_LIST,
+                                      &types[0]->params[op == VALUES], 1);
     else
         *result = types[0]->params[0];
     return *result ? BASE_OK : cqli_prepare_no_memory(scope->p);
 }
 
-#define OF(name, run, op, shape)                                                                   \
+#define FACTORY(name, run, op, parameter_text)                                                     \
     {                                                                                              \
-        {name, 0, run, BASE_TYPE_INT, 1, {0}, op}, shape, 1, 1, infer                              \
+        {name, 0, run, BASE_TYPE_INT, 1, {0}, op}, parameter_text, 1, 1, infer                     \
     }
 static const struct cqli_factory factories[] = {
-    OF("map_keys", run_keys_or_values, KEYS, "map"),
-    OF("map_values", run_keys_or_values, VALUES, "map"),
-    OF("collection_count", run_count, COUNT, "collection"),
-    OF("collection_min", run_aggregate, MIN, "numeric_set_or_list"),
-    OF("collection_max", run_aggregate, MAX, "numeric_set_or_list"),
-    OF("collection_sum", run_aggregate, SUM, "numeric_set_or_list"),
-    OF("collection_avg", run_aggregate, AVG, "numeric_set_or_list"),
+    FACTORY("map_keys", run_keys_or_values, KEYS, "map"),
+    FACTORY("map_values", run_keys_or_values, VALUES, "map"),
+    FACTORY("collection_count", run_count, COUNT, "collection"),
+    FACTORY("collection_min", run_aggregate, MIN, "numeric_set_or_list"),
+    FACTORY("collection_max", run_aggregate, MAX, "numeric_set_or_list"),
+    FACTORY("collection_sum", run_aggregate, SUM, "numeric_set_or_list"),
+    FACTORY("collection_avg", run_aggregate, AVG, "numeric_set_or_list"),
 };
 const struct cqli_factories cqli_factories_collection = {factories, BASE_COUNT(factories)};

@@ -6,7 +6,7 @@
  *    considered. The error messages are Cassandra's.
  * 2. All functions are in the system keyspace. Those that were spelled differently before Cassandra
  *    5, such as toDate, have both names.
- * 3. A function receives nulls only if it has CQLI_FN_NULLS. Otherwise a null argument makes the
+ * 3. A function receives nulls only if it has CQLI_FN_ACCEPTS_NULLS. Otherwise a null argument makes the
  *    result null. */
 #include "cql/function/function.h"
 #include "base/arena.h"
@@ -22,19 +22,19 @@ static const struct cqli_factories *const factory_tables[] = {
 
 /* Name lookup. */
 
-/* Returns true if `name` equals `spelled` or, with CQLI_FN_OLD_NAME, equals it without underscores
+/* Returns true if `name` equals `declared_name` or, with CQLI_FN_LEGACY_NAME, equals it without underscores
  * (the Cassandra 4 spelling). */
-static bool name_matches(const char *spelled, unsigned flags, struct base_slice name)
+static bool name_matches(const char *declared_name, unsigned flags, struct base_slice name)
 {
-    if (base_slice_equal(base_slice_str(spelled), name))
+    if (base_slice_equal(base_slice_str(declared_name), name))
         return true;
-    if (!(flags & CQLI_FN_OLD_NAME))
+    if (!(flags & CQLI_FN_LEGACY_NAME))
         return false;
     size_t i = 0;
-    for (; *spelled; spelled++) {
-        if (*spelled == '_')
+    for (; *declared_name; declared_name++) {
+        if (*declared_name == '_')
             continue;
-        if (i >= name.len || name.data[i] != (uint8_t)*spelled)
+        if (i >= name.len || name.data[i] != (uint8_t)*declared_name)
             return false;
         i++;
     }
@@ -69,7 +69,7 @@ static bool takes_receiver(const struct cql_term *term)
 {
     BASE_ASSERT(term->kind == CQL_TERM_CALL);
     const struct cqli_factory *factory = find_factory(term->name.name);
-    return factory && (factory->function.flags & CQLI_FN_RECEIVER);
+    return factory && (factory->function.flags & CQLI_FN_TYPE_FROM_RECEIVER);
 }
 
 /* Arguments. */
@@ -119,13 +119,13 @@ int cqli_call_make(struct cqli_scope *scope, const struct cqli_function *functio
 
 static int put_signature(const struct cqli_function *f, bool first, struct base_buf *out)
 {
-    char text[CQLI_TYPE_TEXT];
+    char text[CQLI_TYPE_TEXT_SIZE];
     int rc = base_buf_printf(out, "%ssystem.%s : (", first ? "" : ", ", f->name);
     for (uint32_t i = 0; rc == BASE_OK && i < f->arg_count; i++)
         rc = base_buf_printf(out, "%s%s", i ? ", " : "",
-                             cqli_type_text_of(base_type_scalar(f->args[i]), text));
+                             cqli_format_type(base_type_scalar(f->args[i]), text));
     return rc == BASE_OK ? base_buf_printf(out, ") -> %s",
-                                           cqli_type_text_of(base_type_scalar(f->result), text))
+                                           cqli_format_type(base_type_scalar(f->result), text))
                          : rc;
 }
 
@@ -135,20 +135,20 @@ static int match_signature(struct cqli_scope *scope, const struct cqli_function 
                            const struct cql_term *call, const struct cqli_receiver *to,
                            enum cqli_match *out)
 {
-    *out = CQLI_MATCH_NOT;
+    *out = CQLI_MATCH_NONE;
     if (f->arg_count != call->item_count ||
-        (to && cqli_type_match(to->type, base_type_scalar(f->result)) == CQLI_MATCH_NOT))
+        (to && cqli_type_match(to->type, base_type_scalar(f->result)) == CQLI_MATCH_NONE))
         return BASE_OK;
-    enum cqli_match least = CQLI_MATCH_EXACT;
+    enum cqli_match weakest = CQLI_MATCH_EXACT;
     uint32_t i = 0;
     for (const struct cql_term *arg = call->items; arg; arg = arg->next, i++) {
         enum cqli_match match;
         int rc = cqli_term_match(scope, arg, base_type_scalar(f->args[i]), &match);
-        if (rc != BASE_OK || match == CQLI_MATCH_NOT)
+        if (rc != BASE_OK || match == CQLI_MATCH_NONE)
             return rc;
-        least = match < least ? match : least;
+        weakest = match < weakest ? match : weakest;
     }
-    *out = least;
+    *out = weakest;
     return BASE_OK;
 }
 
@@ -156,7 +156,7 @@ static int match_signature(struct cqli_scope *scope, const struct cqli_function 
 static int check_single_signature(struct cqli_scope *scope, const struct cqli_function *f,
                                   const struct cql_term *call)
 {
-    char text[CQLI_TERM_TEXT], type[CQLI_TYPE_TEXT];
+    char text[CQLI_TERM_TEXT_SIZE], type[CQLI_TYPE_TEXT_SIZE];
     uint32_t i = 0;
     if (f->arg_count != call->item_count)
         return base_err_set(scope->p->err, BASE_E_INVALID,
@@ -168,19 +168,19 @@ static int check_single_signature(struct cqli_scope *scope, const struct cqli_fu
         int rc = cqli_term_match(scope, arg, base_type_scalar(f->args[i]), &match);
         if (rc != BASE_OK)
             return rc;
-        if (match == CQLI_MATCH_NOT)
+        if (match == CQLI_MATCH_NONE)
             return base_err_set(
                 scope->p->err, BASE_E_INVALID,
                 "Type error: %s cannot be passed as argument %u of function system.%s of type %s",
-                cqli_term_text(arg, text), i, f->name,
-                cqli_type_text_of(base_type_scalar(f->args[i]), type));
+                cqli_format_term(arg, text), i, f->name,
+                cqli_format_type(base_type_scalar(f->args[i]), type));
     }
     return BASE_OK;
 }
 
 /* Reports that no overload or more than one matches, and lists the candidates. */
-static int refuse_call(struct cqli_scope *scope, const struct cql_term *call,
-                       const struct cqli_receiver *to, bool ambiguous)
+static int report_overload_error(struct cqli_scope *scope, const struct cql_term *call,
+                                 const struct cqli_receiver *to, bool ambiguous)
 {
     struct base_buf known;
     size_t table = 0, at = 0;
@@ -189,9 +189,9 @@ static int refuse_call(struct cqli_scope *scope, const struct cql_term *call,
     for (const struct cqli_function *f; (f = next_signature(call->name.name, &table, &at));) {
         enum cqli_match match = CQLI_MATCH_WEAK;
         int rc = ambiguous ? match_signature(scope, f, call, to, &match) : BASE_OK;
-        if (rc == BASE_OK && match != CQLI_MATCH_NOT)
+        if (rc == BASE_OK && match != CQLI_MATCH_NONE)
             rc = put_signature(f, first, &known);
-        first = first && match == CQLI_MATCH_NOT;
+        first = first && match == CQLI_MATCH_NONE;
         if (rc != BASE_OK)
             break; /* report a truncated list */
     }
@@ -206,8 +206,8 @@ static int refuse_call(struct cqli_scope *scope, const struct cql_term *call,
 }
 
 /* Selects the overload for `call`. Sets *out to NULL if no function has that name. */
-static int resolve(struct cqli_scope *scope, const struct cql_term *call,
-                   const struct cqli_receiver *to, const struct cqli_function **out)
+static int resolve_overload(struct cqli_scope *scope, const struct cql_term *call,
+                            const struct cqli_receiver *to, const struct cqli_function **out)
 {
     const struct cqli_function *weak = NULL, *only = NULL;
     size_t table = 0, at = 0, count = 0;
@@ -234,7 +234,7 @@ static int resolve(struct cqli_scope *scope, const struct cql_term *call,
             weak = f;
     }
     if (!weak || several)
-        return refuse_call(scope, call, to, several);
+        return report_overload_error(scope, call, to, several);
     *out = weak;
     return BASE_OK;
 }
@@ -256,9 +256,9 @@ static int prepare_factory(struct cqli_scope *scope, const struct cqli_factory *
     if (call->item_count < factory->arg_min || call->item_count > factory->arg_max)
         return base_err_set(p->err, BASE_E_INVALID,
                             "Invalid number of arguments for function system.%s(%s)",
-                            factory->function.name, factory->shape);
+                            factory->function.name, factory->parameter_text);
     for (const struct cql_term *arg = call->items; arg; arg = arg->next, i++) {
-        int rc = cqli_term_compatible(scope, arg, &types[i]);
+        int rc = cqli_term_infer_type(scope, arg, &types[i]);
         if (rc != BASE_OK)
             return rc;
     }
@@ -268,23 +268,24 @@ static int prepare_factory(struct cqli_scope *scope, const struct cqli_factory *
                          : rc;
 }
 
-int cqli_factory_untyped(struct cqli_scope *scope, const struct cqli_factory *factory,
-                         const struct cql_term *call, uint32_t i)
+int cqli_factory_untyped_error(struct cqli_scope *scope, const struct cqli_factory *factory,
+                               const struct cql_term *call, uint32_t i)
 {
-    char text[CQLI_TERM_TEXT];
+    char text[CQLI_TERM_TEXT_SIZE];
     const struct cql_term *arg = call->items;
     while (i--)
         arg = arg->next;
     return base_err_set(scope->p->err, BASE_E_INVALID,
                         "Cannot infer type of argument %s in call to function system.%s(%s): use "
                         "type casts to disambiguate",
-                        cqli_term_text(arg, text), factory->function.name, factory->shape);
+                        cqli_format_term(arg, text), factory->function.name,
+                        factory->parameter_text);
 }
 
 /* Calls. */
 
-static int prepare_named(struct cqli_scope *scope, const struct cql_term *call,
-                         const struct cqli_receiver *to, const struct cqli_expr **out)
+static int prepare_function_call(struct cqli_scope *scope, const struct cql_term *call,
+                                 const struct cqli_receiver *to, const struct cqli_expr **out)
 {
     struct cqli_prepare *p = scope->p;
     const struct cqli_function *function = NULL;
@@ -297,7 +298,7 @@ static int prepare_named(struct cqli_scope *scope, const struct cql_term *call,
     const struct cqli_factory *factory = native ? find_factory(call->name.name) : NULL;
     if (factory)
         return prepare_factory(scope, factory, call, to, out);
-    int rc = native ? resolve(scope, call, to, &function) : BASE_OK;
+    int rc = native ? resolve_overload(scope, call, to, &function) : BASE_OK;
     if (rc != BASE_OK)
         return rc;
     if (!function) {
@@ -319,11 +320,11 @@ static int prepare_named(struct cqli_scope *scope, const struct cql_term *call,
 static int check_result(struct cqli_scope *scope, const struct cql_term *term,
                         const struct cqli_receiver *to, const struct cqli_expr *expr)
 {
-    char from[CQLI_TYPE_TEXT], type[CQLI_TYPE_TEXT];
-    if (cqli_type_match(to->type, expr->type) != CQLI_MATCH_NOT)
+    char from[CQLI_TYPE_TEXT_SIZE], type[CQLI_TYPE_TEXT_SIZE];
+    if (cqli_type_match(to->type, expr->type) != CQLI_MATCH_NONE)
         return BASE_OK;
-    cqli_type_text_of(expr->type, from);
-    cqli_type_text_of(to->type, type);
+    cqli_format_type(expr->type, from);
+    cqli_format_type(to->type, type);
     if (term->kind == CQL_TERM_BINARY)
         return base_err_set(
             scope->p->err, BASE_E_INVALID,
@@ -340,7 +341,7 @@ static int check_result(struct cqli_scope *scope, const struct cql_term *term,
 static int prepare_call(struct cqli_scope *scope, const struct cql_term *term,
                         const struct cqli_receiver *to, const struct cqli_expr **out)
 {
-    int rc = term->kind == CQL_TERM_CALL   ? prepare_named(scope, term, to, out)
+    int rc = term->kind == CQL_TERM_CALL   ? prepare_function_call(scope, term, to, out)
              : term->kind == CQL_TERM_CAST ? cqli_cast_prepare(scope, term, out)
                                            : cqli_operator_prepare(scope, term, to, out);
     return rc == BASE_OK && to ? check_result(scope, term, to, *out) : rc;
@@ -361,4 +362,5 @@ int cqli_function_failed(struct base_err *err, const char *const *words, size_t 
     return rc;
 }
 
-const struct cqli_calls cqli_native_calls = {prepare_call, takes_receiver, cqli_operator_combine};
+const struct cqli_function_library cqli_native_calls = {prepare_call, takes_receiver,
+                                                        cqli_operator_combine};

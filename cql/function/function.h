@@ -23,7 +23,7 @@ extern const struct cqli_signatures cqli_functions_basic, cqli_functions_time, c
 /* A generic function, whose types are inferred from its arguments. */
 struct cqli_factory {
     struct cqli_function function; /* supplies name, flags, run and op */
-    const char *shape;             /* the parameter list, for error messages */
+    const char *parameter_text;    /* the parameter list, for error messages */
     uint32_t arg_min, arg_max;
     /* Infers the argument and result types. `to` is the receiver, that is, the column or parameter
      * that takes the result, and may be NULL. On entry, `types` holds the known argument types and
@@ -43,21 +43,21 @@ extern const struct cqli_factories cqli_factories_basic, cqli_factories_collecti
 /* Numeric conversions (number.c). */
 
 /* These convert a fixed-size number, which must not be null or empty. The conversion is exact if
- * possible, and otherwise follows Java. cqli_number_i64() saturates floating-point values, and also
+ * possible, and otherwise follows Java. cqli_number_to_i64() saturates floating-point values, and also
  * accepts a varint, of which it returns the low 64 bits. */
-int64_t cqli_number_i64(const struct base_type *type, struct base_slice value);
-double cqli_number_double(const struct base_type *type, struct base_slice value);
-float cqli_number_float(const struct base_type *type, struct base_slice value);
+int64_t cqli_number_to_i64(const struct base_type *type, struct base_slice value);
+double cqli_number_to_double(const struct base_type *type, struct base_slice value);
+float cqli_number_to_float(const struct base_type *type, struct base_slice value);
 /* Appends a varint or decimal converted to `to`, which is double or float. A value out of range
  * becomes an infinity. */
 BASE_MUST int cqli_number_from_exact(const struct base_type *type, struct base_slice value,
                                      enum base_type_kind to, struct base_buf *out);
 /* Append a number converted to varint or decimal. Converting NaN or an infinity to decimal returns
- * INVALID; converting it to varint behaves like cqli_number_i64(). */
-BASE_MUST int cqli_number_varint(const struct base_type *type, struct base_slice value,
-                                 struct base_buf *out);
-BASE_MUST int cqli_number_decimal(const struct base_type *type, struct base_slice value,
-                                  struct base_buf *out);
+ * INVALID; converting it to varint behaves like cqli_number_to_i64(). */
+BASE_MUST int cqli_number_to_varint(const struct base_type *type, struct base_slice value,
+                                    struct base_buf *out);
+BASE_MUST int cqli_number_to_decimal(const struct base_type *type, struct base_slice value,
+                                     struct base_buf *out);
 /* Appends the low bits of `v` as a fixed-size integer of type `kind`. */
 BASE_MUST int cqli_number_put_i64(enum base_type_kind kind, int64_t v, struct base_buf *out);
 /* Converts like Java's (long) v, saturating at `min` and `max`. NaN becomes 0. */
@@ -71,7 +71,7 @@ BASE_MUST int cqli_cast_prepare(struct cqli_scope *scope, const struct cql_term 
 /* Prepares a binary operation or a negation. `to` may be NULL. */
 BASE_MUST int cqli_operator_prepare(struct cqli_scope *scope, const struct cql_term *term,
                                     const struct cqli_receiver *to, const struct cqli_expr **out);
-/* Implements cqli_calls.combine for numbers, and for strings with +. */
+/* Implements cqli_function_library.combine for numbers, and for strings with +. */
 BASE_MUST int cqli_operator_combine(struct cqli_prepare *p, char op, const struct cqli_expr *a,
                                     const struct cqli_expr *b, const struct cqli_expr **out);
 /* Detect and prepare calls of writetime, maxwritetime and ttl (writetime.c). */
@@ -84,13 +84,13 @@ BASE_MUST int cqli_aggregate_prepare(struct cqli_scope *scope, const struct cql_
                                      const struct cqli_expr **out);
 
 /* Returns a timestamp, date or timeuuid as milliseconds since the Unix epoch. */
-int64_t cqli_time_ms(const struct base_type *type, struct base_slice value);
+int64_t cqli_time_to_ms(const struct base_type *type, struct base_slice value);
 /* Serializes the UTC day that contains `ms` as a date. Returns false if it is out of range. */
-BASE_MUST bool cqli_time_date(int64_t ms, uint8_t out[4]);
+BASE_MUST bool cqli_time_ms_to_date(int64_t ms, uint8_t out[4]);
 
 /* Reports "Cannot infer type of argument ..." for argument `i`. Returns INVALID. */
-int cqli_factory_untyped(struct cqli_scope *scope, const struct cqli_factory *factory,
-                         const struct cql_term *call, uint32_t i);
+int cqli_factory_untyped_error(struct cqli_scope *scope, const struct cqli_factory *factory,
+                               const struct cql_term *call, uint32_t i);
 /* Builds a call of `function` with type `result`. Prepares `arg_count` arguments, starting at
  * `arg`, for the types in `arg_types`. */
 BASE_MUST int cqli_call_make(struct cqli_scope *scope, const struct cqli_function *function,
@@ -117,6 +117,6 @@ BASE_MUST int cqli_aggregation_result(struct cqli_aggregation *a, size_t index,
                                       struct cqli_eval *eval, struct cql_value *out);
 
 /* The library of Cassandra's native functions (function.c). */
-extern const struct cqli_calls cqli_native_calls;
+extern const struct cqli_function_library cqli_native_calls;
 
 #endif

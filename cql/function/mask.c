@@ -31,8 +31,8 @@ static int put_default(const struct base_type *type, struct base_buf *out)
 {
     static const uint8_t zeros[16];
     const struct base_type_traits *traits = base_type_traits[type->kind];
-    if (traits->masked.data)
-        return base_buf_put_slice(out, traits->masked);
+    if (traits->default_mask.data)
+        return base_buf_put_slice(out, traits->default_mask);
     if (traits->size)
         return base_buf_put(out, zeros, traits->size);
     if (base_type_is_collection(type))
@@ -58,12 +58,12 @@ static int run_default(const struct cqli_expr *call, const struct cql_value *arg
     struct base_buf buf;
     (void)args;
     base_buf_init(&buf, CQLI_VALUE_LEN_MAX);
-    return cqli_eval_take(eval, &buf, put_default(call->type, &buf), out);
+    return cqli_eval_finish_buffer(eval, &buf, put_default(call->type, &buf), out);
 }
 
 /* mask_inner and mask_outer. */
 
-static size_t char_len(const uint8_t *p, const uint8_t *end)
+static size_t utf8_char_len(const uint8_t *p, const uint8_t *end)
 {
     size_t n = 1;
     while (p + n < end && (p[n] & 0xC0) == 0x80)
@@ -71,11 +71,11 @@ static size_t char_len(const uint8_t *p, const uint8_t *end)
     return n;
 }
 
-static int64_t char_count(struct base_slice text)
+static int64_t utf8_char_count(struct base_slice text)
 {
     int64_t n = 0;
     for (size_t i = 0; i < text.len; n++)
-        i += char_len(text.data + i, text.data + text.len);
+        i += utf8_char_len(text.data + i, text.data + text.len);
     return n;
 }
 
@@ -98,23 +98,24 @@ static int run_partial(const struct cqli_expr *call, const struct cql_value *arg
         return BASE_OK;
     if (call->item_count > 3 && args[3].state == CQL_VALUE_SET)
         padding = args[3].bytes;
-    if (char_count(padding) != 1)
+    if (utf8_char_count(padding) != 1)
         return base_err_set(eval->err, BASE_E_INVALID,
                             "The padding argument for function system.%s should be "
                             "single-character, but '%.*s' has %lld characters.",
                             call->function->name, padding.len > 100 ? 100 : (int)padding.len,
-                            (const char *)padding.data, (long long)char_count(padding));
-    const int64_t begin = int_or_zero(&args[1]), end = char_count(text) - 1 - int_or_zero(&args[2]);
+                            (const char *)padding.data, (long long)utf8_char_count(padding));
+    const int64_t begin = int_or_zero(&args[1]),
+                  end = utf8_char_count(text) - 1 - int_or_zero(&args[2]);
     base_buf_init(&buf, CQLI_VALUE_LEN_MAX);
     int rc = BASE_OK;
     int64_t at = 0;
     for (size_t i = 0, n; rc == BASE_OK && i < text.len; i += n, at++) {
         const bool inside = at >= begin && at <= end;
-        n = char_len(text.data + i, text.data + text.len);
+        n = utf8_char_len(text.data + i, text.data + text.len);
         rc = inside == (call->function->op == INNER) ? base_buf_put_slice(&buf, padding)
                                                      : base_buf_put(&buf, text.data + i, n);
     }
-    return cqli_eval_take(eval, &buf, rc, out);
+    return cqli_eval_finish_buffer(eval, &buf, rc, out);
 }
 
 /* mask_hash. */
@@ -140,13 +141,13 @@ static int infer(struct cqli_scope *scope, const struct cqli_factory *factory,
                  const struct base_type **types, const struct base_type **result)
 {
     cqli_function_run_fn *const run = factory->function.run;
-    char text[CQLI_TERM_TEXT], type[CQLI_TYPE_TEXT];
+    char text[CQLI_TERM_TEXT_SIZE], type[CQLI_TYPE_TEXT_SIZE];
     if (!types[0] && run == run_partial)
         types[0] = base_type_scalar(BASE_TYPE_TEXT);
     if (!types[0] && to && run == run_replace)
         types[0] = to->type;
     if (!types[0])
-        return cqli_factory_untyped(scope, factory, call, 0);
+        return cqli_factory_untyped_error(scope, factory, call, 0);
     *result = run == run_hash ? base_type_scalar(BASE_TYPE_BLOB) : types[0];
     if (run == run_replace)
         types[1] = types[0];
@@ -157,8 +158,8 @@ static int infer(struct cqli_scope *scope, const struct cqli_factory *factory,
             return base_err_set(scope->p->err, BASE_E_INVALID,
                                 "Function system.%s requires an argument of type "
                                 "[text|varchar|ascii], but found argument %s of type %s",
-                                factory->function.name, cqli_term_text(call->items, text),
-                                cqli_type_text_of(types[0], type));
+                                factory->function.name, cqli_format_term(call->items, text),
+                                cqli_format_type(types[0], type));
         types[1] = types[2] = base_type_scalar(BASE_TYPE_INT);
         if (call->item_count > 3)
             types[3] = base_type_scalar(types[0]->kind); /* the padding must fit the result type */
@@ -166,16 +167,17 @@ static int infer(struct cqli_scope *scope, const struct cqli_factory *factory,
     return BASE_OK;
 }
 
-#define OF(name, run, op, shape, min, max)                                                         \
+#define FACTORY(name, run, op, parameter_text, min, max)                                           \
     {                                                                                              \
-        {name, CQLI_FN_NULLS, run, BASE_TYPE_INT, max, {0}, op}, shape, min, max, infer            \
+        {name, CQLI_FN_ACCEPTS_NULLS, run, BASE_TYPE_INT, max, {0}, op}, parameter_text, min, max, \
+            infer                                                                                  \
     }
 static const struct cqli_factory factories[] = {
-    OF("mask_null", run_null, 0, "any", 1, 1),
-    OF("mask_default", run_default, 0, "any", 1, 1),
-    OF("mask_replace", run_replace, 0, "any, same", 2, 2),
-    OF("mask_hash", run_hash, 0, "any, [text]", 1, 2),
-    OF("mask_inner", run_partial, INNER, "[text|varchar|ascii], int, int, [text]", 3, 4),
-    OF("mask_outer", run_partial, OUTER, "[text|varchar|ascii], int, int, [text]", 3, 4),
+    FACTORY("mask_null", run_null, 0, "any", 1, 1),
+    FACTORY("mask_default", run_default, 0, "any", 1, 1),
+    FACTORY("mask_replace", run_replace, 0, "any, same", 2, 2),
+    FACTORY("mask_hash", run_hash, 0, "any, [text]", 1, 2),
+    FACTORY("mask_inner", run_partial, INNER, "[text|varchar|ascii], int, int, [text]", 3, 4),
+    FACTORY("mask_outer", run_partial, OUTER, "[text|varchar|ascii], int, int, [text]", 3, 4),
 };
 const struct cqli_factories cqli_factories_mask = {factories, BASE_COUNT(factories)};

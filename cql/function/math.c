@@ -16,7 +16,7 @@ static double round_half_up(double v)
     return v - low >= 0.5 ? low + 1 : low;
 }
 
-static double apply(int op, double v)
+static double apply_to_double(int op, double v)
 {
     switch (op) {
     case ABS:
@@ -42,13 +42,13 @@ static int put_integer(const struct cqli_expr *call, int64_t v, struct base_buf 
     case ROUND:
         return cqli_number_put_i64(kind, v, out);
     default: /* compute as a double, then narrow */
-        v = cqli_number_saturate(apply(call->function->op, (double)v), wide ? INT64_MIN : INT32_MIN,
-                                 wide ? INT64_MAX : INT32_MAX);
+        v = cqli_number_saturate(apply_to_double(call->function->op, (double)v),
+                                 wide ? INT64_MIN : INT32_MIN, wide ? INT64_MAX : INT32_MAX);
         return cqli_number_put_i64(kind, v, out);
     }
 }
 
-static enum base_decimal_function exact(int op)
+static enum base_decimal_function decimal_function(int op)
 {
     return op == EXP ? BASE_DECIMAL_EXP : op == LOG ? BASE_DECIMAL_LOG : BASE_DECIMAL_LOG10;
 }
@@ -61,7 +61,7 @@ static int put_decimal(int op, struct base_slice value, struct base_buf *out)
     case ROUND:
         return base_decimal_round(value, out);
     default:
-        return base_decimal_apply(exact(op), value, out);
+        return base_decimal_apply(decimal_function(op), value, out);
     }
 }
 
@@ -76,7 +76,7 @@ static int put_varint(int op, struct base_slice value, struct base_buf *out)
     base_buf_init(&result, CQLI_VALUE_LEN_MAX);
     int rc = base_decimal_from_varint(value, &decimal);
     if (rc == BASE_OK)
-        rc = base_decimal_apply(exact(op), base_buf_view(&decimal), &result);
+        rc = base_decimal_apply(decimal_function(op), base_buf_view(&decimal), &result);
     if (rc == BASE_OK)
         rc = base_decimal_to_varint(base_buf_view(&result), out);
     base_buf_fini(&decimal);
@@ -101,19 +101,19 @@ static int run(const struct cqli_expr *call, const struct cql_value *args, struc
         rc = put_varint(op, value, &buf);
         break;
     case BASE_TYPE_DOUBLE: {
-        double v = apply(op, cqli_number_double(type, value));
+        double v = apply_to_double(op, cqli_number_to_double(type, value));
         rc = base_double_put(
             op == ROUND ? (double)cqli_number_saturate(v, INT64_MIN, INT64_MAX) : v, &buf);
         break;
     }
     case BASE_TYPE_FLOAT: {
-        double v = apply(op, cqli_number_double(type, value));
+        double v = apply_to_double(op, cqli_number_to_double(type, value));
         rc = base_float_put(
             op == ROUND ? (float)cqli_number_saturate(v, INT32_MIN, INT32_MAX) : (float)v, &buf);
         break;
     }
     default:
-        rc = put_integer(call, cqli_number_i64(type, value), &buf);
+        rc = put_integer(call, cqli_number_to_i64(type, value), &buf);
         break;
     }
     if (rc == BASE_E_INVALID)
@@ -123,16 +123,16 @@ static int run(const struct cqli_expr *call, const struct cql_value *args, struc
                                   type->kind == BASE_TYPE_VARINT ? "varint" : "decimal"},
             2, "execution of 'system.%s' failed: %s of number zero or less", call->function->name,
             op == LOG ? "Natural log" : "Log10");
-    return cqli_eval_take(eval, &buf, rc, out);
+    return cqli_eval_finish_buffer(eval, &buf, rc, out);
 }
 
 #define FUNCTION(name, type, op)                                                                   \
     {                                                                                              \
         name, 0, run, type, 1, {type}, op                                                          \
     }
-#define OF(type, name, id)                                                                         \
+#define OVERLOADS(type, name, id)                                                                  \
     FUNCTION("abs", BASE_TYPE_##type, ABS), FUNCTION("exp", BASE_TYPE_##type, EXP),                \
         FUNCTION("log", BASE_TYPE_##type, LOG), FUNCTION("log10", BASE_TYPE_##type, LOG10),        \
         FUNCTION("round", BASE_TYPE_##type, ROUND),
-static const struct cqli_function functions[] = {BASE_TYPE_NUMBERS(OF)};
+static const struct cqli_function functions[] = {BASE_TYPE_NUMBERS(OVERLOADS)};
 const struct cqli_signatures cqli_functions_math = {functions, BASE_COUNT(functions)};

@@ -16,7 +16,7 @@ int64_t cqli_number_saturate(double v, int64_t min, int64_t max)
     return v >= (double)max ? max : (int64_t)v;
 }
 
-int64_t cqli_number_i64(const struct base_type *type, struct base_slice value)
+int64_t cqli_number_to_i64(const struct base_type *type, struct base_slice value)
 {
     BASE_ASSERT(type->kind != BASE_TYPE_DECIMAL);
     switch (type->kind) {
@@ -29,7 +29,7 @@ int64_t cqli_number_i64(const struct base_type *type, struct base_slice value)
     }
 }
 
-double cqli_number_double(const struct base_type *type, struct base_slice value)
+double cqli_number_to_double(const struct base_type *type, struct base_slice value)
 {
     BASE_ASSERT(type->kind != BASE_TYPE_VARINT && type->kind != BASE_TYPE_DECIMAL);
     switch (type->kind) {
@@ -42,7 +42,7 @@ double cqli_number_double(const struct base_type *type, struct base_slice value)
     }
 }
 
-float cqli_number_float(const struct base_type *type, struct base_slice value)
+float cqli_number_to_float(const struct base_type *type, struct base_slice value)
 {
     BASE_ASSERT(type->kind != BASE_TYPE_VARINT && type->kind != BASE_TYPE_DECIMAL);
     switch (type->kind) {
@@ -59,15 +59,15 @@ float cqli_number_float(const struct base_type *type, struct base_slice value)
  * in scientific notation or digits with a decimal point. */
 static void truncate_mantissa(struct base_buf *text)
 {
-    enum { ENOUGH = 900 };
+    enum { MANTISSA_LEN_MAX = 900 };
     const uint8_t *e = memchr(text->data, 'E', text->len),
                   *point = memchr(text->data, '.', text->len);
     const size_t tail = e ? (size_t)(text->data + text->len - e) : 0;
-    if (text->len <= ENOUGH || !point || point - text->data > ENOUGH)
+    if (text->len <= MANTISSA_LEN_MAX || !point || point - text->data > MANTISSA_LEN_MAX)
         return; /* short enough, or so large that it converts to infinity anyway */
     if (tail)
-        memmove(text->data + ENOUGH, e, tail);
-    text->len = ENOUGH + tail;
+        memmove(text->data + MANTISSA_LEN_MAX, e, tail);
+    text->len = MANTISSA_LEN_MAX + tail;
 }
 
 int cqli_number_from_exact(const struct base_type *type, struct base_slice value,
@@ -89,7 +89,8 @@ int cqli_number_from_exact(const struct base_type *type, struct base_slice value
     return rc;
 }
 
-int cqli_number_varint(const struct base_type *type, struct base_slice value, struct base_buf *out)
+int cqli_number_to_varint(const struct base_type *type, struct base_slice value,
+                          struct base_buf *out)
 {
     switch (type->kind) {
     case BASE_TYPE_VARINT:
@@ -97,11 +98,12 @@ int cqli_number_varint(const struct base_type *type, struct base_slice value, st
     case BASE_TYPE_DECIMAL:
         return base_decimal_to_varint(value, out);
     default:
-        return base_varint_from_i64(cqli_number_i64(type, value), out);
+        return base_varint_from_i64(cqli_number_to_i64(type, value), out);
     }
 }
 
-int cqli_number_decimal(const struct base_type *type, struct base_slice value, struct base_buf *out)
+int cqli_number_to_decimal(const struct base_type *type, struct base_slice value,
+                           struct base_buf *out)
 {
     struct base_buf text;
     int rc;

@@ -28,7 +28,7 @@ static int size_of(const struct base_type *type)
     return size ? size : SIZE_UNBOUNDED;
 }
 
-static enum base_type_kind number_result(const struct base_type *a, const struct base_type *b)
+static enum base_type_kind numeric_result_kind(const struct base_type *a, const struct base_type *b)
 {
     const int size = size_of(a) > size_of(b) ? size_of(a) : size_of(b);
     if (base_type_traits[a->kind]->floating || base_type_traits[b->kind]->floating)
@@ -45,7 +45,7 @@ static const struct base_type *result_type(char op, const struct base_type *a,
                                            const struct base_type *b)
 {
     if (base_type_is_number(a) && base_type_is_number(b))
-        return base_type_scalar(number_result(a, b));
+        return base_type_scalar(numeric_result_kind(a, b));
     if ((op == '+' || op == '-') && (a->kind == BASE_TYPE_TIMESTAMP || a->kind == BASE_TYPE_DATE) &&
         b->kind == BASE_TYPE_DURATION)
         return a;
@@ -59,7 +59,7 @@ static const struct base_type *result_type(char op, const struct base_type *a,
 /* Evaluation. */
 
 /* Returns the operator's function name. "substract" is Cassandra's spelling, which drivers show. */
-static const char *name_of(int op)
+static const char *operator_function_name(int op)
 {
     return op == '+'   ? "_add"
            : op == '-' ? "_substract"
@@ -69,14 +69,14 @@ static const char *name_of(int op)
 }
 
 /* Reports that the binary operation `call` failed for the reason `why`. Returns FUNCTION. */
-static int fail(const struct cqli_expr *call, struct cqli_eval *eval, const char *why)
+static int operation_error(const struct cqli_expr *call, struct cqli_eval *eval, const char *why)
 {
-    char a[CQLI_TYPE_TEXT], b[CQLI_TYPE_TEXT];
-    cqli_type_text_of(call->items[0]->type, a);
-    cqli_type_text_of(call->items[1]->type, b);
-    return cqli_function_failed(eval->err, (const char *const[]){name_of(call->function->op), a, b},
-                                3, "the operation '%s %c %s' failed: %s", a, call->function->op, b,
-                                why);
+    char a[CQLI_TYPE_TEXT_SIZE], b[CQLI_TYPE_TEXT_SIZE];
+    cqli_format_type(call->items[0]->type, a);
+    cqli_format_type(call->items[1]->type, b);
+    return cqli_function_failed(
+        eval->err, (const char *const[]){operator_function_name(call->function->op), a, b}, 3,
+        "the operation '%s %c %s' failed: %s", a, call->function->op, b, why);
 }
 
 static int64_t compute_wrapping(char op, int64_t x, int64_t y)
@@ -113,7 +113,7 @@ static double compute_double(char op, double x, double y)
     }
 }
 
-static enum base_arith_op exact_op(char op)
+static enum base_arith_op to_arith_op(char op)
 {
     return op == '+'   ? BASE_ADD
            : op == '-' ? BASE_SUBTRACT
@@ -125,17 +125,17 @@ static enum base_arith_op exact_op(char op)
 /* Converts an operand of decimal arithmetic. As in Cassandra, the conversion goes through the text
  * of a double, so 7 becomes 7.0, which affects the result's scale. Varints, decimals and integers
  * beyond 2^53 are converted directly. */
-static int operand_decimal(const struct base_type *type, struct base_slice value,
-                           struct base_buf *out)
+static int operand_to_decimal(const struct base_type *type, struct base_slice value,
+                              struct base_buf *out)
 {
     const bool exact = type->kind == BASE_TYPE_VARINT || type->kind == BASE_TYPE_DECIMAL;
     const bool floating = type->kind == BASE_TYPE_FLOAT || type->kind == BASE_TYPE_DOUBLE;
-    const int64_t whole = exact || floating ? 0 : cqli_number_i64(type, value);
+    const int64_t integer = exact || floating ? 0 : cqli_number_to_i64(type, value);
     struct base_buf text;
-    if (exact || whole > 1LL << 53 || whole < -(1LL << 53))
-        return cqli_number_decimal(type, value, out);
+    if (exact || integer > 1LL << 53 || integer < -(1LL << 53))
+        return cqli_number_to_decimal(type, value, out);
     base_buf_init(&text, 64);
-    int rc = base_double_java_text(cqli_number_double(type, value), &text);
+    int rc = base_double_java_text(cqli_number_to_double(type, value), &text);
     if (rc == BASE_OK)
         rc = base_scalar_from_text(base_type_scalar(BASE_TYPE_DECIMAL), base_buf_view(&text), out);
     base_buf_fini(&text);
@@ -153,27 +153,28 @@ static int compute_exact(const struct cqli_expr *call, const struct cql_value *a
         base_buf_init(&operands[i], CQLI_VALUE_LEN_MAX);
     for (int i = 0; i < 2 && rc == BASE_OK; i++) {
         const struct base_type *type = call->items[i]->type;
-        rc = decimal ? operand_decimal(type, args[i].bytes, &operands[i])
-                     : cqli_number_varint(type, args[i].bytes, &operands[i]);
+        rc = decimal ? operand_to_decimal(type, args[i].bytes, &operands[i])
+                     : cqli_number_to_varint(type, args[i].bytes, &operands[i]);
         if (rc == BASE_E_INVALID)
-            rc = fail(call, eval,
-                      cqli_number_double(type, args[i].bytes) !=
-                              cqli_number_double(type, args[i].bytes)
-                          ? "A NaN cannot be converted into a decimal"
-                          : "An infinite number cannot be converted into a decimal");
+            rc = operation_error(call, eval,
+                                 cqli_number_to_double(type, args[i].bytes) !=
+                                         cqli_number_to_double(type, args[i].bytes)
+                                     ? "A NaN cannot be converted into a decimal"
+                                     : "An infinite number cannot be converted into a decimal");
     }
     if (rc == BASE_OK) {
         rc = decimal
-                 ? base_decimal_arith(exact_op((char)call->function->op),
+                 ? base_decimal_arith(to_arith_op((char)call->function->op),
                                       base_buf_view(&operands[0]), base_buf_view(&operands[1]), out)
-                 : base_varint_arith(exact_op((char)call->function->op),
+                 : base_varint_arith(to_arith_op((char)call->function->op),
                                      base_buf_view(&operands[0]), base_buf_view(&operands[1]), out);
         if (rc == BASE_E_INVALID)
-            rc = fail(call, eval,
-                      decimal && call->function->op == '%' ? "Division by zero"
-                                                           : "BigInteger divide by zero");
+            rc =
+                operation_error(call, eval,
+                                decimal && call->function->op == '%' ? "Division by zero"
+                                                                     : "BigInteger divide by zero");
         else if (rc == BASE_E_LIMIT)
-            rc = fail(call, eval, "the result has too many digits");
+            rc = operation_error(call, eval, "the result has too many digits");
     }
     base_buf_fini(&operands[0]);
     base_buf_fini(&operands[1]);
@@ -194,24 +195,24 @@ static int run_number(const struct cqli_expr *call, const struct cql_value *args
         rc = compute_exact(call, args, eval, &buf);
         break;
     case BASE_TYPE_DOUBLE:
-        rc = base_double_put(compute_double(op, cqli_number_double(a, args[0].bytes),
-                                            cqli_number_double(b, args[1].bytes)),
+        rc = base_double_put(compute_double(op, cqli_number_to_double(a, args[0].bytes),
+                                            cqli_number_to_double(b, args[1].bytes)),
                              &buf);
         break;
     case BASE_TYPE_FLOAT:
-        rc = base_float_put((float)compute_double(op, cqli_number_float(a, args[0].bytes),
-                                                  cqli_number_float(b, args[1].bytes)),
+        rc = base_float_put((float)compute_double(op, cqli_number_to_float(a, args[0].bytes),
+                                                  cqli_number_to_float(b, args[1].bytes)),
                             &buf);
         break;
     default: {
-        int64_t x = cqli_number_i64(a, args[0].bytes), y = cqli_number_i64(b, args[1].bytes);
+        int64_t x = cqli_number_to_i64(a, args[0].bytes), y = cqli_number_to_i64(b, args[1].bytes);
         rc = (op == '/' || op == '%') && y == 0
-                 ? fail(call, eval, "/ by zero")
+                 ? operation_error(call, eval, "/ by zero")
                  : cqli_number_put_i64(call->type->kind, compute_wrapping(op, x, y), &buf);
         break;
     }
     }
-    return cqli_eval_take(eval, &buf, rc, out);
+    return cqli_eval_finish_buffer(eval, &buf, rc, out);
 }
 
 /* Adds a duration to a timestamp or date, or subtracts it. */
@@ -223,7 +224,7 @@ static int run_temporal(const struct cqli_expr *call, const struct cql_value *ar
     uint8_t bytes[8];
     int64_t ms;
     if (!base_duration_decode(args[1].bytes, &duration))
-        return fail(call, eval, "malformed duration");
+        return operation_error(call, eval, "malformed duration");
     const bool date = type->kind == BASE_TYPE_DATE;
     if (date ? duration.ns != 0 : duration.ns % 1000000 != 0) {
         struct base_buf text;
@@ -233,20 +234,21 @@ static int run_temporal(const struct cqli_expr *call, const struct cql_value *ar
             char why[256];
             snprintf(why, sizeof why, "The duration must have a %s precision. Was: %.*s",
                      date ? "day" : "millisecond", (int)text.len, (const char *)text.data);
-            rc = fail(call, eval, why);
+            rc = operation_error(call, eval, why);
         }
         base_buf_fini(&text);
         return rc;
     }
-    if (!base_timestamp_add(cqli_time_ms(type, args[0].bytes), &duration,
+    if (!base_timestamp_add(cqli_time_to_ms(type, args[0].bytes), &duration,
                             call->function->op == '-' ? -1 : 1, &ms))
-        return fail(call, eval, "the result is out of range");
+        return operation_error(call, eval, "the result is out of range");
     if (type->kind == BASE_TYPE_TIMESTAMP) {
         base_put_be64(bytes, (uint64_t)ms);
         return cqli_eval_copy(eval, bytes, 8, out);
     }
-    return cqli_time_date(ms, bytes) ? cqli_eval_copy(eval, bytes, 4, out)
-                                     : fail(call, eval, "the result is out of range");
+    return cqli_time_ms_to_date(ms, bytes)
+               ? cqli_eval_copy(eval, bytes, 4, out)
+               : operation_error(call, eval, "the result is out of range");
 }
 
 static int run_concat(const struct cqli_expr *call, const struct cql_value *args,
@@ -258,7 +260,7 @@ static int run_concat(const struct cqli_expr *call, const struct cql_value *args
     int rc = base_buf_put_slice(&buf, args[0].bytes);
     if (rc == BASE_OK)
         rc = base_buf_put_slice(&buf, args[1].bytes);
-    return cqli_eval_take(eval, &buf, rc, out);
+    return cqli_eval_finish_buffer(eval, &buf, rc, out);
 }
 
 static int run_negate(const struct cqli_expr *call, const struct cql_value *args,
@@ -276,17 +278,18 @@ static int run_negate(const struct cqli_expr *call, const struct cql_value *args
         rc = base_decimal_negate(value, &buf);
         break;
     case BASE_TYPE_DOUBLE:
-        rc = base_double_put(-cqli_number_double(call->type, value), &buf);
+        rc = base_double_put(-cqli_number_to_double(call->type, value), &buf);
         break;
     case BASE_TYPE_FLOAT:
-        rc = base_float_put(-cqli_number_float(call->type, value), &buf);
+        rc = base_float_put(-cqli_number_to_float(call->type, value), &buf);
         break;
     default:
-        rc = cqli_number_put_i64(
-            call->type->kind, compute_wrapping('-', 0, cqli_number_i64(call->type, value)), &buf);
+        rc = cqli_number_put_i64(call->type->kind,
+                                 compute_wrapping('-', 0, cqli_number_to_i64(call->type, value)),
+                                 &buf);
         break;
     }
-    return cqli_eval_take(eval, &buf, rc, out);
+    return cqli_eval_finish_buffer(eval, &buf, rc, out);
 }
 
 /* Preparation. */
@@ -307,8 +310,8 @@ static const struct cqli_function negation = {"_negate", 0, run_negate, BASE_TYP
 
 /* Returns the implementation of the binary operator `op` for the left operand type `a` and the type
  * `result`. The operation must exist. */
-static const struct cqli_function *function_of(char op, const struct base_type *a,
-                                               const struct base_type *result)
+static const struct cqli_function *find_operator_function(char op, const struct base_type *a,
+                                                          const struct base_type *result)
 {
     const bool number = base_type_is_number(result), temporal = !number && !base_type_is_textual(a);
     const struct cqli_function *table = number ? on_numbers : temporal ? on_temporals : on_strings;
@@ -324,27 +327,27 @@ static int operand_type(struct cqli_scope *scope, const struct cql_term *term,
 {
     while (term->kind == CQL_TERM_TUPLE && term->item_count == 1) /* parentheses */
         term = term->items;
-    *out = cqli_literal_preferred(term);
+    *out = cqli_literal_preferred_type(term);
     return *out ? BASE_OK : cqli_term_type(scope, term, out);
 }
 
 /* Reports that the operand types are unsupported or, if `ambiguous` is set, cannot be inferred.
  * Returns INVALID. */
-static int refuse_operation(struct cqli_scope *scope, const struct cql_term *term, bool ambiguous)
+static int operand_type_error(struct cqli_scope *scope, const struct cql_term *term, bool ambiguous)
 {
-    char a[CQLI_TERM_TEXT], b[CQLI_TERM_TEXT];
+    char a[CQLI_TERM_TEXT_SIZE], b[CQLI_TERM_TEXT_SIZE];
     if (term->kind == CQL_TERM_NEGATE)
         return base_err_set(
             scope->p->err, BASE_E_INVALID,
             ambiguous ? "Ambiguous negation: use type hint to disambiguate, example '(int) ?'"
                       : "the '-' operation is not supported on %s",
-            cqli_term_text(term->items, a));
+            cqli_format_term(term->items, a));
     return base_err_set(scope->p->err, BASE_E_INVALID,
                         ambiguous ? "Ambiguous '%c' operation with args %s and %s: use type hint "
                                     "to disambiguate, example '(int) ?'"
                                   : "the '%c' operation is not supported between %s and %s",
-                        term->op, cqli_term_text(term->items, a),
-                        cqli_term_text(term->items->next, b));
+                        term->op, cqli_format_term(term->items, a),
+                        cqli_format_term(term->items->next, b));
 }
 
 /* The operand and result types of an operation. */
@@ -365,23 +368,23 @@ operation_result(const struct cql_term *term, const struct base_type *a, const s
 static int operands_fit(struct cqli_scope *scope, const struct cql_term *term,
                         const struct cqli_receiver *to, struct operation *o, bool *out)
 {
-    enum cqli_match match = CQLI_MATCH_NOT;
+    enum cqli_match match = CQLI_MATCH_NONE;
     *out = false;
     o->result = operation_result(term, o->types[0], o->types[1]);
-    if (!o->result || (to && cqli_type_match(to->type, o->result) == CQLI_MATCH_NOT))
+    if (!o->result || (to && cqli_type_match(to->type, o->result) == CQLI_MATCH_NONE))
         return BASE_OK;
     int rc = cqli_term_match(scope, term->items, o->types[0], &match);
-    if (rc == BASE_OK && match != CQLI_MATCH_NOT && o->types[1])
+    if (rc == BASE_OK && match != CQLI_MATCH_NONE && o->types[1])
         rc = cqli_term_match(scope, term->items->next, o->types[1], &match);
-    *out = rc == BASE_OK && match != CQLI_MATCH_NOT;
+    *out = rc == BASE_OK && match != CQLI_MATCH_NONE;
     return rc;
 }
 
 /* Infers the type of an untyped operand (a bind marker or null) from the other operand and the
  * receiver. For example, "? - 5m" for a timestamp has a timestamp operand, and "1 + ?" for a
  * tinyint has tinyint operands. If the choice is ambiguous, the statement needs a type hint. */
-static int choose_types(struct cqli_scope *scope, const struct cql_term *term,
-                        const struct cqli_receiver *to, struct operation *out)
+static int infer_operand_types(struct cqli_scope *scope, const struct cql_term *term,
+                               const struct cqli_receiver *to, struct operation *out)
 {
     const bool binary = term->kind == CQL_TERM_BINARY;
     size_t count = 0;
@@ -408,7 +411,7 @@ static int choose_types(struct cqli_scope *scope, const struct cql_term *term,
         if (rc != BASE_OK || fit)
             return rc;
     }
-    return refuse_operation(scope, term, count > 0);
+    return operand_type_error(scope, term, count > 0);
 }
 
 int cqli_operator_prepare(struct cqli_scope *scope, const struct cql_term *term,
@@ -422,17 +425,17 @@ int cqli_operator_prepare(struct cqli_scope *scope, const struct cql_term *term,
     if (rc != BASE_OK)
         return rc;
     if (!o.types[0] || (binary && !o.types[1]) || (to && cqli_term_is_temporal(term))) {
-        rc = choose_types(scope, term, to, &o);
+        rc = infer_operand_types(scope, term, to, &o);
         if (rc != BASE_OK)
             return rc;
     } else if (!(o.result = operation_result(term, o.types[0], o.types[1]))) {
-        return refuse_operation(scope, term, cqli_term_is_temporal(term));
+        return operand_type_error(scope, term, cqli_term_is_temporal(term));
     } else if (to && cqli_type_match(to->type, o.result) != CQLI_MATCH_EXACT &&
-               cqli_term_flexible_fits(term, to->type)) {
+               cqli_term_is_assignable_number(term, to->type)) {
         o.types[0] = o.types[1] = o.result = to->type;
     }
     const struct cqli_function *function =
-        binary ? function_of(term->op, o.types[0], o.result) : &negation;
+        binary ? find_operator_function(term->op, o.types[0], o.result) : &negation;
     return cqli_call_make(scope, function, o.result, o.types, term->items, binary ? 2 : 1, out);
 }
 
@@ -443,7 +446,7 @@ int cqli_operator_combine(struct cqli_prepare *p, char op, const struct cqli_exp
     struct cqli_expr *expr = cqli_expr_new(p, CQLI_EXPR_CALL, a->type, 2);
     if (!expr)
         return cqli_prepare_no_memory(p);
-    expr->function = function_of(op, a->type, a->type);
+    expr->function = find_operator_function(op, a->type, a->type);
     expr->items[0] = a;
     expr->items[1] = b;
     return cqli_expr_finish(p, expr, out);

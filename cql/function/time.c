@@ -33,7 +33,7 @@ static void uuid_set_time(uint8_t *id, uint64_t time)
     base_put_be16(id + 6, (uint16_t)((time >> 48 & 0x0FFF) | 0x1000));
 }
 
-int64_t cqli_time_ms(const struct base_type *type, struct base_slice value)
+int64_t cqli_time_to_ms(const struct base_type *type, struct base_slice value)
 {
     switch (type->kind) {
     case BASE_TYPE_DATE:
@@ -45,7 +45,7 @@ int64_t cqli_time_ms(const struct base_type *type, struct base_slice value)
     }
 }
 
-bool cqli_time_date(int64_t ms, uint8_t out[4])
+bool cqli_time_ms_to_date(int64_t ms, uint8_t out[4])
 {
     int64_t day = floor_div(ms, DAY_MS) + 0x80000000LL;
     base_put_be32(out, (uint32_t)day);
@@ -54,14 +54,14 @@ bool cqli_time_date(int64_t ms, uint8_t out[4])
 
 /* Serializes `ms` as a value of type `kind`. A date stores the day that contains `ms`. Other types
  * store the number as it is, so for the type time the caller passes nanoseconds. */
-static int put_ms(enum base_type_kind kind, int64_t ms, struct cqli_eval *eval,
-                  struct cql_value *out)
+static int serialize_time(enum base_type_kind kind, int64_t ms, struct cqli_eval *eval,
+                          struct cql_value *out)
 {
     uint8_t bytes[8];
     base_put_be64(bytes, (uint64_t)ms);
     if (kind != BASE_TYPE_DATE)
         return cqli_eval_copy(eval, bytes, 8, out);
-    if (!cqli_time_date(ms, bytes))
+    if (!cqli_time_ms_to_date(ms, bytes))
         return base_err_set(eval->err, BASE_E_INVALID,
                             "timestamp %lld is out of range for type date", (long long)ms);
     return cqli_eval_copy(eval, bytes, 4, out);
@@ -88,9 +88,10 @@ static int run_current(const struct cqli_expr *call, const struct cql_value *arg
     (void)args;
     int64_t now_us = eval->now_us;
     if (call->type->kind != BASE_TYPE_TIME)
-        return put_ms(call->type->kind, floor_div(now_us, 1000), eval, out);
-    return put_ms(BASE_TYPE_TIME,
-                  (now_us - floor_div(now_us, DAY_MS * 1000) * DAY_MS * 1000) * 1000, eval, out);
+        return serialize_time(call->type->kind, floor_div(now_us, 1000), eval, out);
+    return serialize_time(BASE_TYPE_TIME,
+                          (now_us - floor_div(now_us, DAY_MS * 1000) * DAY_MS * 1000) * 1000, eval,
+                          out);
 }
 
 /* Conversions. */
@@ -98,7 +99,8 @@ static int run_current(const struct cqli_expr *call, const struct cql_value *arg
 static int run_convert(const struct cqli_expr *call, const struct cql_value *args,
                        struct cqli_eval *eval, struct cql_value *out)
 {
-    return put_ms(call->type->kind, cqli_time_ms(call->items[0]->type, args[0].bytes), eval, out);
+    return serialize_time(call->type->kind, cqli_time_to_ms(call->items[0]->type, args[0].bytes),
+                          eval, out);
 }
 
 /* Implements min_timeuuid and max_timeuuid, the least and greatest timeuuid of a millisecond. These
@@ -108,7 +110,7 @@ static int run_bound_uuid(const struct cqli_expr *call, const struct cql_value *
 {
     uint8_t id[16];
     const bool max = call->function->op;
-    int64_t ms = cqli_time_ms(call->items[0]->type, args[0].bytes);
+    int64_t ms = cqli_time_to_ms(call->items[0]->type, args[0].bytes);
     if (ms < -UUID_EPOCH_100NS / 10000 || ms > (1LL << 60) / 10000 - UUID_EPOCH_100NS / 10000 - 1)
         return base_err_set(eval->err, BASE_E_INVALID,
                             "timestamp %lld is out of range for type timeuuid", (long long)ms);
@@ -174,8 +176,8 @@ static int run_floor(const struct cqli_expr *call, const struct cql_value *args,
 {
     const struct base_type *type = call->items[0]->type;
     struct base_duration duration;
-    int64_t ms = cqli_time_ms(type, args[0].bytes),
-            start = call->item_count > 2 ? cqli_time_ms(call->items[2]->type, args[2].bytes) : 0;
+    int64_t ms = cqli_time_to_ms(type, args[0].bytes),
+            start = call->item_count > 2 ? cqli_time_to_ms(call->items[2]->type, args[2].bytes) : 0;
     if (!base_duration_decode(args[1].bytes, &duration))
         return base_err_set(eval->err, BASE_E_CORRUPT, "malformed duration");
     int rc = check_floor(type, &duration, &args[1], eval);
@@ -186,7 +188,7 @@ static int run_floor(const struct cqli_expr *call, const struct cql_value *args,
                             "The floor function starting time is greater than the provided time");
     if (!floor_by(ms, &duration, start, &ms))
         return base_err_set(eval->err, BASE_E_INVALID, "the result of floor() is out of range");
-    return put_ms(call->type->kind, ms, eval, out);
+    return serialize_time(call->type->kind, ms, eval, out);
 }
 
 static int run_floor_time(const struct cqli_expr *call, const struct cql_value *args,
@@ -203,12 +205,12 @@ static int run_floor_time(const struct cqli_expr *call, const struct cql_value *
         return base_err_set(
             eval->err, BASE_E_INVALID,
             "For time values, the floor can only be computed for durations smaller that a day");
-    return put_ms(BASE_TYPE_TIME, duration.ns ? ns - ns % duration.ns : ns, eval, out);
+    return serialize_time(BASE_TYPE_TIME, duration.ns ? ns - ns % duration.ns : ns, eval, out);
 }
 
 /* Function table. */
 
-#define OLD CQLI_FN_OLD_NAME
+#define OLD CQLI_FN_LEGACY_NAME
 #define TS BASE_TYPE_TIMESTAMP
 #define DATE BASE_TYPE_DATE
 #define UUID BASE_TYPE_TIMEUUID

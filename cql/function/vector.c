@@ -19,8 +19,8 @@ static int run(const struct cqli_expr *call, const struct cql_value *args, struc
     if (args[0].bytes.len != dimension * 4 || args[1].bytes.len != dimension * 4)
         return base_err_set(eval->err, BASE_E_CORRUPT, "malformed vector value");
     for (size_t i = 0; i < dimension; i++) {
-        double a = cqli_number_double(element, base_slice(args[0].bytes.data + 4 * i, 4));
-        double b = cqli_number_double(element, base_slice(args[1].bytes.data + 4 * i, 4));
+        double a = cqli_number_to_double(element, base_slice(args[0].bytes.data + 4 * i, 4));
+        double b = cqli_number_to_double(element, base_slice(args[1].bytes.data + 4 * i, 4));
         dot += a * b;
         a_square += a * a;
         b_square += b * b;
@@ -43,14 +43,14 @@ static int run(const struct cqli_expr *call, const struct cql_value *args, struc
     }
     struct base_buf buf;
     base_buf_init(&buf, 4);
-    return cqli_eval_take(eval, &buf, base_float_put((float)score, &buf), out);
+    return cqli_eval_finish_buffer(eval, &buf, base_float_put((float)score, &buf), out);
 }
 
 /* Returns the type vector<float, dimension>, allocated in the arena, or NULL on failure. */
-static const struct base_type *float_vector(struct base_arena *arena, uint32_t dimension)
+static const struct base_type *new_float_vector_type(struct base_arena *arena, uint32_t dimension)
 {
     const struct base_type *element = base_type_scalar(BASE_TYPE_FLOAT);
-    const struct base_type *list = cqli_type_collection(arena, BASE_TYPE_VECTOR, &element, 1);
+    const struct base_type *list = cqli_make_collection_type(arena, BASE_TYPE_VECTOR, &element, 1);
     struct base_type *vector = list ? base_arena_alloc(arena, sizeof *vector) : NULL;
     if (!vector)
         return NULL;
@@ -61,21 +61,22 @@ static const struct base_type *float_vector(struct base_arena *arena, uint32_t d
 
 /* Checks that argument `i` is a float vector. For a list literal, sets *type from its length. *type
  * stays NULL for a bind marker or null, which takes the other argument's type. */
-static int vector_of(struct cqli_scope *scope, const struct cqli_factory *factory,
-                     const struct cql_term *arg, uint32_t i, const struct base_type **type)
+static int check_vector_argument(struct cqli_scope *scope, const struct cqli_factory *factory,
+                                 const struct cql_term *arg, uint32_t i,
+                                 const struct base_type **type)
 {
-    char text[CQLI_TERM_TEXT], name[CQLI_TYPE_TEXT];
+    char text[CQLI_TERM_TEXT_SIZE], name[CQLI_TYPE_TEXT_SIZE];
     if (arg->kind == CQL_TERM_LIST) {
         enum cqli_match match;
-        if (!(*type = float_vector(scope->p->arena, arg->item_count)))
+        if (!(*type = new_float_vector_type(scope->p->arena, arg->item_count)))
             return cqli_prepare_no_memory(scope->p);
         int rc = cqli_term_match(scope, arg, *type, &match);
-        if (rc == BASE_OK && (match == CQLI_MATCH_NOT || arg->item_count == 0))
+        if (rc == BASE_OK && (match == CQLI_MATCH_NONE || arg->item_count == 0))
             rc = base_err_set(
                 scope->p->err, BASE_E_INVALID,
                 "Type error: %s cannot be passed as argument %u of function system.%s of type %s",
-                cqli_term_text(arg, text), i, factory->function.name,
-                cqli_type_text_of(*type, name));
+                cqli_format_term(arg, text), i, factory->function.name,
+                cqli_format_type(*type, name));
         return rc;
     }
     if (!*type ||
@@ -84,7 +85,7 @@ static int vector_of(struct cqli_scope *scope, const struct cqli_factory *factor
     return base_err_set(
         scope->p->err, BASE_E_INVALID,
         "Function system.%s requires a float vector argument, but found argument %s of type %s",
-        factory->function.name, cqli_term_text(arg, text), cqli_type_text_of(*type, name));
+        factory->function.name, cqli_format_term(arg, text), cqli_format_type(*type, name));
 }
 
 static int infer(struct cqli_scope *scope, const struct cqli_factory *factory,
@@ -94,12 +95,12 @@ static int infer(struct cqli_scope *scope, const struct cqli_factory *factory,
     const struct cql_term *arg = call->items;
     (void)to;
     for (uint32_t i = 0; i < 2; i++, arg = arg->next) {
-        int rc = vector_of(scope, factory, arg, i, &types[i]);
+        int rc = check_vector_argument(scope, factory, arg, i, &types[i]);
         if (rc != BASE_OK)
             return rc;
     }
     if (!types[0] && !types[1])
-        return cqli_factory_untyped(scope, factory, call, 0);
+        return cqli_factory_untyped_error(scope, factory, call, 0);
     types[0] = types[0] ? types[0] : types[1];
     types[1] = types[1] ? types[1] : types[0];
     if (types[0]->dimension != types[1]->dimension)
@@ -109,14 +110,14 @@ static int infer(struct cqli_scope *scope, const struct cqli_factory *factory,
     return BASE_OK;
 }
 
-#define OF(name, op)                                                                               \
+#define FACTORY(name, op)                                                                          \
     {                                                                                              \
         {name, 0, run, BASE_TYPE_FLOAT, 2, {0}, op}, "vector<float, n>, vector<float, n>", 2, 2,   \
             infer                                                                                  \
     }
 static const struct cqli_factory factories[] = {
-    OF("similarity_cosine", COSINE),
-    OF("similarity_euclidean", EUCLIDEAN),
-    OF("similarity_dot_product", DOT_PRODUCT),
+    FACTORY("similarity_cosine", COSINE),
+    FACTORY("similarity_euclidean", EUCLIDEAN),
+    FACTORY("similarity_dot_product", DOT_PRODUCT),
 };
 const struct cqli_factories cqli_factories_vector = {factories, BASE_COUNT(factories)};

@@ -10,11 +10,11 @@
 
 enum { WRITETIME, MAXWRITETIME, TTL };
 
-/* The range [first, end) of positions in a column's list of cells. `one` is set once an element or
+/* The range [first, end) of positions in a column's list of cells. `is_single_cell` is set once an element or
  * field has been selected; deeper selections stay within that cell. */
-struct cells {
+struct cell_range {
     uint32_t first, end;
-    bool one;
+    bool is_single_cell;
 };
 
 static int corrupt_collection(struct cqli_eval *eval)
@@ -24,9 +24,10 @@ static int corrupt_collection(struct cqli_eval *eval)
 
 /* Cell selection. */
 
-/* Narrows `cells` to those whose element or key is within the bounds of `part`. */
+/* Narrows `cell_range` to those whose element or key is within the bounds of `part`. */
 static int narrow_range(const struct cqli_expr *part, struct base_slice value,
-                        const struct base_type *type, struct cqli_eval *eval, struct cells *cells)
+                        const struct base_type *type, struct cqli_eval *eval,
+                        struct cell_range *cell_range)
 {
     struct cql_value from = {.state = CQL_VALUE_NULL}, upto = {.state = CQL_VALUE_NULL};
     struct base_elements it;
@@ -39,14 +40,14 @@ static int narrow_range(const struct cqli_expr *part, struct base_slice value,
         upto = from;
     if (!base_elements_begin(&it, type, value))
         return corrupt_collection(eval);
-    struct cells found = {0, 0, part->kind == CQLI_EXPR_ELEMENT};
+    struct cell_range found = {0, 0, part->kind == CQLI_EXPR_ELEMENT};
     for (uint32_t i = 0; it.left; i++) {
         struct base_slice key, ignored;
         bool is_null;
         if (!base_elements_next(&it, &key, &is_null) ||
             (type->kind == BASE_TYPE_MAP && !base_elements_next(&it, &ignored, &is_null)))
             return corrupt_collection(eval);
-        if (i < cells->first || i >= cells->end ||
+        if (i < cell_range->first || i >= cell_range->end ||
             (from.state == CQL_VALUE_SET &&
              base_value_compare(type->params[0], key, from.bytes) < 0) ||
             (upto.state == CQL_VALUE_SET &&
@@ -55,31 +56,33 @@ static int narrow_range(const struct cqli_expr *part, struct base_slice value,
         found.first = found.end ? found.first : i;
         found.end = i + 1;
     }
-    *cells = found;
+    *cell_range = found;
     return BASE_OK;
 }
 
-/* Narrows `cells` by each selection in `part`, from the column outward. */
-static int narrow(const struct cqli_expr *part, struct base_slice value,
-                  const struct base_type *type, struct cqli_eval *eval, struct cells *cells)
+/* Narrows `cell_range` by each selection in `part`, from the column outward. */
+static int narrow_to_selection(const struct cqli_expr *part, struct base_slice value,
+                               const struct base_type *type, struct cqli_eval *eval,
+                               struct cell_range *cell_range)
 {
     if (part->kind == CQLI_EXPR_COLUMN)
         return BASE_OK;
-    int rc = narrow(part->items[0], value, type, eval, cells);
-    if (rc != BASE_OK || cells->one)
+    int rc = narrow_to_selection(part->items[0], value, type, eval, cell_range);
+    if (rc != BASE_OK || cell_range->is_single_cell)
         return rc;
     if (part->kind != CQLI_EXPR_FIELD)
-        return narrow_range(part, value, type, eval, cells);
-    *cells = (struct cells){part->number, part->number + 1, true};
+        return narrow_range(part, value, type, eval, cell_range);
+    *cell_range = (struct cell_range){part->number, part->number + 1, true};
     return BASE_OK;
 }
 
 /* Cell times. */
 
-/* Extracts the times of `cells` from `list`. Yields a list if the call's type is a list, and
+/* Extracts the times of `cell_range` from `list`. Yields a list if the call's type is a list, and
  * otherwise the single or greatest entry. */
 static int pick_times(const struct cqli_expr *call, struct base_slice list,
-                      const struct cells *cells, struct cqli_eval *eval, struct cql_value *out)
+                      const struct cell_range *cell_range, struct cqli_eval *eval,
+                      struct cql_value *out)
 {
     const struct base_type *entry =
         base_type_scalar(call->function->op == TTL ? BASE_TYPE_INT : BASE_TYPE_BIGINT);
@@ -92,23 +95,23 @@ static int pick_times(const struct cqli_expr *call, struct base_slice list,
     if (!base_elements_begin(&it, &list_type, list))
         return corrupt_collection(eval);
     base_buf_init(&buf, CQLI_VALUE_LEN_MAX);
-    base_put_be32(count, cells->end - cells->first);
+    base_put_be32(count, cell_range->end - cell_range->first);
     int rc = is_list ? base_buf_put(&buf, count, 4) : BASE_OK;
-    for (uint32_t i = 0; rc == BASE_OK && i < cells->end; i++) {
+    for (uint32_t i = 0; rc == BASE_OK && i < cell_range->end; i++) {
         struct base_slice element;
         bool is_null;
         const uint8_t *start = it.reader.p;
         if (!it.left || !base_elements_next(&it, &element, &is_null))
             rc = corrupt_collection(eval);
-        else if (i >= cells->first && is_list)
+        else if (i >= cell_range->first && is_list)
             rc = base_buf_put(&buf, start, (size_t)(it.reader.p - start));
-        else if (i >= cells->first && !is_null &&
+        else if (i >= cell_range->first && !is_null &&
                  (out->state != CQL_VALUE_SET ||
                   base_value_compare(entry, element, out->bytes) > 0))
             *out = (struct cql_value){.bytes = element};
     }
     if (is_list)
-        return cqli_eval_take(eval, &buf, rc, out);
+        return cqli_eval_finish_buffer(eval, &buf, rc, out);
     base_buf_fini(&buf);
     return rc;
 }
@@ -129,40 +132,41 @@ static int run(const struct cqli_expr *call, const struct cql_value *args, struc
                struct cql_value *out)
 {
     const struct cqli_expr *selection = call->items[0];
-    const bool whole = selection->kind == CQLI_EXPR_COLUMN,
+    const bool is_whole_column = selection->kind == CQLI_EXPR_COLUMN,
                multicell = base_type_is_multicell(call->column->type);
     struct cql_value times, value;
-    bool there = true;
+    bool exists = true;
     (void)args;
-    int rc = whole ? BASE_OK : selection_exists(selection, eval, &there);
-    if (rc != BASE_OK || !there)
+    int rc = is_whole_column ? BASE_OK : selection_exists(selection, eval, &exists);
+    if (rc != BASE_OK || !exists)
         return rc;
     rc = call->function->op == TTL
              ? cqli_row_ttl(eval->row, call->column, &times, eval->err)
              : cqli_row_writetime(eval->row, call->column,
-                                  call->function->op == MAXWRITETIME && whole, &times, eval->err);
-    if (rc != BASE_OK || times.state != CQL_VALUE_SET || whole || !multicell) {
+                                  call->function->op == MAXWRITETIME && is_whole_column, &times,
+                                  eval->err);
+    if (rc != BASE_OK || times.state != CQL_VALUE_SET || is_whole_column || !multicell) {
         *out = times;
         return rc;
     }
-    struct cells cells = {0, UINT32_MAX, false};
+    struct cell_range cell_range = {0, UINT32_MAX, false};
     rc = cqli_row_value(eval->row, call->column, &value, eval->err);
     if (rc == BASE_OK)
-        rc = narrow(selection, value.bytes, call->column->type, eval, &cells);
-    return rc == BASE_OK && cells.first < cells.end
-               ? pick_times(call, times.bytes, &cells, eval, out)
+        rc = narrow_to_selection(selection, value.bytes, call->column->type, eval, &cell_range);
+    return rc == BASE_OK && cell_range.first < cell_range.end
+               ? pick_times(call, times.bytes, &cell_range, eval, out)
                : rc;
 }
 
 /* Preparation. */
 
 static const struct cqli_function functions[] = {
-    {"writetime", CQLI_FN_NULLS, run, BASE_TYPE_BIGINT, 1, {0}, WRITETIME},
-    {"maxwritetime", CQLI_FN_NULLS, run, BASE_TYPE_BIGINT, 1, {0}, MAXWRITETIME},
-    {"ttl", CQLI_FN_NULLS, run, BASE_TYPE_INT, 1, {0}, TTL},
+    {"writetime", CQLI_FN_ACCEPTS_NULLS, run, BASE_TYPE_BIGINT, 1, {0}, WRITETIME},
+    {"maxwritetime", CQLI_FN_ACCEPTS_NULLS, run, BASE_TYPE_BIGINT, 1, {0}, MAXWRITETIME},
+    {"ttl", CQLI_FN_ACCEPTS_NULLS, run, BASE_TYPE_INT, 1, {0}, TTL},
 };
 
-static const struct cqli_function *find(const struct cql_term *call)
+static const struct cqli_function *find_row_function(const struct cql_term *call)
 {
     for (size_t i = 0; i < BASE_COUNT(functions); i++)
         if (!call->name.keyspace.len &&
@@ -173,16 +177,16 @@ static const struct cqli_function *find(const struct cql_term *call)
 
 bool cqli_call_is_row_function(const struct cql_term *call)
 {
-    return find(call) != NULL;
+    return find_row_function(call) != NULL;
 }
 
 /* Returns the column that `term` selects a part of, or NULL if its base is not a column. Sets *one
  * if an element or field is selected. */
-static const struct cql_term *column_of(const struct cql_term *term, bool *one)
+static const struct cql_term *find_base_column(const struct cql_term *term, bool *is_single_cell)
 {
     while (term && (term->kind == CQL_TERM_FIELD || term->kind == CQL_TERM_ELEMENT ||
                     term->kind == CQL_TERM_SLICE)) {
-        *one = *one || term->kind != CQL_TERM_SLICE;
+        *is_single_cell = *is_single_cell || term->kind != CQL_TERM_SLICE;
         term = term->items;
     }
     return term && term->kind == CQL_TERM_COLUMN ? term : NULL;
@@ -192,10 +196,10 @@ int cqli_row_function_prepare(struct cqli_scope *scope, const struct cql_term *c
                               const struct cqli_expr **out)
 {
     struct cqli_prepare *p = scope->p;
-    const struct cqli_function *function = find(call);
-    bool one = false;
+    const struct cqli_function *function = find_row_function(call);
+    bool is_single_cell = false;
     const struct cql_term *column_term =
-        call->item_count == 1 ? column_of(call->items, &one) : NULL;
+        call->item_count == 1 ? find_base_column(call->items, &is_single_cell) : NULL;
     const struct cqli_expr *column, *selection;
     if (!scope->selection)
         return base_err_set(p->err, BASE_E_INVALID,
@@ -217,9 +221,9 @@ int cqli_row_function_prepare(struct cqli_scope *scope, const struct cql_term *c
     if (rc != BASE_OK)
         return rc;
     const struct base_type *type = base_type_scalar(function->result);
-    if (base_type_is_multicell(column->type) && !one && function->op != MAXWRITETIME)
-        type = cqli_type_collection(p->arena, BASE_TYPE_LIST, &type, 1);
-    struct cqli_expr *expr = type ? cqli_expr_new(p, CQLI_EXPR_ROW, type, 1) : NULL;
+    if (base_type_is_multicell(column->type) && !is_single_cell && function->op != MAXWRITETIME)
+        type = cqli_make_collection_type(p->arena, BASE_TYPE_LIST, &type, 1);
+    struct cqli_expr *expr = type ? cqli_expr_new(p, CQLI_EXPR_CELL_FUNCTION, type, 1) : NULL;
     if (!expr)
         return cqli_prepare_no_memory(p);
     expr->function = function;

@@ -11,7 +11,7 @@
 
 /* Exposes the first statement's partition key markers so that drivers can route the batch, unless
  * the batch spans several tables. */
-static void take_pk_binds(const struct cqli_modify *m, struct cql_prepared *out)
+static void inherit_pk_binds(const struct cqli_modify *m, struct cql_prepared *out)
 {
     for (size_t i = 1; i < m->child_count; i++)
         if (m->children[i].table != m->children[0].table)
@@ -65,7 +65,7 @@ int cqli_batch_prepare(struct cqli_prepare *p, struct cql_prepared *out)
         rc = cqli_batch_check(m->batch, m->timestamp != NULL, items, m->child_count, p->err);
     if (rc != BASE_OK)
         return rc;
-    take_pk_binds(m, out);
+    inherit_pk_binds(m, out);
     out->modify = m;
     return BASE_OK;
 }
@@ -76,7 +76,7 @@ int cqli_batch_check(enum cql_batch_kind kind, bool has_timestamp, const struct 
                      size_t count, struct base_err *err)
 {
     bool conditional = false;
-    size_t counting = 0;
+    size_t counter_count = 0;
     for (size_t i = 0; i < count; i++)
         conditional = conditional || items[i].m->if_kind != CQLI_IF_NONE;
     if (has_timestamp && conditional)
@@ -90,23 +90,23 @@ int cqli_batch_check(enum cql_batch_kind kind, bool has_timestamp, const struct 
         if (has_timestamp && m->timestamp)
             return base_err_set(err, BASE_E_INVALID,
                                 "Timestamp must be set either on BATCH or individual statements");
-        const bool counts = base_table_has_counters(m->table);
-        if (kind == CQL_BATCH_COUNTER && !counts)
+        const bool is_counter = base_table_has_counters(m->table);
+        if (kind == CQL_BATCH_COUNTER && !is_counter)
             return base_err_set(err, BASE_E_INVALID,
                                 "Cannot include non-counter statement in a counter batch");
-        if (counts ? counting < i : counting > 0)
+        if (is_counter ? counter_count < i : counter_count > 0)
             return base_err_set(err, BASE_E_INVALID,
                                 "Counter and non-counter mutations cannot exist in the same batch");
-        counting += counts;
+        counter_count += is_counter;
         if (conditional && m->table != items[0].m->table &&
             !base_uuid_equal(m->table->id, items[0].m->table->id))
             return base_err_set(err, BASE_E_INVALID,
                                 "Batch with conditions cannot span multiple tables");
     }
-    if (counting && has_timestamp)
+    if (counter_count && has_timestamp)
         return base_err_set(err, BASE_E_INVALID,
                             "Cannot provide custom timestamp for a BATCH containing counters");
-    if (counting && kind == CQL_BATCH_LOGGED)
+    if (counter_count && kind == CQL_BATCH_LOGGED)
         return base_err_set(err, BASE_E_INVALID,
                             "Cannot include a counter statement in a logged batch");
     return BASE_OK;
@@ -114,18 +114,19 @@ int cqli_batch_check(enum cql_batch_kind kind, bool has_timestamp, const struct 
 
 static int by_row(const void *a, const void *b)
 {
-    const struct cqli_evaluated *x = a, *y = b;
+    const struct cqli_row_conditions *x = a, *y = b;
     int c = base_slice_compare(x->ckey, y->ckey);
     return c ? c : x->item < y->item ? -1 : x->item > y->item;
 }
 
-int cqli_batch_check_evaluated(struct cqli_run *run)
+int cqli_batch_check_conditions(struct cqli_run *run)
 {
-    if (run->evaluated_count < 2)
+    if (run->row_conditions_count < 2)
         return BASE_OK;
-    qsort(run->evaluated, run->evaluated_count, sizeof *run->evaluated, by_row);
-    for (size_t i = 1; i < run->evaluated_count; i++) {
-        const struct cqli_evaluated *before = &run->evaluated[i - 1], *it = &run->evaluated[i];
+    qsort(run->row_conditions, run->row_conditions_count, sizeof *run->row_conditions, by_row);
+    for (size_t i = 1; i < run->row_conditions_count; i++) {
+        const struct cqli_row_conditions *before = &run->row_conditions[i - 1],
+                                         *it = &run->row_conditions[i];
         if (before->kind == it->kind || !base_slice_equal(before->ckey, it->ckey))
             continue;
         if (before->kind != CQLI_IF_COLUMNS && it->kind != CQLI_IF_COLUMNS)
@@ -142,15 +143,15 @@ int cqli_batch_check_evaluated(struct cqli_run *run)
 /* Size limits. */
 
 /* Prints the distinct tables of a batch, for example "[lab.a, lab.b]". */
-static void print_tables(const struct cqli_mutations *all, struct base_buf *out)
+static void print_tables(const struct cqli_mutations *collector, struct base_buf *out)
 {
     if (base_buf_put_u8(out, '[') != BASE_OK)
         return;
-    for (const struct cqli_partition *p = all->first; p; p = p->next) {
-        const struct cqli_partition *before = all->first;
+    for (const struct cqli_partition *p = collector->first; p; p = p->next) {
+        const struct cqli_partition *before = collector->first;
         while (before != p && before->table != p->table)
             before = before->next;
-        if (before == p && base_buf_printf(out, "%s%.*s.%.*s", p == all->first ? "" : ", ",
+        if (before == p && base_buf_printf(out, "%s%.*s.%.*s", p == collector->first ? "" : ", ",
                                            BASE_SLICE_ARG(p->table->keyspace),
                                            BASE_SLICE_ARG(p->table->name)) != BASE_OK)
             break; /* a truncated list is sufficient */
@@ -160,7 +161,7 @@ static void print_tables(const struct cqli_mutations *all, struct base_buf *out)
 }
 
 /* Scales a size in bytes to KiB, MiB or GiB, as Cassandra prints it. */
-static double scaled(size_t size, const char **unit)
+static double scale_size(size_t size, const char **unit)
 {
     static const char *const units[] = {"KiB", "MiB", "GiB"};
     double value = (double)size / 1024;
@@ -177,8 +178,8 @@ static double scaled(size_t size, const char **unit)
 static void warn_size(struct cqli_run *run, struct base_slice tables, size_t size, size_t threshold)
 {
     const char *units[3];
-    double values[] = {scaled(size, &units[0]), scaled(threshold, &units[1]),
-                       scaled(size - threshold, &units[2])};
+    double values[] = {scale_size(size, &units[0]), scale_size(threshold, &units[1]),
+                       scale_size(size - threshold, &units[2])};
     cqli_warn(
         run->exec,
         "Batch for %.*s is of size %.3f%s, exceeding specified threshold of %.3f%s by %.3f%s.",
@@ -188,21 +189,22 @@ static void warn_size(struct cqli_run *run, struct base_slice tables, size_t siz
 int cqli_batch_check_size(struct cqli_run *run, size_t count, size_t size,
                           const struct cql_limits *limits)
 {
-    const struct cqli_mutations *all = &run->mutations;
+    const struct cqli_mutations *collector = &run->mutations;
     struct base_buf tables;
     if (count <= 1)
         return BASE_OK;
     base_buf_init_in_arena(&tables, run->exec->arena, 300);
     if (size > limits->batch_size_fail)
         return base_err_set(&run->exec->err, BASE_E_INVALID, "Batch too large");
-    bool big = size > limits->batch_size_warn;
-    bool wide = run->kind == CQL_BATCH_UNLOGGED && count > limits->unlogged_batch_partitions_warn;
-    if (!big && !wide)
+    bool is_too_large = size > limits->batch_size_warn;
+    bool has_too_many_partitions =
+        run->kind == CQL_BATCH_UNLOGGED && count > limits->unlogged_batch_partitions_warn;
+    if (!is_too_large && !has_too_many_partitions)
         return BASE_OK;
-    print_tables(all, &tables);
-    if (big)
+    print_tables(collector, &tables);
+    if (is_too_large)
         warn_size(run, base_buf_view(&tables), size, limits->batch_size_warn);
-    if (wide)
+    if (has_too_many_partitions)
         cqli_warn(run->exec,
                   "Unlogged batch covering %zu partitions detected against table%s %.*s. You "
                   "should use a logged batch for "

@@ -38,12 +38,12 @@ static int check_timestamp(struct cqli_update *u)
     return BASE_OK;
 }
 
-/* Sets u->ts from USING TIMESTAMP, or to `otherwise` if that is absent or unset. A lightweight
- * transaction (LWT) always uses `otherwise`. */
-static int eval_timestamp(struct cqli_update *u, int64_t otherwise)
+/* Sets u->ts from USING TIMESTAMP, or to `default_ts` if that is absent or unset. A lightweight
+ * transaction (LWT) always uses `default_ts`. */
+static int eval_timestamp(struct cqli_update *u, int64_t default_ts)
 {
     struct cql_value value;
-    u->ts = otherwise;
+    u->ts = default_ts;
     if (u->m->timestamp && !u->run->conditional) {
         int rc = cqli_expr_eval(u->m->timestamp, &u->eval, &value);
         if (rc != BASE_OK)
@@ -131,27 +131,27 @@ static int build_pkey(struct cqli_update *u, const struct cql_value *keys, struc
         values[i] = keys[i].bytes;
         len += values[i].len + (n > 1 ? 3 : 0);
     }
-    int rc = base_key_check(len, u->eval.err);
+    int rc = base_key_check_length(len, u->eval.err);
     if (rc != BASE_OK)
         return rc;
-    struct base_slice whole = values[0];
+    struct base_slice serialized_key = values[0];
     base_buf_init_in_arena(&pk, u->eval.arena, BASE_KEY_LEN_MAX);
     if (n > 1 || len == 0) {
         rc = base_pk_compose(values, n, &pk, u->eval.err);
         if (rc != BASE_OK)
             return rc;
-        whole = base_buf_view(&pk);
+        serialized_key = base_buf_view(&pk);
     }
     base_buf_init_in_arena(&pkey, u->eval.arena, BASE_PKEY_LEN_MAX);
-    rc = base_pkey_put(whole, &pkey);
+    rc = base_pkey_put(serialized_key, &pkey);
     *out = base_buf_view(&pkey);
     return rc == BASE_OK ? rc : cqli_alloc_error(u->eval.err, rc);
 }
 
 /* Encodes the original bytes of clustering values that the key does not preserve, such as the
  * decimal 1.00. */
-static int build_originals(struct cqli_update *u, const struct base_slice *values, size_t count,
-                           struct base_slice *originals)
+static int encode_original_clustering(struct cqli_update *u, const struct base_slice *values,
+                                      size_t count, struct base_slice *originals)
 {
     struct base_buf out;
     base_buf_init_in_arena(&out, u->eval.arena, CQLI_WRITE_LEN_MAX);
@@ -176,7 +176,7 @@ static int build_ckey(struct cqli_update *u, const struct base_slice *values,
     size_t len = 0;
     for (size_t i = 0; i < table->clustering_count; i++)
         len += values[i].len;
-    int rc = base_key_check(len, u->eval.err);
+    int rc = base_key_check_length(len, u->eval.err);
     if (rc != BASE_OK)
         return rc;
     base_buf_init_in_arena(&ckey, u->eval.arena, BASE_CKEY_LEN_MAX);
@@ -190,7 +190,8 @@ static int build_ckey(struct cqli_update *u, const struct base_slice *values,
     if (rc != BASE_OK)
         return cqli_alloc_error(u->eval.err, rc);
     *out = base_buf_view(&ckey);
-    return exact ? BASE_OK : build_originals(u, values, table->clustering_count, originals);
+    return exact ? BASE_OK
+                 : encode_original_clustering(u, values, table->clustering_count, originals);
 }
 
 static int eval_insert_target(struct cqli_update *u)
@@ -227,7 +228,7 @@ static int eval_insert_target(struct cqli_update *u)
 /* The target of UPDATE and DELETE. */
 
 /* Returns true if the range names one row by its full clustering key. */
-static bool is_row(const struct base_range *range)
+static bool is_single_row(const struct base_range *range)
 {
     return range->lo.len && range->lo.data[range->lo.len - 1] == BASE_KEY_AT;
 }
@@ -241,7 +242,7 @@ static const struct base_range only_row_range = {{only_row, 1}, {only_row, 1}};
 #define ORIGINALS_MAX 1000
 
 /* Records the clustering values of the target rows as the client supplied them. */
-static int keep_originals(struct cqli_update *u)
+static int save_original_clustering(struct cqli_update *u)
 {
     const struct base_slices *rows = &u->target.slices;
     size_t columns = u->m->table->clustering_count;
@@ -250,14 +251,14 @@ static int keep_originals(struct cqli_update *u)
     u->originals = base_arena_zalloc(u->eval.arena, rows->count * sizeof *u->originals);
     if (!values || !u->originals)
         return cqli_alloc_error(u->eval.err, BASE_E_NOMEM);
-    int rc = cqli_restrictions_rows(u->m->where, &u->eval, rows, values);
+    int rc = cqli_restrictions_clustering_values(u->m->where, &u->eval, rows, values);
     for (size_t i = 0; rc == BASE_OK && i < rows->count; i++)
         rc = build_ckey(u, values + i * columns, &ckey, &u->originals[i]);
     return rc;
 }
 
 /* Rejects IN in an LWT, which must address one partition and name each row separately. */
-static int check_in(const struct cqli_update *u)
+static int check_lwt_has_no_in(const struct cqli_update *u)
 {
     const char *what = u->m->kind == CQL_UPDATE ? "updates" : "deletions";
     if (cqli_restrictions_have_in(u->m->where, true))
@@ -279,7 +280,7 @@ static int check_in(const struct cqli_update *u)
 static int eval_where_target(struct cqli_update *u)
 {
     const struct cqli_modify *m = u->m;
-    int rc = u->run->conditional ? check_in(u) : BASE_OK;
+    int rc = u->run->conditional ? check_lwt_has_no_in(u) : BASE_OK;
     if (rc == BASE_OK)
         rc = cqli_restrictions_eval(m->where, m->table, &u->eval, &u->target);
     if (rc != BASE_OK || u->target.nothing)
@@ -289,7 +290,7 @@ static int eval_where_target(struct cqli_update *u)
     else if (!m->has_row)
         u->target.slices = (struct base_slices){NULL, 0};
     for (size_t i = 0; m->has_row && i < u->target.slices.count; i++) {
-        if (is_row(&u->target.slices.ranges[i]))
+        if (is_single_row(&u->target.slices.ranges[i]))
             continue;
         if (m->kind == CQL_UPDATE)
             return fail(u, "Slice restrictions are not supported on the clustering columns in "
@@ -300,7 +301,7 @@ static int eval_where_target(struct cqli_update *u)
     }
     if (m->inexact && m->has_row && u->target.slices.count &&
         u->target.slices.count <= ORIGINALS_MAX)
-        return keep_originals(u);
+        return save_original_clustering(u);
     return BASE_OK;
 }
 
@@ -327,15 +328,15 @@ static int eval_operands(struct cqli_update *u)
  * INSERT JSON is always evaluated again, because its document also supplies the values. */
 static int eval_target(struct cqli_update *u)
 {
-    struct cqli_place *known = u->run->places ? &u->run->places[u->run->next] : NULL;
-    if (known && !u->run->is_first_pass && !u->m->json) {
-        u->target = known->target;
-        u->originals = known->originals;
+    struct cqli_saved_keys *saved = u->run->saved_keys ? &u->run->saved_keys[u->run->next] : NULL;
+    if (saved && !u->run->is_first_pass && !u->m->json) {
+        u->target = saved->target;
+        u->originals = saved->originals;
         return BASE_OK;
     }
     int rc = u->m->kind == CQL_INSERT ? eval_insert_target(u) : eval_where_target(u);
-    if (known && rc == BASE_OK)
-        *known = (struct cqli_place){u->target, u->originals};
+    if (saved && rc == BASE_OK)
+        *saved = (struct cqli_saved_keys){u->target, u->originals};
     return rc;
 }
 
@@ -354,7 +355,7 @@ int cqli_update_begin(struct cqli_run *run, const struct cqli_item *item, int64_
         .now_s = run->now_s,
         .run = run,
     };
-    /* Zero the operands: a deletion has none and must add nothing in row_size(). */
+    /* Zero the operands: a deletion has none and must add nothing in estimate_row_size(). */
     u->operands =
         base_arena_zalloc(exec->arena, (item->m->operation_count + 1) * sizeof *u->operands);
     if (!u->operands)
@@ -377,7 +378,7 @@ int cqli_update_begin(struct cqli_run *run, const struct cqli_item *item, int64_
 static struct base_slice take_existing(struct cqli_update *u, size_t partition,
                                        struct base_slice ckey)
 {
-    const struct cqli_found *found;
+    const struct cqli_stored_row *found;
     for (; (found = u->found); u->found = found->next) {
         int c = found->partition == partition  ? base_slice_compare(found->ckey, ckey)
                 : found->partition < partition ? -1
@@ -390,8 +391,8 @@ static struct base_slice take_existing(struct cqli_update *u, size_t partition,
 
 /* Estimates the encoded size in bytes of a row for operations [from, to), assuming no
  * collections. */
-static size_t row_size(const struct cqli_update *u, struct base_slice originals, size_t from,
-                       size_t to)
+static size_t estimate_row_size(const struct cqli_update *u, struct base_slice originals,
+                                size_t from, size_t to)
 {
     size_t size = 64 + originals.len;
     for (size_t i = from; i < to; i++)
@@ -410,10 +411,11 @@ static int build_row(struct cqli_update *u, size_t partition, struct base_slice 
     base_buf_init_in_arena(&bytes, u->eval.arena, CQLI_WRITE_LEN_MAX);
     struct base_slice existing =
         m->reads ? take_existing(u, partition, ckey) : (struct base_slice){0};
-    int rc = base_buf_reserve(&bytes, row_size(u, originals, from, to));
+    int rc = base_buf_reserve(&bytes, estimate_row_size(u, originals, from, to));
     if (rc == BASE_OK)
         rc = base_row_begin(&row, &bytes, u->ts);
-    if (rc == BASE_OK && ckey.len && m->kind == CQL_INSERT && base_table_marks_rows(m->table))
+    if (rc == BASE_OK && ckey.len && m->kind == CQL_INSERT &&
+        base_table_writes_row_markers(m->table))
         rc = base_row_put_liveness(&row, u->ttl, u->expires_s);
     if (rc == BASE_OK)
         rc = base_row_put_originals(&row, originals);
@@ -431,7 +433,7 @@ static int build_row(struct cqli_update *u, size_t partition, struct base_slice 
     return base_index_check_row(m->table, *out, u->eval.err);
 }
 
-static int row_deletion(struct cqli_update *u, struct base_slice *out)
+static int build_row_tombstone(struct cqli_update *u, struct base_slice *out)
 {
     struct base_row_builder row;
     struct base_buf bytes;
@@ -448,7 +450,7 @@ static int row_deletion(struct cqli_update *u, struct base_slice *out)
 
 /* Adds a row tombstone for each single row of the target, and a range tombstone for each other
  * slice. */
-static int delete_slices(struct cqli_update *u, struct cqli_mutations *all,
+static int delete_slices(struct cqli_update *u, struct cqli_mutations *collector,
                          struct cqli_partition *to)
 {
     static const uint8_t first[] = {BASE_KEY_BEFORE}, last[] = {BASE_KEY_AFTER};
@@ -457,13 +459,14 @@ static int delete_slices(struct cqli_update *u, struct cqli_mutations *all,
         const struct base_range *range = &u->target.slices.ranges[i];
         struct base_slice row;
         int rc;
-        if (is_row(range)) {
-            rc = row_deletion(u, &row);
+        if (is_single_row(range)) {
+            rc = build_row_tombstone(u, &row);
             if (rc == BASE_OK)
-                rc = cqli_mutations_row(all, to, range->lo, row);
+                rc = cqli_mutations_add_row(collector, to, range->lo, row);
         } else {
-            rc = cqli_mutations_range(all, to, range->lo.len ? range->lo : base_slice(first, 1),
-                                      range->hi.len ? range->hi : base_slice(last, 1), deletion);
+            rc = cqli_mutations_add_range_tombstone(
+                collector, to, range->lo.len ? range->lo : base_slice(first, 1),
+                range->hi.len ? range->hi : base_slice(last, 1), deletion);
         }
         if (rc != BASE_OK)
             return rc;
@@ -472,29 +475,31 @@ static int delete_slices(struct cqli_update *u, struct cqli_mutations *all,
 }
 
 /* Builds the tombstones of a DELETE without a column list. */
-static int build_deletion(struct cqli_update *u, struct cqli_mutations *all,
+static int build_deletion(struct cqli_update *u, struct cqli_mutations *collector,
                           struct cqli_partition *to)
 {
     if (u->m->has_row && u->m->table->clustering_count)
-        return delete_slices(u, all, to);
+        return delete_slices(u, collector, to);
     to->deletion = base_deletion_max(to->deletion, (struct base_deletion){u->deleted_ts, u->now_s});
     return BASE_OK;
 }
 
 /* Adds the statement's changes to partition number `partition` of the target. */
-static int build_partition(struct cqli_update *u, struct cqli_mutations *all, size_t partition)
+static int build_partition(struct cqli_update *u, struct cqli_mutations *collector,
+                           size_t partition)
 {
     const struct cqli_modify *m = u->m;
     const struct base_slice none = {0};
     struct cqli_partition *to;
     struct base_slice row;
-    int rc = cqli_mutations_partition(all, m->table, u->target.pkeys[partition], &to);
+    int rc =
+        cqli_mutations_find_or_add_partition(collector, m->table, u->target.pkeys[partition], &to);
     if (rc == BASE_OK && m->kind == CQL_DELETE && m->operation_count == 0)
-        return build_deletion(u, all, to);
+        return build_deletion(u, collector, to);
     if (rc == BASE_OK && m->static_count) {
         rc = build_row(u, partition, none, none, 0, m->static_count, &row);
         if (rc == BASE_OK)
-            rc = cqli_mutations_static(all, to, row);
+            rc = cqli_mutations_add_static_row(collector, to, row);
     }
     /* An UPDATE of only static columns names a row only for the sake of its conditions. */
     bool writes_row = m->kind == CQL_INSERT ? m->has_row : m->operation_count > m->static_count;
@@ -502,36 +507,36 @@ static int build_partition(struct cqli_update *u, struct cqli_mutations *all, si
         return fail(u, "Range deletions are not supported for specific columns");
     for (size_t i = 0; rc == BASE_OK && writes_row && i < u->target.slices.count; i++) {
         struct base_slice ckey = u->target.slices.ranges[i].lo;
-        if (!is_row(&u->target.slices.ranges[i]))
+        if (!is_single_row(&u->target.slices.ranges[i]))
             return fail(u, "Range deletions are not supported for specific columns");
         rc = build_row(u, partition, ckey, u->originals ? u->originals[i] : none, m->static_count,
                        m->operation_count, &row);
         if (rc == BASE_OK)
-            rc = cqli_mutations_row(all, to, ckey, row);
+            rc = cqli_mutations_add_row(collector, to, ckey, row);
     }
     return rc;
 }
 
-int cqli_update_build(struct cqli_update *u, struct cqli_mutations *all)
+int cqli_update_build(struct cqli_update *u, struct cqli_mutations *collector)
 {
     int rc = BASE_OK;
     for (size_t i = 0; rc == BASE_OK && !u->target.nothing && i < u->target.pkey_count; i++)
-        rc = build_partition(u, all, i);
+        rc = build_partition(u, collector, i);
     return rc;
 }
 
-int cqli_update_build_footprint(struct cqli_update *u, struct cqli_mutations *all)
+int cqli_update_build_footprint(struct cqli_update *u, struct cqli_mutations *collector)
 {
     const struct cqli_modify *m = u->m;
     const bool deletes_rows = m->kind == CQL_DELETE && m->operation_count == 0;
     int rc = BASE_OK;
     for (size_t i = 0; rc == BASE_OK && !u->target.nothing && i < u->target.pkey_count; i++) {
         struct cqli_partition *to;
-        rc = cqli_mutations_partition(all, m->table, u->target.pkeys[i], &to);
+        rc = cqli_mutations_find_or_add_partition(collector, m->table, u->target.pkeys[i], &to);
         if (rc == BASE_OK && deletes_rows)
-            rc = build_deletion(u, all, to);
+            rc = build_deletion(u, collector, to);
         else if (rc == BASE_OK && m->has_row)
-            rc = delete_slices(u, all, to);
+            rc = delete_slices(u, collector, to);
     }
     return rc;
 }

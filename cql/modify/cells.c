@@ -20,7 +20,7 @@
 
 /* Collects the cells that the operations write to one multi-cell column. `deletion` is the
  * tombstone of the whole column, if any. */
-struct gather {
+struct cell_collector {
     struct cqli_update *u;
     const struct base_column *column;
     struct base_cell *items;
@@ -29,7 +29,7 @@ struct gather {
     /* The list's elements, for operations that read them: the stored elements with items [0, seen)
      * applied, in ascending path order. */
     struct base_cell *existing;
-    size_t existing_count, existing_cap, seen;
+    size_t existing_count, existing_cap, applied_count;
     bool is_loaded; /* the stored elements have been added to `existing` */
 };
 
@@ -70,14 +70,14 @@ static int push(struct base_arena *arena, struct base_cell **items, size_t *coun
 }
 
 /* Appends a cell. Its path must point into the arena or into the existing row. */
-static int add_cell(struct gather *g, const struct base_cell *cell)
+static int add_cell(struct cell_collector *g, const struct base_cell *cell)
 {
     int rc = push(g->u->eval.arena, &g->items, &g->count, &g->cap, cell);
     return rc == BASE_OK ? rc : no_memory(g->u);
 }
 
 /* Appends the cell for a set element or a map key. */
-static int add_element(struct gather *g, struct base_slice element, bool dead,
+static int add_element(struct cell_collector *g, struct base_slice element, bool dead,
                        struct base_slice value)
 {
     struct base_cell cell = dead ? dead_cell(g->u, g->column->id) : live_cell(g->u, g->column->id);
@@ -93,7 +93,7 @@ static int add_element(struct gather *g, struct base_slice element, bool dead,
     return add_cell(g, &cell);
 }
 
-static int add_field(struct gather *g, uint16_t field, bool dead, struct base_slice value)
+static int add_field(struct cell_collector *g, uint16_t field, bool dead, struct base_slice value)
 {
     struct base_cell cell = dead ? dead_cell(g->u, g->column->id) : live_cell(g->u, g->column->id);
     uint8_t *path = base_arena_alloc_aligned(g->u->eval.arena, 2, 1);
@@ -108,8 +108,8 @@ static int add_field(struct gather *g, uint16_t field, bool dead, struct base_sl
 /* Whole collections and UDTs. */
 
 /* Appends a cell with a new path for each list element in `it`. The paths sort after the existing
- * elements, or before them if `before_all` is set. */
-static int add_list(struct gather *g, struct base_elements *it, bool before_all)
+ * elements, or before them if `prepend` is set. */
+static int add_list(struct cell_collector *g, struct base_elements *it, bool prepend)
 {
     const struct base_type *list = g->column->type;
     struct base_slice element;
@@ -122,10 +122,10 @@ static int add_list(struct gather *g, struct base_elements *it, bool before_all)
             return invalid(g->u, "Invalid list value");
         if (is_null)
             return invalid(g->u, "null is not supported inside collections");
-        struct base_uuid place = cqli_next_list_path(g->u->run, before_all);
+        struct base_uuid position = cqli_next_list_path(g->u->run, prepend);
         base_buf_init_in_arena(&path, g->u->eval.arena, 64);
-        int rc =
-            base_path_put(list, base_slice(place.b, sizeof place.b), &path, NULL, g->u->eval.err);
+        int rc = base_path_put(list, base_slice(position.b, sizeof position.b), &path, NULL,
+                               g->u->eval.err);
         cell.path = base_buf_view(&path);
         cell.value = element;
         if (rc == BASE_OK)
@@ -135,7 +135,7 @@ static int add_list(struct gather *g, struct base_elements *it, bool before_all)
     }
     /* Each prepended path sorts before the previous one, so reverse the paths to preserve the order
      * of the elements. */
-    for (size_t i = first, j = g->count; before_all && i + 1 < j; i++) {
+    for (size_t i = first, j = g->count; prepend && i + 1 < j; i++) {
         struct base_slice path = g->items[i].path;
         g->items[i].path = g->items[--j].path;
         g->items[j].path = path;
@@ -145,26 +145,27 @@ static int add_list(struct gather *g, struct base_elements *it, bool before_all)
 
 /* Appends a cell for each element of `value`. If `dead` is set, `value` is a set of elements or
  * keys to remove. */
-static int add_all(struct gather *g, const struct base_type *type, struct base_slice value,
-                   bool dead, bool before_all)
+static int add_elements(struct cell_collector *g, const struct base_type *type,
+                        struct base_slice value, bool dead, bool prepend)
 {
     struct base_elements it;
-    struct base_slice element, second = {0};
-    bool is_null, second_null = false;
+    struct base_slice element, map_value = {0};
+    bool is_null, map_value_is_null = false;
     if (!base_elements_begin(&it, type, value))
         return invalid(g->u, "Invalid collection value");
     if (type->kind == BASE_TYPE_LIST)
-        return add_list(g, &it, before_all);
+        return add_list(g, &it, prepend);
     for (uint16_t field = 0; it.left > 0; field++) {
         if (!base_elements_next(&it, &element, &is_null) ||
-            (type->kind == BASE_TYPE_MAP && !base_elements_next(&it, &second, &second_null)))
+            (type->kind == BASE_TYPE_MAP &&
+             !base_elements_next(&it, &map_value, &map_value_is_null)))
             return invalid(g->u, "Invalid collection value");
         if (is_null && type->kind == BASE_TYPE_UDT)
             continue;
-        if (is_null || second_null)
+        if (is_null || map_value_is_null)
             return invalid(g->u, "null is not supported inside collections");
         int rc = type->kind == BASE_TYPE_UDT ? add_field(g, field, false, element)
-                                             : add_element(g, element, dead, second);
+                                             : add_element(g, element, dead, map_value);
         if (rc != BASE_OK)
             return rc;
     }
@@ -172,19 +173,20 @@ static int add_all(struct gather *g, const struct base_type *type, struct base_s
 }
 
 /* Handles c = v, which deletes the old contents of the column and adds the new elements. */
-static int set_whole(struct gather *g, const struct cqli_operation *op,
-                     const struct cql_value *value)
+static int assign_column(struct cell_collector *g, const struct cqli_operation *op,
+                         const struct cql_value *value)
 {
     if (value->state == CQL_VALUE_UNSET)
         return BASE_OK;
     g->deletion = (struct base_deletion){g->u->replaced_ts, g->u->now_s};
-    return value->state == CQL_VALUE_NULL ? BASE_OK
-                                          : add_all(g, op->value_type, value->bytes, false, false);
+    return value->state == CQL_VALUE_NULL
+               ? BASE_OK
+               : add_elements(g, op->value_type, value->bytes, false, false);
 }
 
 /* Single elements. */
 
-static int check_key(struct gather *g, const struct cql_value *key)
+static int check_key(struct cell_collector *g, const struct cql_value *key)
 {
     if (key->state == CQL_VALUE_SET)
         return BASE_OK;
@@ -193,7 +195,7 @@ static int check_key(struct gather *g, const struct cql_value *key)
                         g->column->type->kind == BASE_TYPE_MAP ? "map key" : "set element");
 }
 
-static int set_element(struct gather *g, const struct cqli_operands *operands)
+static int set_element(struct cell_collector *g, const struct cqli_operands *operands)
 {
     int rc = check_key(g, &operands->element);
     if (rc != BASE_OK || operands->value.state == CQL_VALUE_UNSET)
@@ -214,14 +216,14 @@ static int by_path(const void *a, const void *b)
 }
 
 /* Applies the cells of the operations so far to g->existing. */
-static int apply_new_cells(struct gather *g)
+static int apply_new_cells(struct cell_collector *g)
 {
     size_t kept = 0;
-    if (g->seen == g->count)
+    if (g->applied_count == g->count)
         return BASE_OK;
-    for (; g->seen < g->count; g->seen++)
+    for (; g->applied_count < g->count; g->applied_count++)
         if (push(g->u->eval.arena, &g->existing, &g->existing_count, &g->existing_cap,
-                 &g->items[g->seen]) != BASE_OK)
+                 &g->items[g->applied_count]) != BASE_OK)
             return no_memory(g->u);
     qsort(g->existing, g->existing_count, sizeof *g->existing, by_path);
     for (size_t i = 0, n; i < g->existing_count; i += n) { /* the winner of each path sorts first */
@@ -237,7 +239,7 @@ static int apply_new_cells(struct gather *g)
 
 /* Brings g->existing up to date. The live cells of the stored row `encoded` are loaded once, unless
  * an earlier operation has deleted the column. */
-static int load_existing(struct gather *g, struct base_slice encoded)
+static int load_existing(struct cell_collector *g, struct base_slice encoded)
 {
     struct base_row row;
     struct base_cell cell;
@@ -261,8 +263,8 @@ static int load_existing(struct gather *g, struct base_slice encoded)
 }
 
 /* Handles list[i] = v and DELETE list[i]. */
-static int change_index(struct gather *g, const struct cqli_operation *op,
-                        const struct cqli_operands *operands)
+static int set_or_delete_at_index(struct cell_collector *g, const struct cqli_operation *op,
+                                  const struct cqli_operands *operands)
 {
     bool is_delete = op->kind == CQLI_DELETE_INDEX;
     const struct cql_value *index = &operands->element;
@@ -292,7 +294,8 @@ static int by_bytes(const void *a, const void *b)
 }
 
 /* Handles list = list - v by deleting every element whose bytes equal an element of `value`. */
-static int remove_values(struct gather *g, const struct cqli_operation *op, struct base_slice value)
+static int remove_values(struct cell_collector *g, const struct cqli_operation *op,
+                         struct base_slice value)
 {
     struct base_elements it;
     struct base_slice *values = NULL;
@@ -321,17 +324,17 @@ static int remove_values(struct gather *g, const struct cqli_operation *op, stru
 
 /* All operations on one column. */
 
-static int gather_operation(struct gather *g, const struct cqli_operation *op,
-                            const struct cqli_operands *operands, struct base_slice existing)
+static int collect_operation(struct cell_collector *g, const struct cqli_operation *op,
+                             const struct cqli_operands *operands, struct base_slice existing)
 {
     const struct cql_value *value = &operands->value;
     bool nothing = value->state != CQL_VALUE_SET;
-    int rc = cqli_operation_reads(op->kind) ? load_existing(g, existing) : BASE_OK;
+    int rc = cqli_operation_needs_read(op->kind) ? load_existing(g, existing) : BASE_OK;
     if (rc != BASE_OK)
         return rc;
     switch (op->kind) {
     case CQLI_SET:
-        return set_whole(g, op, value);
+        return assign_column(g, op, value);
     case CQLI_SET_ELEMENT:
         return set_element(g, operands);
     case CQLI_SET_FIELD:
@@ -341,14 +344,14 @@ static int gather_operation(struct gather *g, const struct cqli_operation *op,
     case CQLI_PREPEND:
     case CQLI_REMOVE:
         return nothing ? BASE_OK
-                       : add_all(g, op->value_type, value->bytes, op->kind == CQLI_REMOVE,
-                                 op->kind == CQLI_PREPEND);
+                       : add_elements(g, op->value_type, value->bytes, op->kind == CQLI_REMOVE,
+                                      op->kind == CQLI_PREPEND);
     case CQLI_REMOVE_VALUES:
         return nothing ? BASE_OK : remove_values(g, op, value->bytes);
     case CQLI_DELETE:
         g->deletion = (struct base_deletion){g->u->ts, g->u->now_s};
         g->existing_count = 0;
-        g->seen = g->count;
+        g->applied_count = g->count;
         return BASE_OK;
     case CQLI_DELETE_ELEMENT:
         if (operands->element.state == CQL_VALUE_UNSET && g->column->type->kind == BASE_TYPE_SET)
@@ -360,9 +363,9 @@ static int gather_operation(struct gather *g, const struct cqli_operation *op,
         return add_field(g, op->field, true, (struct base_slice){0});
     case CQLI_SET_INDEX:
     case CQLI_DELETE_INDEX:
-        return change_index(g, op, operands);
-    case CQLI_COUNT_UP:
-    case CQLI_COUNT_DOWN:
+        return set_or_delete_at_index(g, op, operands);
+    case CQLI_COUNTER_INCREMENT:
+    case CQLI_COUNTER_DECREMENT:
         break;
     case CQLI_ADD:
         break; /* applies only to scalar columns */
@@ -371,7 +374,7 @@ static int gather_operation(struct gather *g, const struct cqli_operation *op,
 }
 
 /* Writes the column's tombstone, if any, and the winning cell of each path to `row`. */
-static int put_gathered(struct gather *g, struct base_row_builder *row, bool sorted)
+static int put_collected_cells(struct cell_collector *g, struct base_row_builder *row, bool sorted)
 {
     int rc = BASE_OK;
     if (!base_deletion_is_none(g->deletion)) {
@@ -392,8 +395,9 @@ static int put_gathered(struct gather *g, struct base_row_builder *row, bool sor
 
 /* Computes the stored value plus or minus `value`. The result is UNSET if `value` is UNSET or the
  * sum is null. */
-static int add_up(struct cqli_update *u, const struct cqli_operation *op,
-                  const struct cql_value *value, struct base_slice existing, struct cql_value *out)
+static int compute_sum(struct cqli_update *u, const struct cqli_operation *op,
+                       const struct cql_value *value, struct base_slice existing,
+                       struct cql_value *out)
 {
     struct cqli_row row;
     struct base_live_row live = {0};
@@ -461,7 +465,7 @@ static int put_counter(struct cqli_update *u, struct base_row_builder *row,
         if (value->state == CQL_VALUE_NULL || value->bytes.len != 8)
             return invalid(u, "Invalid null value for counter increment");
         const uint64_t count = base_get_be64(value->bytes.data);
-        const bool down = op[i].kind == CQLI_COUNT_DOWN;
+        const bool down = op[i].kind == CQLI_COUNTER_DECREMENT;
         if (down && count == (uint64_t)INT64_MIN)
             return base_err_set(u->eval.err, BASE_E_INVALID,
                                 "The negation of %lld overflows supported counter precision "
@@ -482,21 +486,21 @@ int cqli_cells_put(struct cqli_update *u, struct base_row_builder *row, size_t f
                    struct base_slice existing)
 {
     const struct cqli_operation *op = &u->m->operations[first];
-    if (BASE_UNLIKELY(cqli_operation_counts(op->kind)))
+    if (BASE_UNLIKELY(cqli_operation_is_counter(op->kind)))
         return put_counter(u, row, op, &u->operands[first], n);
     if (BASE_LIKELY(!base_type_is_multicell(op->column->type))) {
         const struct cql_value *value = &u->operands[first].value;
         struct cql_value sum;
         BASE_ASSERT(n == 1);
-        int rc = op->kind == CQLI_ADD ? add_up(u, op, value, existing, &sum) : BASE_OK;
+        int rc = op->kind == CQLI_ADD ? compute_sum(u, op, value, existing, &sum) : BASE_OK;
         return rc == BASE_OK ? put_simple(u, row, op, op->kind == CQLI_ADD ? &sum : value) : rc;
     }
-    struct gather g = {.u = u, .column = op->column, .deletion = BASE_DELETION_NONE};
+    struct cell_collector g = {.u = u, .column = op->column, .deletion = BASE_DELETION_NONE};
     bool sorted = n == 1;
     for (size_t i = 0; i < n; i++) {
-        int rc = gather_operation(&g, &op[i], &u->operands[first + i], existing);
+        int rc = collect_operation(&g, &op[i], &u->operands[first + i], existing);
         if (rc != BASE_OK)
             return rc;
     }
-    return put_gathered(&g, row, sorted);
+    return put_collected_cells(&g, row, sorted);
 }

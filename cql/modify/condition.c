@@ -42,14 +42,14 @@ static bool has_duration(const struct base_type *type)
 
 /* Preparation. */
 
-static int refuse(struct cqli_prepare *p, const char *text, struct base_slice column)
+static int column_error(struct cqli_prepare *p, const char *text, struct base_slice column)
 {
     return base_err_set(p->err, BASE_E_INVALID, "%s %.*s", text, BASE_SLICE_ARG(column));
 }
 
 /* Formats the name of a bind marker for part of a column, such as "key(c)". */
-static int prepare_name(struct cqli_prepare *p, const char *part, struct base_slice column,
-                        struct base_slice *out)
+static int format_marker_name(struct cqli_prepare *p, const char *part, struct base_slice column,
+                              struct base_slice *out)
 {
     struct base_buf text;
     base_buf_init_in_arena(&text, p->arena, BASE_COLUMN_NAME_LEN_MAX + 32);
@@ -68,7 +68,8 @@ static int prepare_part(struct cqli_prepare *p, const struct cql_relation *parse
     struct cqli_expr *key;
     if (parsed->left == CQL_LEFT_FIELD) {
         if (type->kind != BASE_TYPE_UDT)
-            return refuse(p, "Invalid field access syntax for non-UDT column", c->column->name);
+            return column_error(p, "Invalid field access syntax for non-UDT column",
+                                c->column->name);
         for (uint32_t i = 0; i < type->param_count; i++)
             if (base_slice_equal(type->field_names[i], parsed->field)) {
                 c->element = BASE_CONDITION_PATH;
@@ -80,12 +81,12 @@ static int prepare_part(struct cqli_prepare *p, const struct cql_relation *parse
                             BASE_SLICE_ARG(parsed->field), BASE_SLICE_ARG(c->column->name));
     }
     if (!base_type_is_collection(type))
-        return refuse(p, "Invalid element access syntax for non-collection column",
-                      c->column->name);
+        return column_error(p, "Invalid element access syntax for non-collection column",
+                            c->column->name);
     if (type->kind == BASE_TYPE_SET)
-        return refuse(p, "Invalid element access syntax for set column", c->column->name);
+        return column_error(p, "Invalid element access syntax for set column", c->column->name);
     bool list = type->kind == BASE_TYPE_LIST;
-    int rc = prepare_name(p, list ? "idx" : "key", c->column->name, &name);
+    int rc = format_marker_name(p, list ? "idx" : "key", c->column->name, &name);
     if (rc == BASE_OK)
         rc = cqli_expr_prepare(p, parsed->element, name,
                                list ? base_type_scalar(BASE_TYPE_INT) : type->params[0], &key);
@@ -142,7 +143,7 @@ static int prepare_list_marker(struct cqli_prepare *p, const struct cql_relation
         return cqli_prepare_no_memory(p);
     *list = (struct base_type){
         .kind = BASE_TYPE_LIST, .frozen = true, .param_count = 1, .params = item};
-    int rc = prepare_name(p, "in", c->column->name, &name);
+    int rc = format_marker_name(p, "in", c->column->name, &name);
     if (rc == BASE_OK)
         rc = cqli_expr_prepare(p, parsed->value, name, list, &expr);
     if (rc != BASE_OK)
@@ -238,13 +239,13 @@ static bool is_skipped_operand(const struct cqli_condition *c, const struct cql_
 /* Rejects UNSET, and null with an operator other than =, != and IN. The latter sets *undecided,
  * which means that the error is reported only if all earlier conditions hold. */
 static int check_operand(const struct cqli_condition *c, const struct cql_value *value,
-                         struct base_err *err, bool *undecided)
+                         struct base_err *err, bool *deferred)
 {
     if (value->state == CQL_VALUE_UNSET)
         return base_err_set(err, BASE_E_INVALID, "Invalid 'unset' value in condition");
-    *undecided = value->state == CQL_VALUE_NULL && c->op != BASE_CONDITION_EQ &&
-                 c->op != BASE_CONDITION_NE && c->op != BASE_CONDITION_IN;
-    if (*undecided)
+    *deferred = value->state == CQL_VALUE_NULL && c->op != BASE_CONDITION_EQ &&
+                c->op != BASE_CONDITION_NE && c->op != BASE_CONDITION_IN;
+    if (*deferred)
         return base_err_set(err, BASE_E_INVALID, "Invalid comparison with null for operator \"%s\"",
                             operator_text(c->op));
     return BASE_OK;
@@ -260,12 +261,12 @@ static bool is_null_operand(const struct cqli_condition *c, struct base_slice va
 }
 
 /* Rejects <, <=, > and >= with an empty collection, and then sets *undecided. */
-static int check_empty(const struct cqli_condition *c, struct base_err *err, bool *undecided)
+static int check_empty(const struct cqli_condition *c, struct base_err *err, bool *deferred)
 {
     const enum base_type_kind kind = c->column->type->kind;
     if (c->op == BASE_CONDITION_EQ || c->op == BASE_CONDITION_NE || c->op == BASE_CONDITION_IN)
         return BASE_OK;
-    *undecided = true;
+    *deferred = true;
     return base_err_set(err, BASE_E_INVALID,
                         "Invalid comparison with an empty %s for operator \"%s\"",
                         kind == BASE_TYPE_LIST  ? "list"
@@ -275,8 +276,9 @@ static int check_empty(const struct cqli_condition *c, struct base_err *err, boo
 }
 
 /* Splits the list that is bound to IN ? into operands. */
-static int list_operands(struct cqli_update *u, const struct cqli_condition *c,
-                         struct base_slice list, struct base_condition_operand **out, size_t *count)
+static int split_list_operands(struct cqli_update *u, const struct cqli_condition *c,
+                               struct base_slice list, struct base_condition_operand **out,
+                               size_t *count)
 {
     struct base_elements it;
     if (!base_elements_begin(&it, c->type, list) || it.left > list.len)
@@ -295,7 +297,7 @@ static int list_operands(struct cqli_update *u, const struct cqli_condition *c,
 }
 
 static int eval_operands(struct cqli_update *u, const struct cqli_condition *c,
-                         struct base_condition_operand **out, size_t *count, bool *undecided)
+                         struct base_condition_operand **out, size_t *count, bool *deferred)
 {
     struct cql_value value;
     *count = 0;
@@ -308,15 +310,15 @@ static int eval_operands(struct cqli_update *u, const struct cqli_condition *c,
             rc = base_err_set(u->eval.err, BASE_E_INVALID, "Invalid null list in IN condition");
         if (rc == BASE_OK && value.state == CQL_VALUE_SET && !c->is_list &&
             is_null_operand(c, value.bytes)) {
-            rc = check_empty(c, u->eval.err, undecided);
+            rc = check_empty(c, u->eval.err, deferred);
             value = (struct cql_value){.state = CQL_VALUE_NULL};
         }
         if (rc == BASE_OK && is_skipped_operand(c, &value))
             continue;
         if (rc == BASE_OK)
-            rc = check_operand(c, &value, u->eval.err, undecided);
+            rc = check_operand(c, &value, u->eval.err, deferred);
         if (rc == BASE_OK && c->is_list)
-            return list_operands(u, c, value.bytes, out, count);
+            return split_list_operands(u, c, value.bytes, out, count);
         if (rc != BASE_OK)
             return rc;
         (*out)[(*count)++] =
@@ -328,11 +330,11 @@ static int eval_operands(struct cqli_update *u, const struct cqli_condition *c,
 /* Evaluates which part of the column is compared, as a cell path or a list index. Sets *none if no
  * row can have that part. */
 static int eval_part(struct cqli_update *u, const struct cqli_condition *c, struct base_buf *path,
-                     uint32_t *index, bool *none)
+                     uint32_t *index, bool *is_absent)
 {
     struct cql_value key;
     *index = 0;
-    *none = false;
+    *is_absent = false;
     if (c->element == BASE_CONDITION_WHOLE)
         return BASE_OK;
     if (!c->key) {
@@ -342,8 +344,8 @@ static int eval_part(struct cqli_update *u, const struct cqli_condition *c, stru
     int rc = cqli_expr_eval(c->key, &u->eval, &key);
     if (rc != BASE_OK)
         return rc;
-    *none = key.state == CQL_VALUE_UNSET && c->element == BASE_CONDITION_PATH;
-    if (*none)
+    *is_absent = key.state == CQL_VALUE_UNSET && c->element == BASE_CONDITION_PATH;
+    if (*is_absent)
         return BASE_OK;
     const char *what = c->element == BASE_CONDITION_INDEX ? "list" : "map";
     if (key.state != CQL_VALUE_SET)
@@ -362,33 +364,33 @@ static int eval_part(struct cqli_update *u, const struct cqli_condition *c, stru
 static bool holds_for_null(const struct cqli_condition *c,
                            const struct base_condition_operand *operands, size_t count)
 {
-    bool among = false;
+    bool has_null_operand = false;
     for (size_t i = 0; i < count; i++)
-        among = among || operands[i].is_null;
+        has_null_operand = has_null_operand || operands[i].is_null;
     return c->op == BASE_CONDITION_NE
-               ? !among
-               : among && (c->op == BASE_CONDITION_EQ || c->op == BASE_CONDITION_IN);
+               ? !has_null_operand
+               : has_null_operand && (c->op == BASE_CONDITION_EQ || c->op == BASE_CONDITION_IN);
 }
 
 /* Evaluates the operands of one condition and appends its encoding for the row `ckey`. Sets
  * *undecided if the returned error must be deferred. */
 static int put_condition(struct cqli_update *u, const struct cqli_condition *c,
-                         struct base_slice ckey, struct base_buf *out, bool *undecided)
+                         struct base_slice ckey, struct base_buf *out, bool *deferred)
 {
     struct base_condition_operand *operands;
     struct base_buf path;
     size_t count;
     uint32_t index;
-    bool none;
+    bool is_absent;
     base_buf_init_in_arena(&path, u->eval.arena, BASE_PATH_LEN_MAX);
-    int rc = eval_operands(u, c, &operands, &count, undecided);
+    int rc = eval_operands(u, c, &operands, &count, deferred);
     if (rc == BASE_OK)
-        rc = eval_part(u, c, &path, &index, &none);
+        rc = eval_part(u, c, &path, &index, &is_absent);
     if (rc != BASE_OK)
         return rc;
-    if (none && holds_for_null(c, operands, count))
+    if (is_absent && holds_for_null(c, operands, count))
         rc = base_condition_put_row(out, BASE_CONDITION_FETCH, ckey);
-    else if (none || count == 0) /* encode as IN (), which never holds */
+    else if (is_absent || count == 0) /* encode as IN (), which never holds */
         rc =
             base_condition_put_column(out, ckey, c->column->id, BASE_CONDITION_IN,
                                       BASE_CONDITION_WHOLE, (struct base_slice){0}, 0, operands, 0);
@@ -400,30 +402,30 @@ static int put_condition(struct cqli_update *u, const struct cqli_condition *c,
 
 /* Saves the error of a condition that cannot be evaluated, and encodes a condition that always
  * holds in its place. */
-static int keep_error(struct cqli_update *u, struct base_buf *out, struct cqli_evaluated *to)
+static int defer_error(struct cqli_update *u, struct base_buf *out, struct cqli_row_conditions *to)
 {
     struct base_err *err = base_arena_alloc(u->eval.arena, sizeof(struct base_err));
     if (!err)
         return cqli_alloc_error(u->eval.err, BASE_E_NOMEM);
     base_err_copy(err, u->eval.err);
-    to->undecided = err;
+    to->deferred = err;
     to->count++;
     int rc = base_condition_put_row(out, BASE_CONDITION_FETCH, to->ckey);
     return rc == BASE_OK ? rc : cqli_alloc_error(u->eval.err, rc);
 }
 
 static int put_conditions(struct cqli_update *u, bool statics, struct base_buf *out,
-                          struct cqli_evaluated *to)
+                          struct cqli_row_conditions *to)
 {
     const struct cqli_modify *m = u->m;
     for (size_t i = 0; i < m->condition_count; i++) {
         const struct cqli_condition *c = &m->conditions[i];
-        bool undecided = false;
+        bool deferred = false;
         if ((c->column->kind == BASE_COLUMN_STATIC) != statics)
             continue;
-        int rc = put_condition(u, c, to->ckey, out, &undecided);
-        if (undecided)
-            return keep_error(u, out, to);
+        int rc = put_condition(u, c, to->ckey, out, &deferred);
+        if (deferred)
+            return defer_error(u, out, to);
         if (rc != BASE_OK)
             return rc;
         to->count++;
@@ -431,13 +433,14 @@ static int put_conditions(struct cqli_update *u, bool statics, struct base_buf *
     return BASE_OK;
 }
 
-int cqli_update_conditions(struct cqli_update *u, bool statics, struct cqli_evaluated *to)
+int cqli_update_encode_conditions(struct cqli_update *u, bool statics,
+                                  struct cqli_row_conditions *to)
 {
     const struct cqli_modify *m = u->m;
     struct base_buf out;
     int rc;
     base_buf_init_in_arena(&out, u->eval.arena, CQLI_WRITE_LEN_MAX);
-    *to = (struct cqli_evaluated){.item = u->run->next, .kind = m->if_kind};
+    *to = (struct cqli_row_conditions){.item = u->run->next, .kind = m->if_kind};
     if (!statics && m->has_row && u->target.slices.count)
         to->ckey = u->target.slices.ranges[0].lo;
     if (m->if_kind == CQLI_IF_COLUMNS) {

@@ -6,8 +6,8 @@
 #include "base/type/type.h"
 #include "cql/modify/modify_private.h"
 
-static int column_name(struct cqli_update *u, const struct base_json_token *key,
-                       struct base_slice *out)
+static int decode_column_name(struct cqli_update *u, const struct base_json_token *key,
+                              struct base_slice *out)
 {
     struct base_buf name;
     base_buf_init_in_arena(&name, u->eval.arena, CQLI_WRITE_LEN_MAX);
@@ -26,8 +26,8 @@ static int column_name(struct cqli_update *u, const struct base_json_token *key,
 }
 
 /* Returns where the value of `column` must be stored. */
-static struct cql_value *slot(struct cqli_update *u, struct cql_value *keys,
-                              const struct base_column *column)
+static struct cql_value *find_value_slot(struct cqli_update *u, struct cql_value *keys,
+                                         const struct base_column *column)
 {
     const struct base_table *table = u->m->table;
     size_t at = (size_t)(column - table->columns);
@@ -40,8 +40,8 @@ static struct cql_value *slot(struct cqli_update *u, struct cql_value *keys,
     return NULL;
 }
 
-static int put_value(struct cqli_update *u, const struct base_column *column,
-                     const struct base_json_walk *walk, struct cql_value *out)
+static int decode_value(struct cqli_update *u, const struct base_column *column,
+                        const struct base_json_walk *walk, struct cql_value *out)
 {
     struct base_buf bytes;
     *out = (struct cql_value){.state = CQL_VALUE_NULL};
@@ -56,7 +56,7 @@ static int put_value(struct cqli_update *u, const struct base_column *column,
     return BASE_OK;
 }
 
-static int no_map(struct cqli_update *u, struct base_slice text)
+static int not_a_map_error(struct cqli_update *u, struct base_slice text)
 {
     return base_err_set(u->eval.err, BASE_E_INVALID,
                         "Could not decode JSON string as a map: %s. (String was: %.*s)",
@@ -85,15 +85,15 @@ int cqli_json_eval(struct cqli_update *u, struct cql_value *keys)
         blank++;
     if (blank == document.bytes.len || document.bytes.data[blank] != '{') {
         (void)base_err_set(u->eval.err, BASE_E_INVALID, "expected a JSON object");
-        return no_map(u, document.bytes);
+        return not_a_map_error(u, document.bytes);
     }
     for (base_json_walk_begin(&walk, document.bytes);;) {
         struct base_slice name;
         if (base_json_walk_next(&walk, &more, u->eval.err) != BASE_OK)
-            return no_map(u, document.bytes);
+            return not_a_map_error(u, document.bytes);
         if (!more)
             return BASE_OK;
-        rc = column_name(u, &walk.key, &name);
+        rc = decode_column_name(u, &walk.key, &name);
         if (rc != BASE_OK)
             return rc;
         const struct base_column *column = base_table_column(table, name);
@@ -101,7 +101,7 @@ int cqli_json_eval(struct cqli_update *u, struct cql_value *keys)
             return base_err_set(u->eval.err, BASE_E_INVALID,
                                 "JSON values map contains unrecognized column: %.*s",
                                 BASE_SLICE_ARG(name));
-        rc = put_value(u, column, &walk, slot(u, keys, column));
+        rc = decode_value(u, column, &walk, find_value_slot(u, keys, column));
         if (rc != BASE_OK)
             return rc;
     }

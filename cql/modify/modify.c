@@ -22,7 +22,7 @@ static int invalid(struct cqli_prepare *p, const char *text)
 int cqli_column_find(struct cqli_prepare *p, struct base_slice name, const struct base_column **out)
 {
     *out = base_table_column(p->table, name);
-    return *out ? BASE_OK : cqli_undefined_column(p->err, p->table, name);
+    return *out ? BASE_OK : cqli_undefined_column_error(p->err, p->table, name);
 }
 
 /* USING TIMESTAMP and USING TTL. */
@@ -51,7 +51,7 @@ int cqli_using_prepare(struct cqli_prepare *p, struct cqli_modify *m)
 /* Key validation. */
 
 /* Reports the clustering columns that INSERT's `keys` lacks, or all of them if `keys` is NULL. */
-static int missing_clustering(struct cqli_prepare *p, const struct cqli_expr *const *keys)
+static int missing_clustering_error(struct cqli_prepare *p, const struct cqli_expr *const *keys)
 {
     size_t at = 0, first = p->table->partition_key_count;
     struct base_buf text;
@@ -120,10 +120,10 @@ static int by_column(const void *a, const void *b)
 
 /* Prepares a key value without access to LET variables, because a transaction must know its keys
  * before it reads any row. */
-static int prepare_unnamed_value(struct cqli_prepare *p, const struct cql_term *term,
-                                 const struct base_column *column, struct cqli_expr **out)
+static int prepare_key_value(struct cqli_prepare *p, const struct cql_term *term,
+                             const struct base_column *column, struct cqli_expr **out)
 {
-    const struct cqli_names *names = p->names;
+    const struct cqli_let_resolver *names = p->names;
     p->names = NULL;
     int rc = cqli_expr_prepare(p, term, column->name, column->type, out);
     p->names = names;
@@ -131,8 +131,8 @@ static int prepare_unnamed_value(struct cqli_prepare *p, const struct cql_term *
 }
 
 /* Prepares one column and value of INSERT, either as a key value or as an operation. */
-static int insert_value(struct cqli_prepare *p, struct cqli_modify *m, struct base_slice name,
-                        const struct cql_term *term)
+static int prepare_insert_value(struct cqli_prepare *p, struct cqli_modify *m,
+                                struct base_slice name, const struct cql_term *term)
 {
     const struct base_column *column;
     struct cqli_expr *value;
@@ -145,14 +145,14 @@ static int insert_value(struct cqli_prepare *p, struct cqli_modify *m, struct ba
         return base_err_set(p->err, BASE_E_INVALID,
                             "Value reference %.*s cannot be used to insert PRIMARY KEY column %.*s",
                             BASE_SLICE_ARG(term->source), BASE_SLICE_ARG(name));
-    rc = is_key ? prepare_unnamed_value(p, term, column, &value)
+    rc = is_key ? prepare_key_value(p, term, column, &value)
                 : cqli_expr_prepare(p, term, column->name, column->type, &value);
     if (rc != BASE_OK)
         return rc;
-    bool twice = is_key && m->keys[at];
+    bool is_duplicate = is_key && m->keys[at];
     for (size_t i = 0; i < m->operation_count; i++)
-        twice = twice || m->operations[i].column == column;
-    if (twice)
+        is_duplicate = is_duplicate || m->operations[i].column == column;
+    if (is_duplicate)
         return invalid(p, "The column names contains duplicates");
     if (is_key)
         m->keys[at] = value;
@@ -162,7 +162,7 @@ static int insert_value(struct cqli_prepare *p, struct cqli_modify *m, struct ba
     return BASE_OK;
 }
 
-static int insert_values(struct cqli_prepare *p, struct cqli_modify *m)
+static int prepare_insert_values(struct cqli_prepare *p, struct cqli_modify *m)
 {
     const struct cql_modify *parsed = &p->statement->modify;
     const struct cql_term *value = parsed->values;
@@ -178,14 +178,14 @@ static int insert_values(struct cqli_prepare *p, struct cqli_modify *m)
     value = parsed->values;
     for (const struct cql_name_item *name = parsed->columns; name;
          name = name->next, value = value->next) {
-        int rc = insert_value(p, m, name->name, value);
+        int rc = prepare_insert_value(p, m, name->name, value);
         if (rc != BASE_OK)
             return rc;
     }
     return BASE_OK;
 }
 
-static int insert_json(struct cqli_prepare *p, struct cqli_modify *m)
+static int prepare_insert_json(struct cqli_prepare *p, struct cqli_modify *m)
 {
     struct cqli_expr *json;
     int rc = cqli_expr_prepare(p, p->statement->modify.json, BASE_SLICE_LIT("[json]"),
@@ -205,7 +205,7 @@ static int insert_json(struct cqli_prepare *p, struct cqli_modify *m)
 
 /* Checks that INSERT supplies the whole primary key, and sets m->has_row. The clustering columns
  * may be omitted if only static columns are written. */
-static int insert_keys(struct cqli_prepare *p, struct cqli_modify *m)
+static int check_insert_keys(struct cqli_prepare *p, struct cqli_modify *m)
 {
     size_t partition = p->table->partition_key_count, clustering = p->table->clustering_count,
            given = 0;
@@ -222,21 +222,21 @@ static int insert_keys(struct cqli_prepare *p, struct cqli_modify *m)
     if (given == 0 && clustering > 0 && is_static_only(m))
         m->has_row = false;
     else if (given < clustering)
-        return missing_clustering(p, m->keys);
+        return missing_clustering_error(p, m->keys);
     return BASE_OK;
 }
 
 /* Records which bind markers supply the partition key, for token-aware routing. Records nothing
  * unless every component is a marker. */
-static int insert_pk_binds(struct cqli_prepare *p, const struct cqli_modify *m,
-                           struct cql_prepared *out)
+static int set_insert_pk_binds(struct cqli_prepare *p, const struct cqli_modify *m,
+                               struct cql_prepared *out)
 {
     size_t n = p->table->partition_key_count;
     uint16_t *binds = base_arena_alloc(p->arena, n * sizeof *binds);
     if (!binds)
         return cqli_prepare_no_memory(p);
     for (size_t i = 0; i < n; i++) {
-        int bind = m->json ? -1 : cqli_expr_bind(m->keys[i]);
+        int bind = m->json ? -1 : cqli_expr_bind_number(m->keys[i]);
         if (bind < 0)
             return BASE_OK;
         binds[i] = (uint16_t)bind;
@@ -257,21 +257,21 @@ static int prepare_insert(struct cqli_prepare *p, struct cqli_modify *m, struct 
         base_arena_alloc(p->arena, (p->table->column_count + 1) * sizeof *m->operations);
     if (!m->keys || !m->operations)
         return cqli_prepare_no_memory(p);
-    int rc = parsed->json ? insert_json(p, m) : insert_values(p, m);
+    int rc = parsed->json ? prepare_insert_json(p, m) : prepare_insert_values(p, m);
     if (rc != BASE_OK)
         return rc;
     qsort(m->operations, m->operation_count, sizeof *m->operations, by_column);
     for (size_t i = 0; i < m->operation_count; i++)
         m->static_count += m->operations[i].column->kind == BASE_COLUMN_STATIC;
     m->if_kind = parsed->if_not_exists ? CQLI_IF_NOT_EXISTS : CQLI_IF_NONE;
-    rc = insert_keys(p, m);
-    if (rc == BASE_OK && m->operation_count == 0 && !base_table_marks_rows(p->table))
+    rc = check_insert_keys(p, m);
+    if (rc == BASE_OK && m->operation_count == 0 && !base_table_writes_row_markers(p->table))
         rc = base_err_set(
             p->err, BASE_E_INVALID, "Column %.*s is mandatory for this COMPACT STORAGE table",
             BASE_SLICE_ARG(
                 p->table->columns[p->table->partition_key_count + p->table->clustering_count]
                     .name));
-    return rc == BASE_OK ? insert_pk_binds(p, m, out) : rc;
+    return rc == BASE_OK ? set_insert_pk_binds(p, m, out) : rc;
 }
 
 /* UPDATE and DELETE. */
@@ -293,7 +293,7 @@ static int check_clustering(struct cqli_prepare *p, struct cqli_modify *m)
     if (restricted || statics)
         return BASE_OK;
     if (update)
-        return missing_clustering(p, NULL);
+        return missing_clustering_error(p, NULL);
     if (m->if_kind != CQLI_IF_NONE)
         return base_err_set(p->err, BASE_E_INVALID,
                             "DELETE statements must restrict all PRIMARY KEY columns with equality "
@@ -304,7 +304,8 @@ static int check_clustering(struct cqli_prepare *p, struct cqli_modify *m)
     return BASE_OK;
 }
 
-static int prepare_change(struct cqli_prepare *p, struct cqli_modify *m, struct cql_prepared *out)
+static int prepare_update_or_delete(struct cqli_prepare *p, struct cqli_modify *m,
+                                    struct cql_prepared *out)
 {
     const struct cql_modify *parsed = &p->statement->modify;
     m->if_kind = parsed->if_exists    ? CQLI_IF_EXISTS
@@ -347,7 +348,8 @@ int cqli_modify_prepare(struct cqli_prepare *p, struct cql_prepared *out)
     m->kind = p->statement->kind;
     m->table = p->table;
     m->epoch = p->context->schema->epoch;
-    int rc = m->kind == CQL_INSERT ? prepare_insert(p, m, out) : prepare_change(p, m, out);
+    int rc =
+        m->kind == CQL_INSERT ? prepare_insert(p, m, out) : prepare_update_or_delete(p, m, out);
     if (rc == BASE_OK)
         rc = cqli_using_prepare(p, m);
     if (rc == BASE_OK)
@@ -357,7 +359,7 @@ int cqli_modify_prepare(struct cqli_prepare *p, struct cql_prepared *out)
     if (m->if_kind != CQLI_IF_NONE && m->timestamp)
         return invalid(p, "Cannot provide custom timestamp for conditional updates");
     for (size_t i = 0; i < m->operation_count; i++)
-        m->reads = m->reads || cqli_operation_reads(m->operations[i].kind);
+        m->reads = m->reads || cqli_operation_needs_read(m->operations[i].kind);
     out->modify = m;
     return BASE_OK;
 }

@@ -19,19 +19,19 @@ enum cql_progress cqli_modify_start(struct cql_exec *exec);
 /* Executes the statements of a native protocol BATCH message. Returns like cqli_modify_start(). */
 enum cql_progress cqli_batch_start(struct cql_exec *exec, enum cql_batch_kind kind,
                                    const struct cql_batch_item *items, size_t count);
-struct cqli_place;
+struct cqli_saved_keys;
 /* Runs the first pass over the modifications of a transaction, before any row has been read. Issues
  * the reads that cqli_modify_run_in_transaction() will issue, then one write that holds the
  * footprint: a mutation for each partition that may be written. Stores the evaluated keys in
  * *places, which is allocated in exec->arena. */
 enum cql_progress cqli_modify_first_pass(struct cql_exec *exec, const struct cql_prepared *changes,
-                                         size_t count, struct cqli_place **places);
-/* Executes the modifications of a transaction as a batch, using the `places` from
+                                         size_t count, struct cqli_saved_keys **saved_keys);
+/* Executes the modifications of a transaction as a batch, using the `saved_keys` from
  * cqli_modify_first_pass(). Issues one write with all mutations, or no write if there are none. May
  * be called any number of times. */
 enum cql_progress cqli_modify_run_in_transaction(struct cql_exec *exec,
                                                  const struct cql_prepared *changes, size_t count,
-                                                 struct cqli_place *places);
+                                                 struct cqli_saved_keys *saved_keys);
 /* Cancels a pending execution and closes its read. Returns false if the write is already in flight
  * and the execution cannot be cancelled. */
 bool cqli_modify_cancel(struct cql_exec *exec);

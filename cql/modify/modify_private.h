@@ -34,21 +34,21 @@ struct cqli_expr;
 /* Prepared statements. */
 
 enum cqli_operation_kind {
-    CQLI_SET,            /* c = v; also a column of INSERT */
-    CQLI_SET_ELEMENT,    /* map[k] = v */
-    CQLI_SET_INDEX,      /* list[i] = v; reads before writing */
-    CQLI_SET_FIELD,      /* udt.f = v */
-    CQLI_APPEND,         /* c = c + v, for a list, set or map */
-    CQLI_PREPEND,        /* list = v + list */
-    CQLI_REMOVE,         /* c = c - v, for a set or map */
-    CQLI_REMOVE_VALUES,  /* list = list - v; reads before writing */
-    CQLI_COUNT_UP,       /* counter = counter + v */
-    CQLI_COUNT_DOWN,     /* counter = counter - v */
-    CQLI_ADD,            /* c = c +/- v, for a scalar in a transaction; reads before writing */
-    CQLI_DELETE,         /* DELETE c */
-    CQLI_DELETE_ELEMENT, /* DELETE map[k], set[v] */
-    CQLI_DELETE_INDEX,   /* DELETE list[i]; reads before writing */
-    CQLI_DELETE_FIELD,   /* DELETE udt.f */
+    CQLI_SET,               /* c = v; also a column of INSERT */
+    CQLI_SET_ELEMENT,       /* map[k] = v */
+    CQLI_SET_INDEX,         /* list[i] = v; reads before writing */
+    CQLI_SET_FIELD,         /* udt.f = v */
+    CQLI_APPEND,            /* c = c + v, for a list, set or map */
+    CQLI_PREPEND,           /* list = v + list */
+    CQLI_REMOVE,            /* c = c - v, for a set or map */
+    CQLI_REMOVE_VALUES,     /* list = list - v; reads before writing */
+    CQLI_COUNTER_INCREMENT, /* counter = counter + v */
+    CQLI_COUNTER_DECREMENT, /* counter = counter - v */
+    CQLI_ADD,               /* c = c +/- v, for a scalar in a transaction; reads before writing */
+    CQLI_DELETE,            /* DELETE c */
+    CQLI_DELETE_ELEMENT,    /* DELETE map[k], set[v] */
+    CQLI_DELETE_INDEX,      /* DELETE list[i]; reads before writing */
+    CQLI_DELETE_FIELD,      /* DELETE udt.f */
 };
 /* One prepared change to one column: an assignment of UPDATE, a value of INSERT or an entry in the
  * column list of DELETE. */
@@ -63,15 +63,15 @@ struct cqli_operation {
     const struct cqli_expr *sum;
     const struct cqli_fetch *fetch;
 };
-static inline bool cqli_operation_reads(enum cqli_operation_kind kind)
+static inline bool cqli_operation_needs_read(enum cqli_operation_kind kind)
 {
     return kind == CQLI_SET_INDEX || kind == CQLI_REMOVE_VALUES || kind == CQLI_ADD ||
            kind == CQLI_DELETE_INDEX;
 }
 
-static inline bool cqli_operation_counts(enum cqli_operation_kind kind)
+static inline bool cqli_operation_is_counter(enum cqli_operation_kind kind)
 {
-    return kind == CQLI_COUNT_UP || kind == CQLI_COUNT_DOWN;
+    return kind == CQLI_COUNTER_INCREMENT || kind == CQLI_COUNTER_DECREMENT;
 }
 
 enum cqli_if { CQLI_IF_NONE, CQLI_IF_NOT_EXISTS, CQLI_IF_EXISTS, CQLI_IF_COLUMNS };
@@ -161,37 +161,41 @@ struct cqli_mutations {
     struct base_err *err;
 };
 /* Finds or adds the entry for a partition of `table`. `pkey` is borrowed. Fails with NOMEM. */
-BASE_MUST int cqli_mutations_partition(struct cqli_mutations *all, const struct base_table *table,
-                                       struct base_slice pkey, struct cqli_partition **out);
+BASE_MUST int cqli_mutations_find_or_add_partition(struct cqli_mutations *collector,
+                                                   const struct base_table *table,
+                                                   struct base_slice pkey,
+                                                   struct cqli_partition **out);
 /* Adds an encoded row to a partition, unless the row is empty. The slices are borrowed. Fails with
  * NOMEM. */
-BASE_MUST int cqli_mutations_row(struct cqli_mutations *all, struct cqli_partition *to,
-                                 struct base_slice ckey, struct base_slice row);
-/* Adds an encoded static row, like cqli_mutations_row(). */
-BASE_MUST int cqli_mutations_static(struct cqli_mutations *all, struct cqli_partition *to,
-                                    struct base_slice row);
+BASE_MUST int cqli_mutations_add_row(struct cqli_mutations *collector, struct cqli_partition *to,
+                                     struct base_slice ckey, struct base_slice row);
+/* Adds an encoded static row, like cqli_mutations_add_row(). */
+BASE_MUST int cqli_mutations_add_static_row(struct cqli_mutations *collector,
+                                            struct cqli_partition *to, struct base_slice row);
 /* Adds a range tombstone from `lo` to `hi`. The slices are borrowed. Fails with NOMEM. */
-BASE_MUST int cqli_mutations_range(struct cqli_mutations *all, struct cqli_partition *to,
-                                   struct base_slice lo, struct base_slice hi,
-                                   struct base_deletion deletion);
+BASE_MUST int cqli_mutations_add_range_tombstone(struct cqli_mutations *collector,
+                                                 struct cqli_partition *to, struct base_slice lo,
+                                                 struct base_slice hi,
+                                                 struct base_deletion deletion);
 /* Discards all changes but keeps the list of partitions. */
-void cqli_mutations_clear(struct cqli_mutations *all);
+void cqli_mutations_clear(struct cqli_mutations *collector);
 /* Appends one encoded mutation per partition to `out` and sets *count to their number. Skips
  * unchanged partitions unless `keep_empty` is set. */
-BASE_MUST int cqli_mutations_put(struct cqli_mutations *all, struct base_buf *out, size_t *count);
+BASE_MUST int cqli_mutations_encode(struct cqli_mutations *collector, struct base_buf *out,
+                                    size_t *count);
 
 /* Execution. */
 
-struct cqli_found {              /* a stored row that was read before the write */
+struct cqli_stored_row {         /* a stored row that was read before the write */
     size_t partition;            /* index in target.pkeys */
     struct base_slice ckey, row; /* an empty ckey denotes the static row */
-    struct cqli_found *next;
+    struct cqli_stored_row *next;
 };
 struct cqli_operands { /* the evaluated operands of one operation */
     struct cql_value element, value;
 };
 /* The encoded conditions of one statement on one row. */
-struct cqli_evaluated {
+struct cqli_row_conditions {
     struct base_slice ckey; /* empty for the static row */
     size_t item;            /* index of the statement in cqli_run.items */
     enum cqli_if kind;
@@ -199,7 +203,7 @@ struct cqli_evaluated {
     size_t count;                 /* number of encoded conditions */
     /* Set if the last condition cannot be evaluated, such as `v < null`. This error is returned
      * only if all earlier conditions hold. */
-    const struct base_err *undecided;
+    const struct base_err *deferred;
 };
 
 /* Execution state of one statement. `ts` is its write timestamp in microseconds, `expires_s` is
@@ -219,12 +223,12 @@ struct cqli_update {
     struct base_slice *originals;
     /* Rows read before the write, in ascending order of partition and ckey. Rows are built in the
      * same order and consume this list from the front. */
-    struct cqli_found *found, *found_last;
+    struct cqli_stored_row *found, *found_last;
     struct cqli_run *run;
 };
 /* The keys that a statement of a transaction writes. They are evaluated only once, because they may
  * contain now() or uuid(). */
-struct cqli_place {
+struct cqli_saved_keys {
     struct cqli_target target;
     struct base_slice *originals;
 };
@@ -240,15 +244,15 @@ struct cqli_run;
  * the statement has no USING TIMESTAMP. */
 BASE_MUST int cqli_update_begin(struct cqli_run *run, const struct cqli_item *item, int64_t ts,
                                 struct cqli_update *u);
-/* Adds the statement's rows and tombstones to `all`. */
-BASE_MUST int cqli_update_build(struct cqli_update *u, struct cqli_mutations *all);
+/* Adds the statement's rows and tombstones to `collector`. */
+BASE_MUST int cqli_update_build(struct cqli_update *u, struct cqli_mutations *collector);
 /* Adds deletions that name the rows and ranges which the statement would write, without evaluating
  * its values (base_transaction.footprint). */
-BASE_MUST int cqli_update_build_footprint(struct cqli_update *u, struct cqli_mutations *all);
+BASE_MUST int cqli_update_build_footprint(struct cqli_update *u, struct cqli_mutations *collector);
 /* Evaluates and encodes the statement's conditions on static columns if `statics` is set, and its
  * other conditions otherwise. to->count is 0 if there are none. */
-BASE_MUST int cqli_update_conditions(struct cqli_update *u, bool statics,
-                                     struct cqli_evaluated *to);
+BASE_MUST int cqli_update_encode_conditions(struct cqli_update *u, bool statics,
+                                            struct cqli_row_conditions *to);
 /* Evaluates the document of INSERT JSON. Stores key values in `keys`, indexed by position in the
  * primary key, and all other values in u->operands. */
 BASE_MUST int cqli_json_eval(struct cqli_update *u, struct cql_value *keys);
@@ -257,19 +261,19 @@ BASE_MUST int cqli_json_eval(struct cqli_update *u, struct cql_value *keys);
 BASE_MUST int cqli_cells_put(struct cqli_update *u, struct base_row_builder *row, size_t first,
                              size_t n, struct base_slice existing);
 /* Returns the cell path (a time UUID) for a new list element. It sorts after all earlier paths from
- * this node, or before them if `before_all` is set. */
-struct base_uuid cqli_next_list_path(struct cqli_run *run, bool before_all);
+ * this node, or before them if `prepend` is set. */
+struct base_uuid cqli_next_list_path(struct cqli_run *run, bool prepend);
 
 /* State shared by all statements of one execution. */
 struct cqli_run {
     struct cql_exec *exec;
     const struct cqli_item *items;
     size_t item_count, next; /* the number of items, and the index of the current one */
-    /* `conditional`: a statement has an IF clause. `counts`: all statements are on counter
+    /* `conditional`: a statement has an IF clause. `is_counter`: all statements are on counter
      * tables. */
-    bool is_batch, conditional, counts;
-    bool is_first_pass;        /* first pass of a transaction (cqli_modify_first_pass) */
-    struct cqli_place *places; /* one per item; NULL outside a transaction */
+    bool is_batch, conditional, is_counter;
+    bool is_first_pass;                 /* first pass of a transaction (cqli_modify_first_pass) */
+    struct cqli_saved_keys *saved_keys; /* one per item; NULL outside a transaction */
     enum cql_batch_kind kind;
     /* the default write timestamp in microseconds, and the time of the execution */
     int64_t ts, now_us, now_s;
@@ -278,23 +282,23 @@ struct cqli_run {
     struct cqli_mutations mutations;
     /* If set, nothing is written, and this error is returned if the conditions hold. */
     const struct base_err *deferred_err;
-    struct cqli_evaluated *evaluated; /* one or two per statement with conditions */
-    size_t evaluated_count;
+    struct cqli_row_conditions *row_conditions; /* one or two per statement with conditions */
+    size_t row_conditions_count;
     /* Read before write. */
     struct base_read cmd;
     uint32_t *columns; /* storage for cmd.columns */
     /* Position of the current read. It is 2 * i for the static row of partition i of update.target,
      * and 2 * i + 1 for its regular rows. */
-    size_t reading;
+    size_t read_position;
     struct cql_read *read;
     /* What the execution is doing: evaluating statements, reading before the write, waiting for the
      * write, or reading a row for the result of a failed LWT. */
-    enum { CQLI_RUN_ITEMS, CQLI_RUN_READING, CQLI_RUN_WRITING, CQLI_RUN_SHOWING } stage;
+    enum { CQLI_RUN_EVALUATING, CQLI_RUN_READING, CQLI_RUN_WRITING, CQLI_RUN_READING_RESULT } stage;
     /* State of cqli_next_list_path(): the timestamp in use, the number of its 100 ns ticks that are
      * still unused, and the random low half of the time UUIDs. */
-    int64_t place_us;
-    unsigned place_left;
-    uint8_t place_node[8];
+    int64_t list_path_us;
+    unsigned list_path_ticks_left;
+    uint8_t list_path_node[8];
     struct cql_write write; /* last, because it is large and initialized on demand */
 };
 /* Starts executing `items`, which must stay valid until the execution ends. `timestamp` is the
@@ -304,13 +308,13 @@ enum cql_progress cqli_run_start(struct cql_exec *exec, const struct cqli_item *
                                  const struct cqli_expr *timestamp);
 /* Sets exec->result and exec->rc for an LWT: the [applied] column and, if it is false, the current
  * values. This may need a read. If it returns CQL_PENDING, it calls cqli_exec_finish() itself. */
-enum cql_progress cqli_result_applied(struct cqli_run *run, bool applied);
+enum cql_progress cqli_build_lwt_result(struct cqli_run *run, bool applied);
 /* Checks that the statements may form one batch. Runs before any evaluation. Fails with INVALID. */
 BASE_MUST int cqli_batch_check(enum cql_batch_kind kind, bool has_timestamp,
                                const struct cqli_item *items, size_t count, struct base_err *err);
 /* Sorts run->evaluated by row, with the static row first. Fails with INVALID if a row has
  * incompatible kinds of conditions. */
-BASE_MUST int cqli_batch_check_evaluated(struct cqli_run *run);
+BASE_MUST int cqli_batch_check_conditions(struct cqli_run *run);
 /* Checks a batch of several mutations against `limits`. Adds client warnings for its size in bytes
  * and its number of partitions, or fails with INVALID if it is too large. */
 BASE_MUST int cqli_batch_check_size(struct cqli_run *run, size_t mutation_count, size_t size,
@@ -321,7 +325,7 @@ static inline int cqli_alloc_error(struct base_err *err, int rc)
 {
     return base_err_set(err, rc == BASE_E_LIMIT ? BASE_E_INVALID : rc, "%s",
                         rc == BASE_E_LIMIT ? "the statement writes more than 256 MiB"
-                                           : base_err_words(rc));
+                                           : base_err_describe(rc));
 }
 
 #endif

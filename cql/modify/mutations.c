@@ -12,53 +12,54 @@
 
 #include <stdlib.h>
 
-static int no_memory(struct cqli_mutations *all)
+static int no_memory(struct cqli_mutations *collector)
 {
-    return cqli_alloc_error(all->err, BASE_E_NOMEM);
+    return cqli_alloc_error(collector->err, BASE_E_NOMEM);
 }
 
-int cqli_mutations_partition(struct cqli_mutations *all, const struct base_table *table,
-                             struct base_slice pkey, struct cqli_partition **out)
+int cqli_mutations_find_or_add_partition(struct cqli_mutations *collector,
+                                         const struct base_table *table, struct base_slice pkey,
+                                         struct cqli_partition **out)
 {
     BASE_ASSERT(pkey.len >= 8);
     /* The key starts with its token, which is already a hash, so the byte order does not matter. */
     const uint64_t hash = base_get_le64(pkey.data);
-    BASE_HASH_FOREACH_MATCH (struct cqli_partition, p, &all->partitions, hash, by_pkey) {
+    BASE_HASH_FOREACH_MATCH (struct cqli_partition, p, &collector->partitions, hash, by_pkey) {
         if (p->table == table && base_slice_equal(p->pkey, pkey)) {
             *out = p;
             return BASE_OK;
         }
     }
-    struct cqli_partition *p = *out = base_arena_alloc(all->arena, sizeof *p);
+    struct cqli_partition *p = *out = base_arena_alloc(collector->arena, sizeof *p);
     if (!p)
-        return no_memory(all);
+        return no_memory(collector);
     *p = (struct cqli_partition){.table = table, .pkey = pkey, .deletion = BASE_DELETION_NONE};
-    if (all->last)
-        all->last->next = p;
+    if (collector->last)
+        collector->last->next = p;
     else
-        all->first = p;
-    all->last = p;
-    base_hash_insert(&all->partitions, &p->by_pkey, hash);
+        collector->first = p;
+    collector->last = p;
+    base_hash_insert(&collector->partitions, &p->by_pkey, hash);
     return BASE_OK;
 }
 
-static struct cqli_row_part *new_row(struct cqli_mutations *all, struct base_slice ckey,
+static struct cqli_row_part *new_row(struct cqli_mutations *collector, struct base_slice ckey,
                                      struct base_slice row)
 {
-    struct cqli_row_part *part = base_arena_alloc(all->arena, sizeof *part);
+    struct cqli_row_part *part = base_arena_alloc(collector->arena, sizeof *part);
     if (part)
         *part = (struct cqli_row_part){ckey, row, NULL};
     return part;
 }
 
-int cqli_mutations_row(struct cqli_mutations *all, struct cqli_partition *to,
-                       struct base_slice ckey, struct base_slice row)
+int cqli_mutations_add_row(struct cqli_mutations *collector, struct cqli_partition *to,
+                           struct base_slice ckey, struct base_slice row)
 {
     if (row.len == 0)
         return BASE_OK;
-    struct cqli_row_part *part = new_row(all, ckey, row);
+    struct cqli_row_part *part = new_row(collector, ckey, row);
     if (!part)
-        return no_memory(all);
+        return no_memory(collector);
     if (!to->last_row) {
         to->rows = part;
     } else {
@@ -70,35 +71,36 @@ int cqli_mutations_row(struct cqli_mutations *all, struct cqli_partition *to,
     return BASE_OK;
 }
 
-int cqli_mutations_static(struct cqli_mutations *all, struct cqli_partition *to,
-                          struct base_slice row)
+int cqli_mutations_add_static_row(struct cqli_mutations *collector, struct cqli_partition *to,
+                                  struct base_slice row)
 {
     if (row.len == 0)
         return BASE_OK;
-    struct cqli_row_part *part = new_row(all, (struct base_slice){0}, row);
+    struct cqli_row_part *part = new_row(collector, (struct base_slice){0}, row);
     if (!part)
-        return no_memory(all);
+        return no_memory(collector);
     part->next = to->static_rows;
     to->static_rows = part;
     to->static_count++;
     return BASE_OK;
 }
 
-int cqli_mutations_range(struct cqli_mutations *all, struct cqli_partition *to,
-                         struct base_slice lo, struct base_slice hi, struct base_deletion deletion)
+int cqli_mutations_add_range_tombstone(struct cqli_mutations *collector, struct cqli_partition *to,
+                                       struct base_slice lo, struct base_slice hi,
+                                       struct base_deletion deletion)
 {
-    struct cqli_range_part *part = base_arena_alloc(all->arena, sizeof *part);
+    struct cqli_range_part *part = base_arena_alloc(collector->arena, sizeof *part);
     if (!part)
-        return no_memory(all);
+        return no_memory(collector);
     *part = (struct cqli_range_part){{lo, hi, deletion}, to->ranges};
     to->ranges = part;
     to->range_count++;
     return BASE_OK;
 }
 
-void cqli_mutations_clear(struct cqli_mutations *all)
+void cqli_mutations_clear(struct cqli_mutations *collector)
 {
-    for (struct cqli_partition *p = all->first; p; p = p->next) {
+    for (struct cqli_partition *p = collector->first; p; p = p->next) {
         p->rows = p->last_row = p->static_rows = NULL;
         p->ranges = NULL;
         p->row_count = p->static_count = p->range_count = 0;
@@ -109,12 +111,13 @@ void cqli_mutations_clear(struct cqli_mutations *all)
 /* Encoding. */
 
 /* Merges `n` versions of one row into *row. */
-static int merge(struct cqli_mutations *all, const struct base_mutation_row_part *versions,
-                 size_t n, struct base_slice *row)
+static int merge_row_versions(struct cqli_mutations *collector,
+                              const struct base_mutation_row_part *versions, size_t n,
+                              struct base_slice *row)
 {
-    struct base_slice *slices = base_arena_alloc(all->arena, n * sizeof *slices);
+    struct base_slice *slices = base_arena_alloc(collector->arena, n * sizeof *slices);
     struct base_buf out;
-    base_buf_init_in_arena(&out, all->arena, CQLI_WRITE_LEN_MAX);
+    base_buf_init_in_arena(&out, collector->arena, CQLI_WRITE_LEN_MAX);
     if (!slices)
         return BASE_E_NOMEM;
     for (size_t i = 0; i < n; i++)
@@ -131,7 +134,8 @@ static int by_ckey(const void *a, const void *b)
 }
 
 /* Sorts `rows` by clustering key, merges rows that have the same key, and updates *count. */
-static int sort_rows(struct cqli_mutations *all, struct base_mutation_row_part *rows, size_t *count)
+static int sort_rows(struct cqli_mutations *collector, struct base_mutation_row_part *rows,
+                     size_t *count)
 {
     size_t kept = 0;
     qsort(rows, *count, sizeof *rows, by_ckey);
@@ -139,7 +143,7 @@ static int sort_rows(struct cqli_mutations *all, struct base_mutation_row_part *
         for (n = 1; i + n < *count && base_slice_equal(rows[i].ckey, rows[i + n].ckey);)
             n++;
         struct base_mutation_row_part merged = rows[i];
-        int rc = n > 1 ? merge(all, &rows[i], n, &merged.row) : BASE_OK;
+        int rc = n > 1 ? merge_row_versions(collector, &rows[i], n, &merged.row) : BASE_OK;
         if (rc != BASE_OK)
             return rc;
         rows[kept++] = merged;
@@ -148,10 +152,10 @@ static int sort_rows(struct cqli_mutations *all, struct base_mutation_row_part *
     return BASE_OK;
 }
 
-static int list_rows(struct cqli_mutations *all, struct cqli_row_part *from, size_t count,
-                     struct base_mutation_row_part **out)
+static int copy_rows_to_array(struct cqli_mutations *collector, struct cqli_row_part *from,
+                              size_t count, struct base_mutation_row_part **out)
 {
-    *out = base_arena_alloc(all->arena, (count + 1) * sizeof **out);
+    *out = base_arena_alloc(collector->arena, (count + 1) * sizeof **out);
     if (!*out)
         return BASE_E_NOMEM;
     for (size_t i = 0; from; from = from->next)
@@ -159,22 +163,23 @@ static int list_rows(struct cqli_mutations *all, struct cqli_row_part *from, siz
     return BASE_OK;
 }
 
-static int put_partition(struct cqli_mutations *all, struct cqli_partition *p, struct base_buf *out)
+static int put_partition(struct cqli_mutations *collector, struct cqli_partition *p,
+                         struct base_buf *out)
 {
     if (p->row_count == 1 && !p->static_rows && !p->ranges && base_deletion_is_none(p->deletion))
         return base_mutation_put_row(out, p->table->id, p->pkey, p->rows->ckey, p->rows->row);
     struct base_mutation_row_part *rows = NULL, *statics = NULL;
     struct base_range_deletion *ranges =
-        base_arena_alloc(all->arena, (p->range_count + 1) * sizeof *ranges);
+        base_arena_alloc(collector->arena, (p->range_count + 1) * sizeof *ranges);
     struct base_slice static_row = p->static_rows ? p->static_rows->row : (struct base_slice){0};
     size_t count = p->row_count, i = 0;
-    int rc = ranges ? list_rows(all, p->rows, count, &rows) : BASE_E_NOMEM;
+    int rc = ranges ? copy_rows_to_array(collector, p->rows, count, &rows) : BASE_E_NOMEM;
     if (rc == BASE_OK && p->unsorted)
-        rc = sort_rows(all, rows, &count);
+        rc = sort_rows(collector, rows, &count);
     if (rc == BASE_OK && p->static_count > 1) {
-        rc = list_rows(all, p->static_rows, p->static_count, &statics);
+        rc = copy_rows_to_array(collector, p->static_rows, p->static_count, &statics);
         if (rc == BASE_OK)
-            rc = merge(all, statics, p->static_count, &static_row);
+            rc = merge_row_versions(collector, statics, p->static_count, &static_row);
     }
     if (rc != BASE_OK)
         return rc;
@@ -189,15 +194,15 @@ static bool is_empty(const struct cqli_partition *p)
     return !p->rows && !p->static_rows && !p->ranges && base_deletion_is_none(p->deletion);
 }
 
-int cqli_mutations_put(struct cqli_mutations *all, struct base_buf *out, size_t *count)
+int cqli_mutations_encode(struct cqli_mutations *collector, struct base_buf *out, size_t *count)
 {
     *count = 0;
-    for (struct cqli_partition *p = all->first; p; p = p->next) {
-        if (is_empty(p) && !all->keep_empty)
+    for (struct cqli_partition *p = collector->first; p; p = p->next) {
+        if (is_empty(p) && !collector->keep_empty)
             continue;
-        int rc = put_partition(all, p, out);
+        int rc = put_partition(collector, p, out);
         if (rc != BASE_OK)
-            return cqli_alloc_error(all->err, rc);
+            return cqli_alloc_error(collector->err, rc);
         ++*count;
     }
     return BASE_OK;

@@ -7,8 +7,8 @@
 
 /* Formats the name that Cassandra gives to the bind marker for part of a column, such as
  * "value(c)". */
-static int part_name(struct cqli_prepare *p, const char *part, const struct base_column *column,
-                     struct base_slice *out)
+static int format_marker_name(struct cqli_prepare *p, const char *part,
+                              const struct base_column *column, struct base_slice *out)
 {
     struct base_buf text;
     base_buf_init_in_arena(&text, p->arena, BASE_COLUMN_NAME_LEN_MAX + 32);
@@ -26,7 +26,7 @@ static int prepare_part(struct cqli_prepare *p, const char *part, const struct b
 {
     struct base_slice name;
     struct cqli_expr *expr = NULL;
-    int rc = part_name(p, part, column, &name);
+    int rc = format_marker_name(p, part, column, &name);
     if (rc == BASE_OK)
         rc = cqli_expr_prepare(p, term, name, type, &expr);
     *out = expr;
@@ -60,7 +60,8 @@ static int find_field(struct cqli_prepare *p, const struct base_column *column,
 
 /* Reports that the assignment is invalid for a column described by `kind`, such as "frozen UDT".
  * Returns INVALID. */
-static int refuse_set(struct cqli_prepare *p, const struct cql_assignment *parsed, const char *kind)
+static int invalid_assignment_error(struct cqli_prepare *p, const struct cql_assignment *parsed,
+                                    const char *kind)
 {
     struct base_slice value = parsed->value->source;
     if (parsed->field.len)
@@ -79,36 +80,36 @@ static int refuse_set(struct cqli_prepare *p, const struct cql_assignment *parse
                         BASE_SLICE_ARG(parsed->column));
 }
 
-static int set_element(struct cqli_prepare *p, const struct cql_assignment *parsed,
-                       struct cqli_operation *op)
+static int prepare_element_assignment(struct cqli_prepare *p, const struct cql_assignment *parsed,
+                                      struct cqli_operation *op)
 {
     const struct base_type *type = op->column->type;
     struct base_slice name;
     if (!base_type_is_collection(type))
-        return refuse_set(p, parsed, "non collection");
+        return invalid_assignment_error(p, parsed, "non collection");
     if (type->frozen)
-        return refuse_set(p, parsed, "frozen collection");
+        return invalid_assignment_error(p, parsed, "frozen collection");
     if (type->kind == BASE_TYPE_SET)
-        return refuse_set(p, parsed, "set");
+        return invalid_assignment_error(p, parsed, "set");
     bool list = type->kind == BASE_TYPE_LIST;
     op->kind = list ? CQLI_SET_INDEX : CQLI_SET_ELEMENT;
     int rc = prepare_part(p, list ? "idx" : "key", op->column, parsed->element,
                           list ? base_type_scalar(BASE_TYPE_INT) : type->params[0], &op->element);
     if (rc == BASE_OK)
-        rc = part_name(p, "value", op->column, &name);
+        rc = format_marker_name(p, "value", op->column, &name);
     return rc == BASE_OK ? prepare_value(p, parsed->value, name, type->params[list ? 0 : 1], op)
                          : rc;
 }
 
-static int set_field(struct cqli_prepare *p, const struct cql_assignment *parsed,
-                     struct cqli_operation *op)
+static int prepare_field_assignment(struct cqli_prepare *p, const struct cql_assignment *parsed,
+                                    struct cqli_operation *op)
 {
     const struct base_type *type = op->column->type;
     struct base_buf name;
     if (type->kind != BASE_TYPE_UDT)
-        return refuse_set(p, parsed, "non-UDT");
+        return invalid_assignment_error(p, parsed, "non-UDT");
     if (type->frozen)
-        return refuse_set(p, parsed, "frozen UDT");
+        return invalid_assignment_error(p, parsed, "frozen UDT");
     op->kind = CQLI_SET_FIELD;
     int rc = find_field(p, op->column, parsed->field, &op->field);
     base_buf_init_in_arena(&name, p->arena, 2 * BASE_COLUMN_NAME_LEN_MAX);
@@ -122,14 +123,14 @@ static int set_field(struct cqli_prepare *p, const struct cql_assignment *parsed
 
 /* Prepares c = c + v for a number or string, or c = c - v for a number. These are allowed only in a
  * transaction, which reads the row first. */
-static int set_plain_sum(struct cqli_prepare *p, const struct cql_assignment *parsed,
-                         const struct cql_term *other, struct cqli_operation *op)
+static int prepare_scalar_addition(struct cqli_prepare *p, const struct cql_assignment *parsed,
+                                   const struct cql_term *other, struct cqli_operation *op)
 {
     const struct base_column *column = op->column;
-    const struct cql_term own = {.kind = CQL_TERM_COLUMN, .text = column->name};
-    const struct cqli_names *names = p->names;
+    const struct cql_term column_term = {.kind = CQL_TERM_COLUMN, .text = column->name};
+    const struct cqli_let_resolver *names = p->names;
     struct cqli_fetch *fetch = base_arena_alloc(p->arena, sizeof *fetch);
-    struct cqli_expr *before;
+    struct cqli_expr *stored_value;
     bool minus = parsed->value->op == '-';
     if (!fetch || cqli_fetch_init(p->arena, p->table, fetch) != BASE_OK)
         return cqli_prepare_no_memory(p);
@@ -145,30 +146,34 @@ static int set_plain_sum(struct cqli_prepare *p, const struct cql_assignment *pa
     int rc = prepare_value(p, other, column->name, column->type, op);
     p->names = NULL; /* resolve the name as a column, not as a LET variable */
     if (rc == BASE_OK)
-        rc = cqli_expr_prepare_selector(p, &own, &before);
+        rc = cqli_expr_prepare_selector(p, &column_term, &stored_value);
     p->names = names;
-    return rc == BASE_OK ? p->calls->combine(p, parsed->value->op, before, op->value, &op->sum)
-                         : rc;
+    return rc == BASE_OK
+               ? p->calls->combine(p, parsed->value->op, stored_value, op->value, &op->sum)
+               : rc;
 }
 
 /* Prepares c = c + v, c = v + c and c = c - v. The value subtracted from a map is a set of keys. */
-static int set_sum(struct cqli_prepare *p, const struct cql_assignment *parsed, bool column_first,
-                   const struct cql_term *other, struct cqli_operation *op)
+static int prepare_addition(struct cqli_prepare *p, const struct cql_assignment *parsed,
+                            bool column_first, const struct cql_term *other,
+                            struct cqli_operation *op)
 {
     const struct base_type *type = op->column->type;
     bool minus = parsed->value->op == '-', list = type->kind == BASE_TYPE_LIST;
     if (type->kind == BASE_TYPE_COUNTER && column_first) {
-        op->kind = minus ? CQLI_COUNT_DOWN : CQLI_COUNT_UP;
+        op->kind = minus ? CQLI_COUNTER_DECREMENT : CQLI_COUNTER_INCREMENT;
         return prepare_value(p, other, op->column->name, type, op);
     }
     if (!column_first && !list)
-        return refuse_set(p, parsed, "non list");
+        return invalid_assignment_error(p, parsed, "non list");
     if (p->names && !base_type_is_collection(type) && !base_type_has_fields(type))
-        return set_plain_sum(p, parsed, other, op);
+        return prepare_scalar_addition(p, parsed, other, op);
     if (!base_type_is_collection(type))
-        return refuse_set(p, parsed, base_type_has_fields(type) ? "tuple" : "non counter");
+        return invalid_assignment_error(p, parsed,
+                                        base_type_has_fields(type) ? "tuple" : "non counter");
     if (type->frozen)
-        return refuse_set(p, parsed, list && !column_first ? "frozen list" : "frozen collection");
+        return invalid_assignment_error(
+            p, parsed, list && !column_first ? "frozen list" : "frozen collection");
     op->kind = !column_first ? CQLI_PREPEND
                : !minus      ? CQLI_APPEND
                : list        ? CQLI_REMOVE_VALUES
@@ -185,8 +190,8 @@ static int set_sum(struct cqli_prepare *p, const struct cql_assignment *parsed, 
 
 /* Prepares an assignment to a whole column: c = v, or an addition or subtraction that refers to
  * c. */
-static int set_column(struct cqli_prepare *p, const struct cql_assignment *parsed,
-                      struct cqli_operation *op)
+static int prepare_column_assignment(struct cqli_prepare *p, const struct cql_assignment *parsed,
+                                     struct cqli_operation *op)
 {
     const struct cql_term *value = parsed->value;
     if (value->kind == CQL_TERM_BINARY && (value->op == '+' || value->op == '-')) {
@@ -194,10 +199,10 @@ static int set_column(struct cqli_prepare *p, const struct cql_assignment *parse
         bool column_left = left->kind == CQL_TERM_COLUMN,
              column_right = right->kind == CQL_TERM_COLUMN;
         if (column_left && base_slice_equal(left->text, parsed->column) && !column_right)
-            return set_sum(p, parsed, true, right, op);
+            return prepare_addition(p, parsed, true, right, op);
         if (column_right && base_slice_equal(right->text, parsed->column) && !column_left &&
             value->op == '+')
-            return set_sum(p, parsed, false, left, op);
+            return prepare_addition(p, parsed, false, left, op);
         if (column_left || column_right)
             return base_err_set(
                 p->err, BASE_E_SYNTAX,
@@ -224,9 +229,9 @@ static int prepare_assignment(struct cqli_prepare *p, const struct cql_assignmen
     if (op->column->kind == BASE_COLUMN_PARTITION_KEY || op->column->kind == BASE_COLUMN_CLUSTERING)
         return base_err_set(p->err, BASE_E_INVALID, "PRIMARY KEY part %.*s found in SET part",
                             BASE_SLICE_ARG(parsed->column));
-    return parsed->element     ? set_element(p, parsed, op)
-           : parsed->field.len ? set_field(p, parsed, op)
-                               : set_column(p, parsed, op);
+    return parsed->element     ? prepare_element_assignment(p, parsed, op)
+           : parsed->field.len ? prepare_field_assignment(p, parsed, op)
+                               : prepare_column_assignment(p, parsed, op);
 }
 
 /* DELETE … FROM. */
@@ -281,8 +286,8 @@ static int prepare_deletion(struct cqli_prepare *p, const struct cql_deletion *p
 
 /* Rejects c = c + v on a scalar column that already has an operation, because the earlier operation
  * would be lost. */
-static int check_once(struct cqli_prepare *p, const struct cqli_modify *m,
-                      const struct cqli_operation *op)
+static int check_addition_is_first(struct cqli_prepare *p, const struct cqli_modify *m,
+                                   const struct cqli_operation *op)
 {
     for (size_t i = 0; op->kind == CQLI_ADD && i < m->operation_count; i++)
         if (m->operations[i].column == op->column)
@@ -328,7 +333,7 @@ int cqli_operations_prepare(struct cqli_prepare *p, struct cqli_modify *m)
         struct cqli_operation op = {.kind = CQLI_SET};
         rc = prepare_assignment(p, a, &op);
         if (rc == BASE_OK)
-            rc = check_once(p, m, &op);
+            rc = check_addition_is_first(p, m, &op);
         if (rc == BASE_OK)
             insert_sorted(m, &op);
     }

@@ -18,7 +18,7 @@
 #include "cql/modify/modify_private.h"
 
 /* State for building the result. `columns` lists the `count` columns that follow [applied]. */
-struct shown {
+struct result_builder {
     struct cqli_run *run;
     const struct base_table *table;
     const struct base_column **columns;
@@ -29,12 +29,12 @@ struct shown {
     struct base_buf scratch;
 };
 
-static int no_memory(struct shown *s)
+static int no_memory(struct result_builder *s)
 {
     return cqli_alloc_error(&s->run->exec->err, BASE_E_NOMEM);
 }
 
-static int corrupt_error(struct shown *s)
+static int corrupt_error(struct result_builder *s)
 {
     return base_err_set(&s->run->exec->err, BASE_E_CORRUPT,
                         "cannot decode the current values returned for a failed condition");
@@ -42,7 +42,7 @@ static int corrupt_error(struct shown *s)
 
 /* Column selection. */
 
-static void show_column(struct shown *s, const struct base_column *column)
+static void add_result_column(struct result_builder *s, const struct base_column *column)
 {
     for (size_t i = 0; i < s->count; i++)
         if (s->columns[i] == column)
@@ -50,7 +50,7 @@ static void show_column(struct shown *s, const struct base_column *column)
     s->columns[s->count++] = column;
 }
 
-static int choose_columns(struct shown *s)
+static int choose_columns(struct result_builder *s)
 {
     const struct cqli_run *run = s->run;
     size_t keys = s->table->partition_key_count + s->table->clustering_count;
@@ -66,15 +66,15 @@ static int choose_columns(struct shown *s)
         s->regulars = s->regulars || m->has_row;
     }
     for (size_t i = 0; i < (all ? s->table->column_count : run->is_batch ? keys : 0); i++)
-        show_column(s, &s->table->columns[i]);
+        add_result_column(s, &s->table->columns[i]);
     for (size_t i = 0; i < run->item_count && !all; i++)
         for (size_t j = 0; j < run->items[i].m->condition_count; j++)
-            show_column(s, run->items[i].m->conditions[j].column);
+            add_result_column(s, run->items[i].m->conditions[j].column);
     return BASE_OK;
 }
 
 /* Returns true if Cassandra would have read the column, in which case its value is returned. */
-static bool is_read(const struct shown *s, const struct base_column *column)
+static bool is_column_fetched(const struct result_builder *s, const struct base_column *column)
 {
     const struct cqli_run *run = s->run;
     if (column->kind == BASE_COLUMN_STATIC ? s->statics : s->regulars)
@@ -86,30 +86,30 @@ static bool is_read(const struct shown *s, const struct base_column *column)
     return false;
 }
 
-/* Sets the result's column metadata to [applied] followed by the first `shown_count` selected
+/* Sets the result's column metadata to [applied] followed by the first `value_column_count` selected
  * columns. */
-static int name_columns(struct shown *s, size_t shown_count)
+static int set_column_metadata(struct result_builder *s, size_t value_column_count)
 {
     struct cql_result *result = &s->run->exec->result;
     struct cql_column_spec *specs =
-        base_arena_alloc(s->run->exec->arena, (shown_count + 1) * sizeof *specs);
+        base_arena_alloc(s->run->exec->arena, (value_column_count + 1) * sizeof *specs);
     if (!specs)
         return no_memory(s);
     specs[0] =
         (struct cql_column_spec){s->table->keyspace, s->table->name, BASE_SLICE_LIT("[applied]"),
                                  base_type_scalar(BASE_TYPE_BOOLEAN)};
-    for (size_t i = 0; i < shown_count; i++)
+    for (size_t i = 0; i < value_column_count; i++)
         specs[i + 1] = (struct cql_column_spec){s->table->keyspace, s->table->name,
                                                 s->columns[i]->name, s->columns[i]->type};
     result->kind = CQL_RESULT_ROWS;
     result->columns = specs;
-    result->column_count = shown_count + 1;
+    result->column_count = value_column_count + 1;
     return BASE_OK;
 }
 
 /* Values. */
 
-static int split_key(struct shown *s)
+static int decode_partition_key(struct result_builder *s)
 {
     struct base_err *err = &s->run->exec->err;
     size_t n = s->table->partition_key_count;
@@ -125,14 +125,15 @@ static int split_key(struct shown *s)
 /* Decodes the clustering values of a row into `values`, indexed by position. If the key holds only
  * their normalized form (1 for the decimal 1.00), the row stores the bytes as written, and those
  * are used. */
-static int split_ckey(struct shown *s, struct base_slice ckey, struct base_slice row,
-                      struct base_slice *values)
+static int decode_clustering(struct result_builder *s, struct base_slice ckey,
+                             struct base_slice row, struct base_slice *values)
 {
     struct base_row head = {0};
     if (row.len && !base_row_decode(row, &head))
         return corrupt_error(s);
     if (!head.originals.len)
-        return cqli_ckey_values(s->table, ckey, s->run->exec->arena, values, &s->run->exec->err);
+        return cqli_ckey_decode_values(s->table, ckey, s->run->exec->arena, values,
+                                       &s->run->exec->err);
     struct base_reader originals = base_reader(head.originals);
     for (size_t i = 0; i < s->table->clustering_count; i++)
         if (!base_get_bytes(&originals, &values[i]))
@@ -141,7 +142,7 @@ static int split_ckey(struct shown *s, struct base_slice ckey, struct base_slice
 }
 
 /* Appends one value to the result in the native protocol's [bytes] format. */
-static int put_bytes(struct shown *s, bool is_null, struct base_slice value)
+static int put_bytes(struct result_builder *s, bool is_null, struct base_slice value)
 {
     struct base_buf *out = &s->run->exec->result.rows;
     uint8_t head[4];
@@ -152,7 +153,7 @@ static int put_bytes(struct shown *s, bool is_null, struct base_slice value)
     return rc == BASE_OK ? rc : cqli_alloc_error(&s->run->exec->err, rc);
 }
 
-static int put_column(struct shown *s, const struct base_column *column,
+static int put_column(struct result_builder *s, const struct base_column *column,
                       const struct base_slice *clustering, struct base_slice row)
 {
     struct base_slice value = {0};
@@ -170,14 +171,14 @@ static int put_column(struct shown *s, const struct base_column *column,
     case BASE_COLUMN_REGULAR:
         break;
     }
-    if (is_read(s, column))
-        rc = base_row_column(row, column->id, column->type, &s->scratch, &value, &is_null,
-                             &s->run->exec->err);
+    if (is_column_fetched(s, column))
+        rc = base_row_get_column(row, column->id, column->type, &s->scratch, &value, &is_null,
+                                 &s->run->exec->err);
     return rc == BASE_OK ? put_bytes(s, is_null, value) : rc;
 }
 
 /* Appends a result row with [applied] = false. If `ckey` is empty, it shows only the static row. */
-static int put_row(struct shown *s, struct base_slice ckey, struct base_slice row)
+static int put_row(struct result_builder *s, struct base_slice ckey, struct base_slice row)
 {
     struct base_slice *clustering = NULL;
     static const uint8_t no;
@@ -185,7 +186,7 @@ static int put_row(struct shown *s, struct base_slice ckey, struct base_slice ro
     if (ckey.len) {
         clustering = base_arena_alloc(s->run->exec->arena,
                                       (s->table->clustering_count + 1) * sizeof *clustering);
-        rc = clustering ? split_ckey(s, ckey, row, clustering) : no_memory(s);
+        rc = clustering ? decode_clustering(s, ckey, row, clustering) : no_memory(s);
     }
     if (rc == BASE_OK)
         rc = put_bytes(s, false, base_slice(&no, 1));
@@ -195,8 +196,8 @@ static int put_row(struct shown *s, struct base_slice ckey, struct base_slice ro
     return rc;
 }
 
-/* Returns true if the static row has a cell in a column for which is_read() is true. */
-static bool has_statics(const struct shown *s)
+/* Returns true if the static row has a cell in a column for which is_column_fetched() is true. */
+static bool has_statics(const struct result_builder *s)
 {
     struct base_row row;
     struct base_cell cell;
@@ -205,7 +206,7 @@ static bool has_statics(const struct shown *s)
     struct base_cells it = base_cells_begin(&row);
     while (base_cells_next(&it, &cell) > 0) {
         const struct base_column *column = base_table_column_by_id(s->table, cell.column);
-        if (column && is_read(s, column))
+        if (column && is_column_fetched(s, column))
             return true;
     }
     return false;
@@ -213,7 +214,7 @@ static bool has_statics(const struct shown *s)
 
 /* Appends a result row for each existing row in `current`, the encoded rows that the failed write
  * returned. Saves the static row in s->static_row. Sets *any if a row was appended. */
-static int put_current(struct shown *s, struct base_slice current, bool *any)
+static int put_current_rows(struct result_builder *s, struct base_slice current, bool *any)
 {
     struct base_reader in = base_reader(current);
     struct base_slice ckey, row;
@@ -240,30 +241,30 @@ static int put_current(struct shown *s, struct base_slice current, bool *any)
  * conditions name no row, and NULL otherwise. */
 static int build_not_applied_result(struct cqli_run *run, const struct base_live_row *first)
 {
-    struct shown s = {.run = run, .table = run->mutations.first->table};
+    struct result_builder s = {.run = run, .table = run->mutations.first->table};
     bool any = false;
     base_buf_init_in_arena(&s.scratch, run->exec->arena, CQLI_WRITE_LEN_MAX);
     int rc = choose_columns(&s);
     if (rc == BASE_OK)
-        rc = split_key(&s);
+        rc = decode_partition_key(&s);
     if (rc == BASE_OK)
-        rc = put_current(&s, base_buf_view(&run->write.current), &any);
+        rc = put_current_rows(&s, base_buf_view(&run->write.current), &any);
     if (rc == BASE_OK && !any && ((first && first->ckey.len) || has_statics(&s))) {
         any = true;
         rc = put_row(&s, first ? first->ckey : (struct base_slice){0},
                      first ? first->row : (struct base_slice){0});
     }
-    return rc == BASE_OK ? name_columns(&s, any ? s.count : 0) : rc;
+    return rc == BASE_OK ? set_column_metadata(&s, any ? s.count : 0) : rc;
 }
 
 /* Builds a result that has only the [applied] column. */
 static int build_applied_column(struct cqli_run *run, bool applied)
 {
-    struct shown s = {.run = run, .table = run->mutations.first->table};
+    struct result_builder s = {.run = run, .table = run->mutations.first->table};
     uint8_t value = applied;
     run->exec->result.row_count = 1;
     int rc = put_bytes(&s, false, base_slice(&value, 1));
-    return rc == BASE_OK ? name_columns(&s, 0) : rc;
+    return rc == BASE_OK ? set_column_metadata(&s, 0) : rc;
 }
 
 static void finish_not_applied(struct cqli_run *run, const struct base_live_row *first)
@@ -278,7 +279,7 @@ static void finish_not_applied(struct cqli_run *run, const struct base_live_row 
 
 static void first_row_ready(struct cql_read *read);
 
-static enum cql_progress take_first_row(struct cqli_run *run)
+static enum cql_progress poll_first_row(struct cqli_run *run)
 {
     struct cql_ports *ports = run->exec->ports;
     if (ports->ops->read_next(ports, run->read) == CQL_PENDING)
@@ -292,7 +293,7 @@ static enum cql_progress take_first_row(struct cqli_run *run)
 static void first_row_ready(struct cql_read *read)
 {
     struct cqli_run *run = read->ctx;
-    if (take_first_row(run) == CQL_DONE)
+    if (poll_first_row(run) == CQL_DONE)
         cqli_exec_finish(run->exec);
 }
 
@@ -318,16 +319,16 @@ static enum cql_progress read_first_row(struct cqli_run *run)
                                    .consistency = CQLI_LEVEL_ONE,
                                    .ready = first_row_ready,
                                    .ctx = run};
-    run->stage = CQLI_RUN_SHOWING;
-    return take_first_row(run);
+    run->stage = CQLI_RUN_READING_RESULT;
+    return poll_first_row(run);
 }
 
-enum cql_progress cqli_result_applied(struct cqli_run *run, bool applied)
+enum cql_progress cqli_build_lwt_result(struct cqli_run *run, bool applied)
 {
-    bool names_row = run->mutations.first->table->clustering_count == 0;
-    for (size_t i = 0; i < run->evaluated_count; i++)
-        names_row = names_row || run->evaluated[i].ckey.len;
-    if (!applied && !names_row)
+    bool conditions_have_row = run->mutations.first->table->clustering_count == 0;
+    for (size_t i = 0; i < run->row_conditions_count; i++)
+        conditions_have_row = conditions_have_row || run->row_conditions[i].ckey.len;
+    if (!applied && !conditions_have_row)
         return read_first_row(run);
     if (applied)
         run->exec->rc = build_applied_column(run, true);

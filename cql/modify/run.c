@@ -29,18 +29,19 @@ enum { LEVEL_ANY = 0, LEVEL_SERIAL = 8, LEVEL_LOCAL_SERIAL = 9 };
 
 #define TICKS_PER_US 10
 
-struct base_uuid cqli_next_list_path(struct cqli_run *run, bool before_all)
+struct base_uuid cqli_next_list_path(struct cqli_run *run, bool prepend)
 {
     struct cql_ports *ports = run->exec->ports;
-    if (run->place_left == 0) {
-        if (run->place_us == 0)
-            ports->ops->random(ports, run->place_node, sizeof run->place_node);
-        run->place_us = ports->ops->timestamp(ports);
-        run->place_left = TICKS_PER_US;
+    if (run->list_path_ticks_left == 0) {
+        if (run->list_path_us == 0)
+            ports->ops->random(ports, run->list_path_node, sizeof run->list_path_node);
+        run->list_path_us = ports->ops->timestamp(ports);
+        run->list_path_ticks_left = TICKS_PER_US;
     }
-    int64_t ticks = run->place_us * TICKS_PER_US + (TICKS_PER_US - (int64_t)run->place_left--);
-    return base_list_position(before_all ? 2 * BASE_LIST_MIDDLE_TICKS - ticks : ticks,
-                              run->place_node);
+    int64_t ticks =
+        run->list_path_us * TICKS_PER_US + (TICKS_PER_US - (int64_t)run->list_path_ticks_left--);
+    return base_list_position(prepend ? 2 * BASE_LIST_MIDDLE_TICKS - ticks : ticks,
+                              run->list_path_node);
 }
 
 /* Read before write. */
@@ -54,12 +55,12 @@ static int out_of_memory(struct cqli_run *run)
 
 /* Stores the ids of the columns that operations [from, to) read in run->columns. Returns their
  * number. */
-static size_t columns_read(struct cqli_run *run, size_t from, size_t to)
+static size_t list_columns_to_read(struct cqli_run *run, size_t from, size_t to)
 {
     const struct cqli_modify *m = run->update.m;
     size_t n = 0;
     for (size_t i = from; i < to; i++)
-        if (cqli_operation_reads(m->operations[i].kind) &&
+        if (cqli_operation_needs_read(m->operations[i].kind) &&
             (n == 0 || run->columns[n - 1] != m->operations[i].column->id))
             run->columns[n++] = m->operations[i].column->id;
     return n;
@@ -70,34 +71,36 @@ static size_t columns_read(struct cqli_run *run, size_t from, size_t to)
 static int prepare_read(struct cqli_run *run)
 {
     struct cql_exec *exec = run->exec;
-    size_t most = 0;
+    size_t operation_count_max = 0;
     if (exec->consistency == LEVEL_ANY)
         return base_err_set(
             &exec->err, BASE_E_INVALID,
             "Write operation require a read but consistency ANY is not supported on reads");
     for (size_t i = 0; i < run->item_count; i++)
-        most = run->items[i].m->operation_count > most ? run->items[i].m->operation_count : most;
+        operation_count_max = run->items[i].m->operation_count > operation_count_max
+                                  ? run->items[i].m->operation_count
+                                  : operation_count_max;
     run->read = base_arena_alloc(exec->arena, sizeof *run->read);
-    run->columns = base_arena_alloc(exec->arena, (most + 1) * sizeof *run->columns);
+    run->columns = base_arena_alloc(exec->arena, (operation_count_max + 1) * sizeof *run->columns);
     return run->read && run->columns ? BASE_OK : out_of_memory(run);
 }
 
 /* Sets up the next read, for either the static row or the regular rows of a partition. Returns
  * false if no read remains. */
-static bool next_read(struct cqli_run *run)
+static bool set_up_next_read(struct cqli_run *run)
 {
     struct cqli_update *u = &run->update;
     const struct cqli_modify *m = u->m;
-    for (; run->reading < 2 * u->target.pkey_count; run->reading++) {
-        bool rows = run->reading & 1;
-        size_t n = rows ? columns_read(run, m->static_count, m->operation_count)
-                        : columns_read(run, 0, m->static_count);
+    for (; run->read_position < 2 * u->target.pkey_count; run->read_position++) {
+        bool rows = run->read_position & 1;
+        size_t n = rows ? list_columns_to_read(run, m->static_count, m->operation_count)
+                        : list_columns_to_read(run, 0, m->static_count);
         if (n == 0)
             continue;
         run->cmd = BASE_READ_INIT;
         run->cmd.table_id = m->table->id;
         run->cmd.epoch = m->epoch;
-        run->cmd.pkey = u->target.pkeys[run->reading / 2];
+        run->cmd.pkey = u->target.pkeys[run->read_position / 2];
         run->cmd.slices = rows ? u->target.slices : (struct base_slices){NULL, 0};
         run->cmd.columns = run->columns;
         run->cmd.column_count = n;
@@ -113,16 +116,16 @@ static bool next_read(struct cqli_run *run)
 }
 
 /* Copies the row that was just read to the end of the statement's list of stored rows. */
-static int keep_row(struct cqli_run *run)
+static int save_stored_row(struct cqli_run *run)
 {
     const struct base_live_row *row = &run->read->row;
-    bool rows = run->reading & 1;
+    bool rows = run->read_position & 1;
     if (rows && !row->ckey.len)
         return BASE_OK;
-    struct cqli_found *found = base_arena_alloc(run->exec->arena, sizeof *found);
+    struct cqli_stored_row *found = base_arena_alloc(run->exec->arena, sizeof *found);
     if (!found)
         return out_of_memory(run);
-    *found = (struct cqli_found){.partition = run->reading / 2};
+    *found = (struct cqli_stored_row){.partition = run->read_position / 2};
     int rc = rows ? base_arena_copy(run->exec->arena, row->ckey, &found->ckey) : BASE_OK;
     if (rc == BASE_OK)
         rc = base_arena_copy(run->exec->arena, rows ? row->row : row->static_row, &found->row);
@@ -147,7 +150,7 @@ static enum cql_progress continue_reads(struct cqli_run *run, int *rc)
         *rc = run->read->rc;
         bool more = *rc == BASE_OK && run->read->row.pkey.len;
         if (more)
-            *rc = keep_row(run);
+            *rc = save_stored_row(run);
         if (more && *rc == BASE_OK)
             continue;
         if (*rc != BASE_OK && run->read->rc != BASE_OK) {
@@ -155,33 +158,34 @@ static enum cql_progress continue_reads(struct cqli_run *run, int *rc)
             run->exec->outcome = run->read->outcome;
         }
         ports->ops->read_close(ports, run->read);
-        run->reading++;
-        if (*rc != BASE_OK || !next_read(run))
+        run->read_position++;
+        if (*rc != BASE_OK || !set_up_next_read(run))
             return CQL_DONE;
     }
 }
 
 /* Processing the statements in order. */
 
-static int gather_conditions(struct cqli_run *run)
+static int collect_conditions(struct cqli_run *run)
 {
     for (int statics = 0; statics < 2; statics++) {
-        struct cqli_evaluated *evaluated = &run->evaluated[run->evaluated_count];
-        int rc = cqli_update_conditions(&run->update, statics != 0, evaluated);
+        struct cqli_row_conditions *row_conditions =
+            &run->row_conditions[run->row_conditions_count];
+        int rc = cqli_update_encode_conditions(&run->update, statics != 0, row_conditions);
         if (rc != BASE_OK)
             return rc;
-        run->evaluated_count += evaluated->count > 0;
+        run->row_conditions_count += row_conditions->count > 0;
     }
     return BASE_OK;
 }
 
 /* Adds the current statement's conditions and changes to the execution. The first pass of a
  * transaction adds only the footprint, that is, the keys that may be written. */
-static int gather_item(struct cqli_run *run)
+static int collect_statement(struct cqli_run *run)
 {
     if (run->is_first_pass)
         return cqli_update_build_footprint(&run->update, &run->mutations);
-    int rc = run->update.m->if_kind == CQLI_IF_NONE ? BASE_OK : gather_conditions(run);
+    int rc = run->update.m->if_kind == CQLI_IF_NONE ? BASE_OK : collect_conditions(run);
     if (rc != BASE_OK)
         return rc;
     rc = cqli_update_build(&run->update, &run->mutations);
@@ -208,22 +212,22 @@ static enum cql_progress run_items(struct cqli_run *run, int *rc)
         if (run->stage == CQLI_RUN_READING) {
             if (continue_reads(run, rc) == CQL_PENDING)
                 return CQL_PENDING;
-            run->stage = CQLI_RUN_ITEMS;
+            run->stage = CQLI_RUN_EVALUATING;
         } else {
             if (run->next == run->item_count)
                 return CQL_DONE;
             *rc = cqli_update_begin(run, &run->items[run->next], run->ts, &run->update);
             if (*rc == BASE_OK && run->update.m->reads && !run->update.target.nothing) {
                 *rc = run->read ? BASE_OK : prepare_read(run);
-                run->reading = 0;
-                if (*rc == BASE_OK && next_read(run)) {
+                run->read_position = 0;
+                if (*rc == BASE_OK && set_up_next_read(run)) {
                     run->stage = CQLI_RUN_READING;
                     continue;
                 }
             }
         }
         if (*rc == BASE_OK)
-            *rc = gather_item(run);
+            *rc = collect_statement(run);
         if (*rc != BASE_OK)
             return CQL_DONE;
         run->next++;
@@ -245,7 +249,7 @@ static enum cql_progress finish_write(struct cqli_run *run)
         base_err_copy(&exec->err, run->deferred_err);
         exec->rc = exec->err.code;
     } else if (run->conditional && (write->rc == BASE_OK || write->rc == BASE_E_CONDITION)) {
-        return cqli_result_applied(run, write->rc == BASE_OK);
+        return cqli_build_lwt_result(run, write->rc == BASE_OK);
     } else if (write->rc != BASE_OK) {
         exec->err = write->err;
     }
@@ -264,7 +268,7 @@ static void write_ready(struct cql_write *write)
 static int put_conditions(struct cqli_run *run, struct base_slice *out)
 {
     struct base_buf all, list;
-    const struct base_err *undecided = NULL;
+    const struct base_err *deferred = NULL;
     size_t count = 0;
     if (!run->conditional)
         return BASE_OK;
@@ -273,20 +277,20 @@ static int put_conditions(struct cqli_run *run, struct base_slice *out)
                             run->mutations.partitions.count
                                 ? "Batch with conditions cannot span multiple partitions"
                                 : "A conditional statement must specify a partition");
-    int rc = cqli_batch_check_evaluated(run);
+    int rc = cqli_batch_check_conditions(run);
     if (rc != BASE_OK)
         return rc;
     base_buf_init_in_arena(&all, run->exec->arena, CQLI_WRITE_LEN_MAX);
     base_buf_init_in_arena(&list, run->exec->arena, CQLI_WRITE_LEN_MAX);
-    for (size_t i = 0; rc == BASE_OK && i < run->evaluated_count; i++) {
-        const struct cqli_evaluated *evaluated = &run->evaluated[i];
-        rc = undecided ? base_condition_put_row(&list, BASE_CONDITION_FETCH, evaluated->ckey)
-                       : base_buf_put_slice(&list, evaluated->conditions);
-        count += undecided ? 1 : evaluated->count;
-        undecided = undecided ? undecided : evaluated->undecided;
+    for (size_t i = 0; rc == BASE_OK && i < run->row_conditions_count; i++) {
+        const struct cqli_row_conditions *row_conditions = &run->row_conditions[i];
+        rc = deferred ? base_condition_put_row(&list, BASE_CONDITION_FETCH, row_conditions->ckey)
+                      : base_buf_put_slice(&list, row_conditions->conditions);
+        count += deferred ? 1 : row_conditions->count;
+        deferred = deferred ? deferred : row_conditions->deferred;
     }
-    if (undecided)
-        run->deferred_err = undecided;
+    if (deferred)
+        run->deferred_err = deferred;
     if (rc == BASE_OK)
         rc = base_buf_put_varint(&all, count);
     if (rc == BASE_OK)
@@ -308,7 +312,7 @@ static enum cql_progress write_all(struct cqli_run *run)
     if (run->deferred_err)
         cqli_mutations_clear(&run->mutations);
     if (exec->rc == BASE_OK)
-        exec->rc = cqli_mutations_put(&run->mutations, &bytes, &count);
+        exec->rc = cqli_mutations_encode(&run->mutations, &bytes, &count);
     if (exec->rc == BASE_OK && run->is_batch && !run->conditional)
         exec->rc = cqli_batch_check_size(run, count, bytes.len, limits_of(exec->ports));
     if (exec->rc != BASE_OK || count == 0) {
@@ -321,7 +325,7 @@ static enum cql_progress write_all(struct cqli_run *run)
         .condition = conditions,
         /* A counter batch at ANY is written at ONE. */
         .consistency =
-            run->counts && exec->consistency == LEVEL_ANY ? CQLI_LEVEL_ONE : exec->consistency,
+            run->is_counter && exec->consistency == LEVEL_ANY ? CQLI_LEVEL_ONE : exec->consistency,
         .local_serial = run->conditional && exec->serial_consistency == LEVEL_LOCAL_SERIAL,
         /* Only several partitions need the batchlog. Equal keys in two tables count as two
          * partitions. */
@@ -364,15 +368,15 @@ static void read_ready(struct cql_read *read)
 
 /* Start and cancellation. */
 
-static int check_levels(const struct cqli_run *run)
+static int check_consistency_levels(const struct cqli_run *run)
 {
     struct cql_exec *exec = run->exec;
     int serial = exec->serial_consistency;
-    if (run->counts && !run->is_batch && exec->consistency == LEVEL_ANY)
+    if (run->is_counter && !run->is_batch && exec->consistency == LEVEL_ANY)
         return base_err_set(&exec->err, BASE_E_INVALID,
                             "Consistency level ANY is not yet supported for counter table %.*s",
                             BASE_SLICE_ARG(run->items[0].m->table->name));
-    if (run->counts &&
+    if (run->is_counter &&
         (exec->consistency == LEVEL_SERIAL || exec->consistency == LEVEL_LOCAL_SERIAL))
         return base_err_set(&exec->err, BASE_E_INVALID,
                             "Counter operations are inherently non-serializable");
@@ -393,7 +397,7 @@ static int check_levels(const struct cqli_run *run)
 }
 
 /* Chooses the timestamp for statements that have no USING TIMESTAMP of their own. */
-static int begin_timestamp(struct cqli_run *run, const struct cqli_expr *timestamp)
+static int choose_timestamp(struct cqli_run *run, const struct cqli_expr *timestamp)
 {
     struct cql_exec *exec = run->exec;
     struct cqli_eval eval = {.arena = exec->arena,
@@ -434,20 +438,21 @@ static enum cql_progress start(struct cqli_run *run, struct cql_exec *exec,
     run->now_s = exec->now_s ? exec->now_s : run->now_us / 1000000;
     for (size_t i = 0; i < count; i++)
         run->conditional = run->conditional || items[i].m->if_kind != CQLI_IF_NONE;
-    run->counts = count > 0 && base_table_has_counters(items[0].m->table);
+    run->is_counter = count > 0 && base_table_has_counters(items[0].m->table);
     run->mutations = (struct cqli_mutations){.arena = exec->arena,
                                              .partitions.arena = exec->arena,
                                              .err = &exec->err,
                                              .keep_empty = run->conditional || run->is_first_pass};
     exec->result.kind = CQL_RESULT_VOID;
-    exec->rc = check_levels(run);
+    exec->rc = check_consistency_levels(run);
     if (exec->rc == BASE_OK && is_batch)
         exec->rc = cqli_batch_check(kind, timestamp != NULL, items, count, &exec->err);
     if (exec->rc == BASE_OK && run->conditional &&
-        !(run->evaluated = base_arena_alloc(exec->arena, 2 * count * sizeof *run->evaluated)))
+        !(run->row_conditions =
+              base_arena_alloc(exec->arena, 2 * count * sizeof *run->row_conditions)))
         exec->rc = out_of_memory(run);
     if (exec->rc == BASE_OK)
-        exec->rc = begin_timestamp(run, timestamp);
+        exec->rc = choose_timestamp(run, timestamp);
     return exec->rc == BASE_OK ? continue_run(run) : CQL_DONE;
 }
 
@@ -472,33 +477,34 @@ enum cql_progress cqli_run_start(struct cql_exec *exec, const struct cqli_item *
 
 static enum cql_progress start_in_transaction(struct cql_exec *exec,
                                               const struct cql_prepared *changes, size_t count,
-                                              struct cqli_place *places, bool is_first_pass)
+                                              struct cqli_saved_keys *saved_keys,
+                                              bool is_first_pass)
 {
     struct cqli_run *run = new_run(exec);
     struct cqli_item *items = base_arena_alloc(exec->arena, (count + 1) * sizeof *items);
-    if (!run || !items || !places) {
+    if (!run || !items || !saved_keys) {
         exec->rc = cqli_alloc_error(&exec->err, BASE_E_NOMEM);
         return CQL_DONE;
     }
     for (size_t i = 0; i < count; i++)
         items[i] = (struct cqli_item){changes[i].modify, exec->values, exec->value_count};
     run->is_first_pass = is_first_pass;
-    run->places = places;
+    run->saved_keys = saved_keys;
     return start(run, exec, items, count, false, CQL_BATCH_UNLOGGED, NULL);
 }
 
 enum cql_progress cqli_modify_first_pass(struct cql_exec *exec, const struct cql_prepared *changes,
-                                         size_t count, struct cqli_place **places)
+                                         size_t count, struct cqli_saved_keys **saved_keys)
 {
-    *places = base_arena_zalloc(exec->arena, (count + 1) * sizeof **places);
-    return start_in_transaction(exec, changes, count, *places, true);
+    *saved_keys = base_arena_zalloc(exec->arena, (count + 1) * sizeof **saved_keys);
+    return start_in_transaction(exec, changes, count, *saved_keys, true);
 }
 
 enum cql_progress cqli_modify_run_in_transaction(struct cql_exec *exec,
                                                  const struct cql_prepared *changes, size_t count,
-                                                 struct cqli_place *places)
+                                                 struct cqli_saved_keys *saved_keys)
 {
-    return start_in_transaction(exec, changes, count, places, false);
+    return start_in_transaction(exec, changes, count, saved_keys, false);
 }
 
 enum cql_progress cqli_modify_start(struct cql_exec *exec)
@@ -520,7 +526,7 @@ enum cql_progress cqli_modify_start(struct cql_exec *exec)
 bool cqli_modify_cancel(struct cql_exec *exec)
 {
     struct cqli_run *run = exec->state;
-    if (!run || run->stage == CQLI_RUN_ITEMS)
+    if (!run || run->stage == CQLI_RUN_EVALUATING)
         return true;
     if (run->stage == CQLI_RUN_WRITING)
         return false;

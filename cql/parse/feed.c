@@ -15,7 +15,7 @@
 #include "cql/parse/parse.h"
 
 /* Returns the token after the current one without consuming it. */
-static struct cqli_token peek(const struct cqli_feed *feed)
+static struct cqli_token peek(const struct cqli_token_stream *feed)
 {
     struct cqli_lexer lexer = feed->lexer;
     return cqli_lex(&lexer);
@@ -44,33 +44,33 @@ static bool is_value(int kind)
 
 /* Returns true if the previous token ended an operand. For an unreserved keyword that can also
  * introduce an operand, the token before it decides. */
-static bool is_after_operand(const struct cqli_feed *feed)
+static bool is_after_operand(const struct cqli_token_stream *feed)
 {
-    switch (feed->before) {
+    switch (feed->previous) {
     case CQLI_TK_RP:
     case CQLI_TK_RS:
     case CQLI_TK_RB:
         return true;
     case CQLI_TK_TTL:
     case CQLI_TK_TIMESTAMP:
-        return feed->before_that != CQLI_TK_USING && feed->before_that != CQLI_TK_AND;
+        return feed->before_previous != CQLI_TK_USING && feed->before_previous != CQLI_TK_AND;
     case CQLI_TK_KEY:
-        return feed->before_that != CQLI_TK_CONTAINS;
+        return feed->before_previous != CQLI_TK_CONTAINS;
     case CQLI_TK_CONTAINS:
     case CQLI_TK_LIKE: /* These are operators if they follow an identifier. */
-        return !cqli_token_is_name(feed->before_that);
+        return !cqli_token_is_name(feed->before_previous);
     case CQLI_TK_JSON:
     case CQLI_TK_DISTINCT: /* As identifiers, these have already become IDENT. */
         return false;
     default:
-        return is_value(feed->before) || cqli_token_is_name(feed->before);
+        return is_value(feed->previous) || cqli_token_is_name(feed->previous);
     }
 }
 
 /* Returns true if an operand can begin here. Only positions that allow a type hint are covered. */
-static bool is_operand_position(const struct cqli_feed *feed)
+static bool is_operand_position(const struct cqli_token_stream *feed)
 {
-    switch (feed->before) {
+    switch (feed->previous) {
     case CQLI_TK_EQ:
     case CQLI_TK_NE:
     case CQLI_TK_LT:
@@ -100,7 +100,7 @@ static bool is_operand_position(const struct cqli_feed *feed)
     case CQLI_TK_BY:
         return true;
     case CQLI_TK_KEY:
-        return feed->before_that == CQLI_TK_CONTAINS;
+        return feed->before_previous == CQLI_TK_CONTAINS;
     default:
         return false;
     }
@@ -130,45 +130,48 @@ static bool can_begin_operand(int kind)
 /* Returns true if the tokens after '(' form a type followed by ')'. In that case *end points past
  * the ')', *then is the kind of the next token, and *certain is set if the text can only be a
  * type. */
-static bool type_follows(struct cqli_lexer lexer, const uint8_t **end, bool *certain, int *then)
+static bool type_follows(struct cqli_lexer lexer, const uint8_t **end, bool *is_unambiguous,
+                         int *next_kind)
 {
-    int before = CQLI_TK_LP;
+    int previous = CQLI_TK_LP;
     size_t depth = 0;
-    for (*certain = false;;) {
+    for (*is_unambiguous = false;;) {
         struct cqli_token t = cqli_lex(&lexer);
-        bool name = before == CQLI_TK_IDENT;
+        bool name = previous == CQLI_TK_IDENT;
         bool is_name = cqli_token_is_name(t.kind) || t.kind == CQLI_TK_SET;
-        if (is_name && !name && before != CQLI_TK_GT && before != CQLI_TK_INTEGER) {
-            before = CQLI_TK_IDENT;
+        if (is_name && !name && previous != CQLI_TK_GT && previous != CQLI_TK_INTEGER) {
+            previous = CQLI_TK_IDENT;
             continue;
         }
         if (t.kind == CQLI_TK_LT && name) {
             depth++;
-            *certain = true;
+            *is_unambiguous = true;
         } else if (t.kind == CQLI_TK_GT && depth &&
-                   (name || before == CQLI_TK_GT || before == CQLI_TK_INTEGER)) {
+                   (name || previous == CQLI_TK_GT || previous == CQLI_TK_INTEGER)) {
             depth--;
-        } else if (t.kind == CQLI_TK_RP && !depth && (name || before == CQLI_TK_GT)) {
+        } else if (t.kind == CQLI_TK_RP && !depth && (name || previous == CQLI_TK_GT)) {
             *end = t.start + t.len;
-            *then = cqli_lex(&lexer).kind;
+            *next_kind = cqli_lex(&lexer).kind;
             return true;
         } else if (!(t.kind == CQLI_TK_DOT && name) &&
-                   !(t.kind == CQLI_TK_COMMA && depth && before != CQLI_TK_LT) &&
-                   !(t.kind == CQLI_TK_INTEGER && before == CQLI_TK_COMMA && depth)) {
+                   !(t.kind == CQLI_TK_COMMA && depth && previous != CQLI_TK_LT) &&
+                   !(t.kind == CQLI_TK_INTEGER && previous == CQLI_TK_COMMA && depth)) {
             return false;
         }
-        before = t.kind;
+        previous = t.kind;
     }
 }
 
 /* Turns the '(' `token` into a HINT token that spans "(type)" if it begins a type hint. */
-static struct cqli_token recognize_type_hint(struct cqli_feed *feed, struct cqli_token token)
+static struct cqli_token recognize_type_hint(struct cqli_token_stream *feed,
+                                             struct cqli_token token)
 {
     const uint8_t *end;
-    bool certain;
-    int then;
-    if (!is_operand_position(feed) || !type_follows(feed->lexer, &end, &certain, &then) ||
-        !(certain || can_begin_operand(then)))
+    bool is_unambiguous;
+    int next_kind;
+    if (!is_operand_position(feed) ||
+        !type_follows(feed->lexer, &end, &is_unambiguous, &next_kind) ||
+        !(is_unambiguous || can_begin_operand(next_kind)))
         return token;
     feed->lexer.cursor = end;
     token.kind = CQLI_TK_HINT;
@@ -177,7 +180,8 @@ static struct cqli_token recognize_type_hint(struct cqli_feed *feed, struct cqli
 }
 
 /* Splits a negative number that follows an operand. Returns the MINUS and queues the number. */
-static struct cqli_token split_negative_number(struct cqli_feed *feed, struct cqli_token token)
+static struct cqli_token split_negative_number(struct cqli_token_stream *feed,
+                                               struct cqli_token token)
 {
     if (token.start[0] != '-' || !is_after_operand(feed))
         return token;
@@ -201,12 +205,12 @@ static bool is_slice(struct cqli_lexer lexer)
 
 /* Returns true if the current JSON or DISTINCT token is a column name, as in SELECT json FROM,
  * SELECT json.a or SELECT a + json. */
-static bool is_column_in_select(const struct cqli_feed *feed)
+static bool is_column_in_select(const struct cqli_token_stream *feed)
 {
     struct cqli_lexer lexer = feed->lexer;
     int next = cqli_lex(&lexer).kind;
-    if (feed->before != CQLI_TK_SELECT &&
-        feed->before != CQLI_TK_JSON) /* INSERT INTO distinct JSON '{}' */
+    if (feed->previous != CQLI_TK_SELECT &&
+        feed->previous != CQLI_TK_JSON) /* INSERT INTO distinct JSON '{}' */
         return is_operand_position(feed) && next != CQLI_TK_STRING && next != CQLI_TK_QMARK &&
                next != CQLI_TK_COLON;
     switch (next) {
@@ -229,7 +233,7 @@ static bool is_column_in_select(const struct cqli_feed *feed)
 
 /* Returns true if the current EXISTS token is a column name, as in IF exists = … or IF exists IN
  * …. */
-static bool is_column_in_condition(const struct cqli_feed *feed)
+static bool is_column_in_condition(const struct cqli_token_stream *feed)
 {
     switch (peek(feed).kind) {
     case CQLI_TK_EQ:
@@ -242,13 +246,13 @@ static bool is_column_in_condition(const struct cqli_feed *feed)
     case CQLI_TK_CONTAINS:
     case CQLI_TK_DOT:
     case CQLI_TK_LS:
-        return feed->before == CQLI_TK_IF;
+        return feed->previous == CQLI_TK_IF;
     default:
         return false;
     }
 }
 
-static struct cqli_token disambiguate_token(struct cqli_feed *feed, struct cqli_token token)
+static struct cqli_token disambiguate_token(struct cqli_token_stream *feed, struct cqli_token token)
 {
     switch (token.kind) {
     case CQLI_TK_LP:
@@ -269,7 +273,7 @@ static struct cqli_token disambiguate_token(struct cqli_feed *feed, struct cqli_
             token.kind = CQLI_TK_IDENT;
         return token;
     case CQLI_TK_COMPACT: /* ALTER TABLE t DROP compact */
-        if (feed->before == CQLI_TK_DROP && peek(feed).kind != CQLI_TK_STORAGE)
+        if (feed->previous == CQLI_TK_DROP && peek(feed).kind != CQLI_TK_STORAGE)
             token.kind = CQLI_TK_IDENT;
         return token;
     default:
@@ -277,7 +281,7 @@ static struct cqli_token disambiguate_token(struct cqli_feed *feed, struct cqli_
     }
 }
 
-struct cqli_token cqli_feed_next(struct cqli_feed *feed)
+struct cqli_token cqli_token_stream_next(struct cqli_token_stream *feed)
 {
     struct cqli_token token = feed->pending;
     if (!feed->has_pending)
@@ -285,7 +289,7 @@ struct cqli_token cqli_feed_next(struct cqli_feed *feed)
     else
         feed->has_pending = false;
     /* A number queued by disambiguate_token() is returned by the next call. */
-    feed->before_that = feed->before;
-    feed->before = token.kind;
+    feed->before_previous = feed->previous;
+    feed->previous = token.kind;
     return token;
 }

@@ -38,7 +38,7 @@ struct selectors {
     struct cql_selector *head, *tail;
 };
 struct tests {
-    struct cql_test *head, *tail;
+    struct cql_txn_condition *head, *tail;
 };
 struct assignments {
     struct cql_assignment *head, *tail;
@@ -61,7 +61,7 @@ static const char why_mask[] = "dynamic data masking is not implemented yet";
 static void refuse(struct cqli_parse *p, const char *name, const char *why)
 {
     p->statement->refused = name;
-    p->statement->refused_why = why;
+    p->statement->unsupported_reason = why;
 }
 
 /* A range of the statement text. */
@@ -104,12 +104,12 @@ static struct cql_assignment *assignment(struct cqli_parse *p, struct base_slice
     return made;
 }
 
-static struct cql_test *test_of(struct cqli_parse *p, const struct cql_term *left, enum cql_operator op,
+static struct cql_txn_condition *test_of(struct cqli_parse *p, const struct cql_term *left, enum cql_operator op,
                                 const struct cql_term *right)
 {
-    struct cql_test *made = cqli_zalloc(p, sizeof *made);
+    struct cql_txn_condition *made = cqli_zalloc(p, sizeof *made);
     if (made)
-        *made = (struct cql_test){.left = left, .right = right, .op = op};
+        *made = (struct cql_txn_condition){.left = left, .right = right, .op = op};
     return made;
 }
 
@@ -147,7 +147,7 @@ static void role_option(struct cqli_parse *p, const char *name, const struct cql
 
 static const struct cql_term *boolean(struct cqli_parse *p, struct cqli_token word, bool value)
 {
-    struct cql_term *term = cqli_term(p, CQL_TERM_BOOLEAN, word);
+    struct cql_term *term = cqli_new_leaf_term(p, CQL_TERM_BOOLEAN, word);
     if (term)
         term->text = base_slice_str(value ? "true" : "false");
     return term;
@@ -179,7 +179,7 @@ static void role_statement(struct cqli_parse *p, enum cql_statement_kind kind, b
 %syntax_error {
     (void)yymajor;
     (void)TOKEN;
-    cqli_unexpected(p);
+    cqli_note_unexpected_token(p);
 }
 
 %stack_overflow {
@@ -281,18 +281,18 @@ primary_key ::= PRIMARY KEY LP partition_key(K) COMMA names(C) RP. {
 }
 %type partition_key {struct names}
 partition_key(A) ::= ident(N). {
-    struct cql_name_item *item = cqli_name_item(p, N);
+    struct cql_name_item *item = cqli_new_name_item(p, N);
     A = (struct names){item, item};
 }
 partition_key(A) ::= LP names(L) RP. { A = L; }
 
 %type names {struct names}
 names(A) ::= ident(N). {
-    struct cql_name_item *item = cqli_name_item(p, N);
+    struct cql_name_item *item = cqli_new_name_item(p, N);
     A = (struct names){item, item};
 }
 names(A) ::= names(L) COMMA ident(N). {
-    struct cql_name_item *item = cqli_name_item(p, N);
+    struct cql_name_item *item = cqli_new_name_item(p, N);
     A = L;
     APPEND(A, item);
 }
@@ -320,11 +320,11 @@ orders(A) ::= orders(L) COMMA said_order(O). {
     A = L;
     APPEND(A, O);
 }
-order(A) ::= ident(N). { A = cqli_name_item(p, N); }
+order(A) ::= ident(N). { A = cqli_new_name_item(p, N); }
 order(A) ::= said_order(O). { A = O; }
-said_order(A) ::= ident(N) ASC. { A = cqli_name_item(p, N); }
+said_order(A) ::= ident(N) ASC. { A = cqli_new_name_item(p, N); }
 said_order(A) ::= ident(N) DESC. {
-    A = cqli_name_item(p, N);
+    A = cqli_new_name_item(p, N);
     if (A)
         A->descending = true;
 }
@@ -357,7 +357,7 @@ alteration ::= RENAME alter_if_exists renames(L). {
 alteration ::= WITH properties. { p->statement->alter = CQL_ALTER_WITH; }
 alteration ::= ALTER alter_if_exists ident(N) TYPE comparator. {
     p->statement->alter = CQL_ALTER_COLUMN_TYPE;
-    p->statement->names = cqli_name_item(p, N);
+    p->statement->names = cqli_new_name_item(p, N);
 }
 
 %type added_columns {struct columns}
@@ -384,7 +384,7 @@ renames(A) ::= renames(L) AND rename(R). {
     APPEND(A, R);
 }
 rename(A) ::= ident(N) TO ident(O). {
-    A = cqli_name_item(p, N);
+    A = cqli_new_name_item(p, N);
     if (A)
         A->other = O;
 }
@@ -436,20 +436,20 @@ properties ::= properties AND property.
 property ::= ident(N) EQ value(V). { add_property(p, N, V); }
 
 %type literal {struct cql_term *}
-literal(A) ::= STRING(T). { A = cqli_term(p, CQL_TERM_STRING, T); }
-literal(A) ::= INTEGER(T). { A = cqli_term(p, CQL_TERM_INTEGER, T); }
-literal(A) ::= FLOAT(T). { A = cqli_term(p, CQL_TERM_FLOAT, T); }
-literal(A) ::= NAN(T). { A = cqli_special_float(p, "-NaN", T); }
-literal(A) ::= INFINITY(T). { A = cqli_special_float(p, "-Infinity", T); }
-literal(A) ::= BOOLEAN(T). { A = cqli_term(p, CQL_TERM_BOOLEAN, T); }
-literal(A) ::= DURATION(T). { A = cqli_term(p, CQL_TERM_DURATION, T); }
-literal(A) ::= UUID(T). { A = cqli_term(p, CQL_TERM_UUID, T); }
-literal(A) ::= BLOB(T). { A = cqli_term(p, CQL_TERM_BLOB, T); }
+literal(A) ::= STRING(T). { A = cqli_new_leaf_term(p, CQL_TERM_STRING, T); }
+literal(A) ::= INTEGER(T). { A = cqli_new_leaf_term(p, CQL_TERM_INTEGER, T); }
+literal(A) ::= FLOAT(T). { A = cqli_new_leaf_term(p, CQL_TERM_FLOAT, T); }
+literal(A) ::= NAN(T). { A = cqli_new_special_float(p, "-NaN", T); }
+literal(A) ::= INFINITY(T). { A = cqli_new_special_float(p, "-Infinity", T); }
+literal(A) ::= BOOLEAN(T). { A = cqli_new_leaf_term(p, CQL_TERM_BOOLEAN, T); }
+literal(A) ::= DURATION(T). { A = cqli_new_leaf_term(p, CQL_TERM_DURATION, T); }
+literal(A) ::= UUID(T). { A = cqli_new_leaf_term(p, CQL_TERM_UUID, T); }
+literal(A) ::= BLOB(T). { A = cqli_new_leaf_term(p, CQL_TERM_BLOB, T); }
 
 /* A property's value. */
 %type value {struct cql_term *}
 value(A) ::= literal(T). { A = T; }
-value(A) ::= IDENT(T). { A = cqli_term(p, CQL_TERM_WORD, T); }
+value(A) ::= IDENT(T). { A = cqli_new_leaf_term(p, CQL_TERM_WORD, T); }
 value(A) ::= map(M). { A = M; }
 value(A) ::= QMARK(T). {
     A = NULL;
@@ -457,8 +457,8 @@ value(A) ::= QMARK(T). {
 }
 
 %type map {struct cql_term *}
-map(A) ::= LB(T) RB(E). { A = cqli_compose(p, CQL_TERM_MAP, (struct cqli_terms){0}, T.start, E.start + E.len); }
-map(A) ::= LB(T) value_entries(L) RB(E). { A = cqli_compose(p, CQL_TERM_MAP, L, T.start, E.start + E.len); }
+map(A) ::= LB(T) RB(E). { A = cqli_new_compound_term(p, CQL_TERM_MAP, (struct cqli_terms){0}, T.start, E.start + E.len); }
+map(A) ::= LB(T) value_entries(L) RB(E). { A = cqli_new_compound_term(p, CQL_TERM_MAP, L, T.start, E.start + E.len); }
 %type value_entries {struct cqli_terms}
 value_entries(A) ::= value(K) COLON value(V). {
     A = (struct cqli_terms){0};

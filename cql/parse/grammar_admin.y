@@ -13,7 +13,7 @@ index_name ::= .
 index_name ::= ident(N). { p->statement->index.name = N; }
 index_class ::= .
 index_class ::= USING STRING(T). {
-    const struct cql_term *text = cqli_term(p, CQL_TERM_STRING, T);
+    const struct cql_term *text = cqli_new_leaf_term(p, CQL_TERM_STRING, T);
     if (text)
         p->statement->index.using_class = text->text;
 }
@@ -43,14 +43,14 @@ index_target ::= FULL LP ident(C) RP. { index_target(p, C, CQL_INDEX_FULL); }
 %type role {struct base_slice}
 role(A) ::= ident(N). { A = N; }
 role(A) ::= STRING(T). {
-    const struct cql_term *text = cqli_term(p, CQL_TERM_STRING, T);
+    const struct cql_term *text = cqli_new_leaf_term(p, CQL_TERM_STRING, T);
     A = text ? text->text : (struct base_slice){0};
 }
 role_target ::= role(N). { p->statement->target.name = N; }
 /* Unlike a role name, an unquoted user name keeps its case. */
 user_target ::= IDENT(T). { p->statement->target.name = base_slice(T.start, T.len); }
 user_target ::= STRING(T). {
-    const struct cql_term *text = cqli_term(p, CQL_TERM_STRING, T);
+    const struct cql_term *text = cqli_new_leaf_term(p, CQL_TERM_STRING, T);
     if (text)
         p->statement->target.name = text->text;
 }
@@ -78,30 +78,30 @@ with_role_options ::= .
 with_role_options ::= WITH role_options.
 role_options ::= role_option.
 role_options ::= role_options AND role_option.
-role_option ::= PASSWORD EQ STRING(T). { role_option(p, "password", cqli_term(p, CQL_TERM_STRING, T)); }
-role_option ::= HASHED PASSWORD EQ STRING(T). { role_option(p, "hashed password", cqli_term(p, CQL_TERM_STRING, T)); }
+role_option ::= PASSWORD EQ STRING(T). { role_option(p, "password", cqli_new_leaf_term(p, CQL_TERM_STRING, T)); }
+role_option ::= HASHED PASSWORD EQ STRING(T). { role_option(p, "hashed password", cqli_new_leaf_term(p, CQL_TERM_STRING, T)); }
 role_option ::= OPTIONS EQ map(M). { role_option(p, "options", M); }
-role_option ::= SUPERUSER EQ BOOLEAN(T). { role_option(p, "superuser", cqli_term(p, CQL_TERM_BOOLEAN, T)); }
-role_option ::= LOGIN EQ BOOLEAN(T). { role_option(p, "login", cqli_term(p, CQL_TERM_BOOLEAN, T)); }
-role_option ::= ACCESS TO ALL(T) DATACENTERS. { role_option(p, "access", cqli_term(p, CQL_TERM_WORD, T)); }
+role_option ::= SUPERUSER EQ BOOLEAN(T). { role_option(p, "superuser", cqli_new_leaf_term(p, CQL_TERM_BOOLEAN, T)); }
+role_option ::= LOGIN EQ BOOLEAN(T). { role_option(p, "login", cqli_new_leaf_term(p, CQL_TERM_BOOLEAN, T)); }
+role_option ::= ACCESS TO ALL(T) DATACENTERS. { role_option(p, "access", cqli_new_leaf_term(p, CQL_TERM_WORD, T)); }
 role_option ::= ACCESS TO DATACENTERS strings(S). { role_option(p, "access", S); }
-role_option ::= ACCESS FROM ALL(T) CIDRS. { role_option(p, "access from", cqli_term(p, CQL_TERM_WORD, T)); }
+role_option ::= ACCESS FROM ALL(T) CIDRS. { role_option(p, "access from", cqli_new_leaf_term(p, CQL_TERM_WORD, T)); }
 role_option ::= ACCESS FROM CIDRS strings(S). { role_option(p, "access from", S); }
 %type strings {struct cql_term *}
-strings(A) ::= LB(S) string_list(L) RB(E). { A = cqli_compose(p, CQL_TERM_SET, L, S.start, E.start + E.len); }
+strings(A) ::= LB(S) string_list(L) RB(E). { A = cqli_new_compound_term(p, CQL_TERM_SET, L, S.start, E.start + E.len); }
 %type string_list {struct cqli_terms}
 string_list(A) ::= STRING(T). {
     A = (struct cqli_terms){0};
-    cqli_terms_add(&A, cqli_term(p, CQL_TERM_STRING, T));
+    cqli_terms_add(&A, cqli_new_leaf_term(p, CQL_TERM_STRING, T));
 }
 string_list(A) ::= string_list(L) COMMA STRING(T). {
     A = L;
-    cqli_terms_add(&A, cqli_term(p, CQL_TERM_STRING, T));
+    cqli_terms_add(&A, cqli_new_leaf_term(p, CQL_TERM_STRING, T));
 }
 
 user_password ::= .
-user_password ::= WITH PASSWORD STRING(T). { role_option(p, "password", cqli_term(p, CQL_TERM_STRING, T)); }
-user_password ::= WITH HASHED PASSWORD STRING(T). { role_option(p, "hashed password", cqli_term(p, CQL_TERM_STRING, T)); }
+user_password ::= WITH PASSWORD STRING(T). { role_option(p, "password", cqli_new_leaf_term(p, CQL_TERM_STRING, T)); }
+user_password ::= WITH HASHED PASSWORD STRING(T). { role_option(p, "hashed password", cqli_new_leaf_term(p, CQL_TERM_STRING, T)); }
 user_superuser ::= .
 user_superuser ::= SUPERUSER(T). { role_option(p, "superuser", boolean(p, T, true)); }
 user_superuser ::= NOSUPERUSER(T). { role_option(p, "superuser", boolean(p, T, false)); }

@@ -6,30 +6,30 @@
 %type term {struct cql_term *}
 %type operand {struct cql_term *}
 term(A) ::= operand(T). { A = T; }
-term(A) ::= term(L) PLUS term(R). { A = cqli_binary(p, '+', L, R); }
-term(A) ::= term(L) MINUS term(R). { A = cqli_binary(p, '-', L, R); }
-term(A) ::= term(L) STAR term(R). { A = cqli_binary(p, '*', L, R); }
-term(A) ::= term(L) SLASH term(R). { A = cqli_binary(p, '/', L, R); }
-term(A) ::= term(L) PERCENT term(R). { A = cqli_binary(p, '%', L, R); }
+term(A) ::= term(L) PLUS term(R). { A = cqli_new_binary_term(p, '+', L, R); }
+term(A) ::= term(L) MINUS term(R). { A = cqli_new_binary_term(p, '-', L, R); }
+term(A) ::= term(L) STAR term(R). { A = cqli_new_binary_term(p, '*', L, R); }
+term(A) ::= term(L) SLASH term(R). { A = cqli_new_binary_term(p, '/', L, R); }
+term(A) ::= term(L) PERCENT term(R). { A = cqli_new_binary_term(p, '%', L, R); }
 term(A) ::= MINUS(T) term(X). [HINT] {
     struct cqli_terms items = {0};
     cqli_terms_add(&items, X);
-    A = cqli_compose(p, CQL_TERM_NEGATE, items, T.start, X ? X->source.data + X->source.len : T.start);
+    A = cqli_new_compound_term(p, CQL_TERM_NEGATE, items, T.start, X ? X->source.data + X->source.len : T.start);
 }
 
 operand(A) ::= literal(T). { A = T; }
-operand(A) ::= NULL(T). { A = cqli_term(p, CQL_TERM_NULL, T); }
+operand(A) ::= NULL(T). { A = cqli_new_leaf_term(p, CQL_TERM_NULL, T); }
 operand(A) ::= bind(T). { A = T; }
 operand(A) ::= path(T). { A = T; }
 operand(A) ::= call(T). { A = T; }
 operand(A) ::= access(T). { A = T; }
-operand(A) ::= LP(S) terms(L) RP(E). { A = cqli_compose(p, CQL_TERM_TUPLE, L, S.start, E.start + E.len); }
-operand(A) ::= LS(S) RS(E). { A = cqli_compose(p, CQL_TERM_LIST, (struct cqli_terms){0}, S.start, E.start + E.len); }
-operand(A) ::= LS(S) terms(L) RS(E). { A = cqli_compose(p, CQL_TERM_LIST, L, S.start, E.start + E.len); }
-operand(A) ::= LB(S) RB(E). { A = cqli_compose(p, CQL_TERM_MAP, (struct cqli_terms){0}, S.start, E.start + E.len); }
-operand(A) ::= LB(S) entries(L) RB(E). { A = cqli_braces(p, L, S.start, E.start + E.len); }
-operand(A) ::= LB(S) terms(L) RB(E). { A = cqli_compose(p, CQL_TERM_SET, L, S.start, E.start + E.len); }
-operand(A) ::= HINT(H) operand(T). { A = cqli_hint(p, H, T); }
+operand(A) ::= LP(S) terms(L) RP(E). { A = cqli_new_compound_term(p, CQL_TERM_TUPLE, L, S.start, E.start + E.len); }
+operand(A) ::= LS(S) RS(E). { A = cqli_new_compound_term(p, CQL_TERM_LIST, (struct cqli_terms){0}, S.start, E.start + E.len); }
+operand(A) ::= LS(S) terms(L) RS(E). { A = cqli_new_compound_term(p, CQL_TERM_LIST, L, S.start, E.start + E.len); }
+operand(A) ::= LB(S) RB(E). { A = cqli_new_compound_term(p, CQL_TERM_MAP, (struct cqli_terms){0}, S.start, E.start + E.len); }
+operand(A) ::= LB(S) entries(L) RB(E). { A = cqli_new_map_or_udt_term(p, L, S.start, E.start + E.len); }
+operand(A) ::= LB(S) terms(L) RB(E). { A = cqli_new_compound_term(p, CQL_TERM_SET, L, S.start, E.start + E.len); }
+operand(A) ::= HINT(H) operand(T). { A = cqli_new_type_hint(p, H, T); }
 
 %type terms {struct cqli_terms}
 terms(A) ::= term(T). {
@@ -53,25 +53,25 @@ entries(A) ::= entries(L) COMMA term(K) COLON term(V). {
 }
 
 %type bind {struct cql_term *}
-bind(A) ::= QMARK(T). { A = cqli_bind(p, T.start, (struct base_slice){0}, T.start + T.len); }
-bind(A) ::= COLON(T) name(N). { A = cqli_bind(p, T.start, cqli_identifier(p, N), N.start + N.len); }
+bind(A) ::= QMARK(T). { A = cqli_new_bind_marker(p, T.start, (struct base_slice){0}, T.start + T.len); }
+bind(A) ::= COLON(T) name(N). { A = cqli_new_bind_marker(p, T.start, cqli_identifier(p, N), N.start + N.len); }
 
 /* A path (a, a.b, a.b.c) is a column with its fields, or a function name if '(' follows. */
 %type path {struct cql_term *}
-path(A) ::= name(N). { A = cqli_column(p, N); }
-path(A) ::= path(P) DOT name(N). { A = cqli_field(p, P, N); }
+path(A) ::= name(N). { A = cqli_new_column_term(p, N); }
+path(A) ::= path(P) DOT name(N). { A = cqli_new_field_term(p, P, N); }
 
 %type call {struct cql_term *}
-call(A) ::= path(P) LP RP(E). { A = cqli_call(p, P, (struct cqli_terms){0}, E.start + E.len); }
-call(A) ::= path(P) LP terms(L) RP(E). { A = cqli_call(p, P, L, E.start + E.len); }
+call(A) ::= path(P) LP RP(E). { A = cqli_new_call_term(p, P, (struct cqli_terms){0}, E.start + E.len); }
+call(A) ::= path(P) LP terms(L) RP(E). { A = cqli_new_call_term(p, P, L, E.start + E.len); }
 call(A) ::= path(P) LP STAR(S) RP(E). {
     struct cqli_terms args = {0};
     if (P && (P->kind != CQL_TERM_COLUMN || !base_slice_equal(P->text, BASE_SLICE_LIT("count"))))
         cqli_fail_at(p, S.start, BASE_E_SYNTAX, "* is only allowed as an argument in count(*)");
-    cqli_terms_add(&args, cqli_term(p, CQL_TERM_STAR, S));
-    A = cqli_call(p, P, args, E.start + E.len);
+    cqli_terms_add(&args, cqli_new_leaf_term(p, CQL_TERM_STAR, S));
+    A = cqli_new_call_term(p, P, args, E.start + E.len);
 }
-call(A) ::= TOKEN(T) LP terms(L) RP(E). { A = cqli_call(p, cqli_column(p, T), L, E.start + E.len); }
+call(A) ::= TOKEN(T) LP terms(L) RP(E). { A = cqli_new_call_term(p, cqli_new_column_term(p, T), L, E.start + E.len); }
 call(A) ::= path(P) LP term(X) AS comparator(C) RP(E). {
     struct cqli_terms items = {0};
     cqli_terms_add(&items, X);
@@ -79,17 +79,17 @@ call(A) ::= path(P) LP term(X) AS comparator(C) RP(E). {
     if (P && (P->kind != CQL_TERM_COLUMN || !base_slice_equal(P->text, BASE_SLICE_LIT("cast"))))
         cqli_fail_at(p, P->source.data, BASE_E_SYNTAX, "AS in a function call is only allowed in CAST(… AS type)");
     else if (P)
-        A = cqli_compose(p, CQL_TERM_CAST, items, P->source.data, E.start + E.len);
+        A = cqli_new_compound_term(p, CQL_TERM_CAST, items, P->source.data, E.start + E.len);
     if (A)
         A->text = cqli_type_text(p, C.start, C.end);
 }
 
 %type access {struct cql_term *}
-access(A) ::= path(P) LS place(S) RS(E). { A = cqli_element(p, P, S.at, S.slice, E.start + E.len); }
-access(A) ::= call(P) LS place(S) RS(E). { A = cqli_element(p, P, S.at, S.slice, E.start + E.len); }
-access(A) ::= access(P) LS place(S) RS(E). { A = cqli_element(p, P, S.at, S.slice, E.start + E.len); }
-access(A) ::= call(P) DOT name(N). { A = cqli_field(p, P, N); }
-access(A) ::= access(P) DOT name(N). { A = cqli_field(p, P, N); }
+access(A) ::= path(P) LS place(S) RS(E). { A = cqli_new_element_term(p, P, S.at, S.slice, E.start + E.len); }
+access(A) ::= call(P) LS place(S) RS(E). { A = cqli_new_element_term(p, P, S.at, S.slice, E.start + E.len); }
+access(A) ::= access(P) LS place(S) RS(E). { A = cqli_new_element_term(p, P, S.at, S.slice, E.start + E.len); }
+access(A) ::= call(P) DOT name(N). { A = cqli_new_field_term(p, P, N); }
+access(A) ::= access(P) DOT name(N). { A = cqli_new_field_term(p, P, N); }
 %type place {struct place}
 place(A) ::= term(T). {
     A = (struct place){0};
@@ -104,13 +104,13 @@ place(A) ::= from(F) RANGE to(T). {
 }
 %type from {struct cql_term *}
 %type to {struct cql_term *}
-from(A) ::= . { A = cqli_term(p, CQL_TERM_NULL, (struct cqli_token){.start = p->token.start}); }
+from(A) ::= . { A = cqli_new_leaf_term(p, CQL_TERM_NULL, (struct cqli_token){.start = p->token.start}); }
 from(A) ::= term(T). { A = T; }
-to(A) ::= . { A = cqli_term(p, CQL_TERM_NULL, (struct cqli_token){.start = p->token.start}); }
+to(A) ::= . { A = cqli_new_leaf_term(p, CQL_TERM_NULL, (struct cqli_token){.start = p->token.start}); }
 to(A) ::= term(T). { A = T; }
 
 %type int_value {struct cql_term *}
-int_value(A) ::= INTEGER(T). { A = cqli_term(p, CQL_TERM_INTEGER, T); }
+int_value(A) ::= INTEGER(T). { A = cqli_new_leaf_term(p, CQL_TERM_INTEGER, T); }
 int_value(A) ::= bind(T). { A = T; }
 
 /* WHERE, IF. */
@@ -127,8 +127,8 @@ contains(A) ::= CONTAINS. { A = CQL_OP_CONTAINS; }
 contains(A) ::= CONTAINS KEY. { A = CQL_OP_CONTAINS_KEY; }
 
 %type in_values {struct cql_term *}
-in_values(A) ::= LP(S) RP(E). { A = cqli_compose(p, CQL_TERM_TUPLE, (struct cqli_terms){0}, S.start, E.start + E.len); }
-in_values(A) ::= LP(S) terms(L) RP(E). { A = cqli_compose(p, CQL_TERM_TUPLE, L, S.start, E.start + E.len); }
+in_values(A) ::= LP(S) RP(E). { A = cqli_new_compound_term(p, CQL_TERM_TUPLE, (struct cqli_terms){0}, S.start, E.start + E.len); }
+in_values(A) ::= LP(S) terms(L) RP(E). { A = cqli_new_compound_term(p, CQL_TERM_TUPLE, L, S.start, E.start + E.len); }
 in_values(A) ::= bind(T). { A = T; }
 
 where ::= .
@@ -144,16 +144,16 @@ relations(A) ::= relations(L) AND relation(R). {
 /* Relations that are valid in both WHERE and IF. */
 %type compared {struct cql_relation *}
 compared(A) ::= ident(C) relop(O) term(V). {
-    A = cqli_relation(p, CQL_LEFT_COLUMN, cqli_name_item(p, C), O, V);
+    A = cqli_new_relation(p, CQL_LEFT_COLUMN, cqli_new_name_item(p, C), O, V);
 }
 compared(A) ::= ident(C) contains(O) term(V). {
-    A = cqli_relation(p, CQL_LEFT_COLUMN, cqli_name_item(p, C), O, V);
+    A = cqli_new_relation(p, CQL_LEFT_COLUMN, cqli_new_name_item(p, C), O, V);
 }
 compared(A) ::= ident(C) IN in_values(V). {
-    A = cqli_relation(p, CQL_LEFT_COLUMN, cqli_name_item(p, C), CQL_OP_IN, V);
+    A = cqli_new_relation(p, CQL_LEFT_COLUMN, cqli_new_name_item(p, C), CQL_OP_IN, V);
 }
 compared(A) ::= ident(C) LS term(K) RS relop(O) term(V). {
-    A = cqli_relation(p, CQL_LEFT_ELEMENT, cqli_name_item(p, C), O, V);
+    A = cqli_new_relation(p, CQL_LEFT_ELEMENT, cqli_new_name_item(p, C), O, V);
     if (A)
         A->element = K;
 }
@@ -161,14 +161,14 @@ compared(A) ::= ident(C) LS term(K) RS relop(O) term(V). {
 %type relation {struct cql_relation *}
 relation(A) ::= compared(R). { A = R; }
 relation(A) ::= ident(C) LIKE term(V). {
-    A = cqli_relation(p, CQL_LEFT_COLUMN, cqli_name_item(p, C), CQL_OP_LIKE, V);
+    A = cqli_new_relation(p, CQL_LEFT_COLUMN, cqli_new_name_item(p, C), CQL_OP_LIKE, V);
 }
 relation(A) ::= ident(C) IS NOT NULL. {
-    A = cqli_relation(p, CQL_LEFT_COLUMN, cqli_name_item(p, C), CQL_OP_IS_NOT_NULL, NULL);
+    A = cqli_new_relation(p, CQL_LEFT_COLUMN, cqli_new_name_item(p, C), CQL_OP_IS_NOT_NULL, NULL);
 }
-relation(A) ::= TOKEN LP names(C) RP relop(O) term(V). { A = cqli_relation(p, CQL_LEFT_TOKEN, C.head, O, V); }
-relation(A) ::= LP names(C) RP relop(O) term(V). { A = cqli_relation(p, CQL_LEFT_TUPLE, C.head, O, V); }
-relation(A) ::= LP names(C) RP IN in_values(V). { A = cqli_relation(p, CQL_LEFT_TUPLE, C.head, CQL_OP_IN, V); }
+relation(A) ::= TOKEN LP names(C) RP relop(O) term(V). { A = cqli_new_relation(p, CQL_LEFT_TOKEN, C.head, O, V); }
+relation(A) ::= LP names(C) RP relop(O) term(V). { A = cqli_new_relation(p, CQL_LEFT_TUPLE, C.head, O, V); }
+relation(A) ::= LP names(C) RP IN in_values(V). { A = cqli_new_relation(p, CQL_LEFT_TUPLE, C.head, CQL_OP_IN, V); }
 relation(A) ::= LP relation(R) RP. { A = R; }
 relation(A) ::= name(F) LP ident COMMA term RP. {
     A = NULL;
@@ -182,17 +182,17 @@ relation(A) ::= name(F) LP ident COMMA term RP. {
 %type condition {struct cql_relation *}
 condition(A) ::= compared(R). { A = R; }
 condition(A) ::= ident(C) LS term(K) RS IN in_values(V). {
-    A = cqli_relation(p, CQL_LEFT_ELEMENT, cqli_name_item(p, C), CQL_OP_IN, V);
+    A = cqli_new_relation(p, CQL_LEFT_ELEMENT, cqli_new_name_item(p, C), CQL_OP_IN, V);
     if (A)
         A->element = K;
 }
 condition(A) ::= ident(C) DOT ident(F) relop(O) term(V). {
-    A = cqli_relation(p, CQL_LEFT_FIELD, cqli_name_item(p, C), O, V);
+    A = cqli_new_relation(p, CQL_LEFT_FIELD, cqli_new_name_item(p, C), O, V);
     if (A)
         A->field = F;
 }
 condition(A) ::= ident(C) DOT ident(F) IN in_values(V). {
-    A = cqli_relation(p, CQL_LEFT_FIELD, cqli_name_item(p, C), CQL_OP_IN, V);
+    A = cqli_new_relation(p, CQL_LEFT_FIELD, cqli_new_name_item(p, C), CQL_OP_IN, V);
     if (A)
         A->field = F;
 }
@@ -249,15 +249,15 @@ select_orders(A) ::= select_orders(L) COMMA select_order(O). {
 }
 select_order(A) ::= order(O). { A = O; }
 select_order(A) ::= ident(N) ANN OF term(T). {
-    A = cqli_name_item(p, N);
+    A = cqli_new_name_item(p, N);
     p->statement->select.ann_of = T;
 }
 select_order(A) ::= ident(N) ANN OF term(T) ASC. {
-    A = cqli_name_item(p, N);
+    A = cqli_new_name_item(p, N);
     p->statement->select.ann_of = T;
 }
 select_order(A) ::= ident(N) ANN OF term(T) DESC. {
-    A = cqli_name_item(p, N);
+    A = cqli_new_name_item(p, N);
     if (A)
         A->descending = true;
     p->statement->select.ann_of = T;
@@ -278,7 +278,7 @@ modification ::= INSERT INTO target LP names(C) RP VALUES LP terms(V) RP insert_
     p->statement->modify.values = V.head;
 }
 modification ::= INSERT INTO target JSON json_value json_default insert_rest. { p->statement->kind = CQL_INSERT; }
-json_value ::= STRING(T). { p->statement->modify.json = cqli_term(p, CQL_TERM_STRING, T); }
+json_value ::= STRING(T). { p->statement->modify.json = cqli_new_leaf_term(p, CQL_TERM_STRING, T); }
 json_value ::= bind(T). { p->statement->modify.json = T; }
 json_default ::= .
 json_default ::= DEFAULT NULL.
@@ -310,8 +310,8 @@ assignments(A) ::= assignments(L) COMMA assignment(S). {
     APPEND(A, S);
 }
 assignment(A) ::= ident(C) EQ term(V). { A = assignment(p, C, V); }
-assignment(A) ::= name(C) PLUS_EQ term(V). { A = assignment(p, cqli_identifier(p, C), cqli_binary(p, '+', cqli_column(p, C), V)); }
-assignment(A) ::= name(C) MINUS_EQ term(V). { A = assignment(p, cqli_identifier(p, C), cqli_binary(p, '-', cqli_column(p, C), V)); }
+assignment(A) ::= name(C) PLUS_EQ term(V). { A = assignment(p, cqli_identifier(p, C), cqli_new_binary_term(p, '+', cqli_new_column_term(p, C), V)); }
+assignment(A) ::= name(C) MINUS_EQ term(V). { A = assignment(p, cqli_identifier(p, C), cqli_new_binary_term(p, '-', cqli_new_column_term(p, C), V)); }
 assignment(A) ::= ident(C) LS term(K) RS EQ term(V). {
     A = assignment(p, C, V);
     if (A)
@@ -360,7 +360,7 @@ if_clause ::= IF EXISTS. { p->statement->modify.if_exists = true; }
 if_clause ::= IF conditions(L). { p->statement->modify.conditions = L.head; }
 
 statement ::= BEGIN batch_kind BATCH using_or_not batch_items APPLY BATCH. {
-    p->statement = p->whole;
+    p->statement = p->top_level;
     p->statement->kind = CQL_BATCH;
 }
 batch_kind ::= .
@@ -379,8 +379,8 @@ batch_items ::= batch_items SEMI.
 batch_item_start ::= . {
     struct cql_statement *item = cqli_zalloc(p, sizeof *item);
     if (item) {
-        if (p->statement == p->whole)
-            p->whole->modify.statements = item;
+        if (p->statement == p->top_level)
+            p->top_level->modify.statements = item;
         else
             p->statement->next = item;
         p->statement = item;
@@ -392,7 +392,7 @@ batch_item_start ::= . {
 /* TRANSACTION. Its child statements are collected in the same way as those of a BATCH. */
 
 statement ::= BEGIN TRANSACTION lets result tests_or_not(T) batch_items tests_end(E) COMMIT TRANSACTION. {
-    p->statement = p->whole;
+    p->statement = p->top_level;
     p->statement->kind = CQL_TRANSACTION;
     p->statement->modify.tests = T.head;
     if (T.head && !E.start)
@@ -415,7 +415,7 @@ tests_end(A) ::= END(T) IF. { A = T; }
 tests_or_not(A) ::= . { A = (struct tests){0}; }
 tests_or_not(A) ::= IF tests(L) THEN. { A = L; }
 %type tests {struct tests}
-%type test {struct cql_test *}
+%type test {struct cql_txn_condition *}
 tests(A) ::= test(T). { A = (struct tests){T, T}; }
 tests(A) ::= tests(L) AND test(T). {
     A = L;

@@ -180,7 +180,7 @@ const struct cqli_keyword *cqli_keyword_find(struct base_slice word)
 static const struct {
     int kind;
     const char *name;
-} others[] = {
+} non_keyword_tokens[] = {
     {CQLI_TOKEN_END, "end of input"},
     {CQLI_TK_IDENT, "a name"},
     {CQLI_TK_QUOTED_NAME, "a quoted name"},
@@ -221,9 +221,9 @@ static const struct {
 
 const char *cqli_token_name(int kind)
 {
-    for (size_t i = 0; i < BASE_COUNT(others); i++)
-        if (others[i].kind == kind)
-            return others[i].name;
+    for (size_t i = 0; i < BASE_COUNT(non_keyword_tokens); i++)
+        if (non_keyword_tokens[i].kind == kind)
+            return non_keyword_tokens[i].name;
     /* The search runs backwards so that TABLE is found before its synonym COLUMNFAMILY. */
     for (size_t i = BASE_COUNT(keywords); i-- > 0;)
         if (keywords[i].token == kind)

@@ -15,7 +15,8 @@
 
 enum { BINDS_MAX = 65535 }; /* The native protocol counts bind markers in 16 bits. */
 
-void cqli_position(struct base_slice text, const uint8_t *at, unsigned *line, unsigned *column)
+void cqli_compute_position(struct base_slice text, const uint8_t *at, unsigned *line,
+                           unsigned *column)
 {
     *line = 1;
     *column = 0;
@@ -39,7 +40,7 @@ void cqli_fail_at(struct cqli_parse *p, const uint8_t *at, int code, const char 
     va_start(ap, fmt);
     vsnprintf(text, sizeof text, fmt, ap);
     va_end(ap);
-    cqli_position(p->text, at, &line, &column);
+    cqli_compute_position(p->text, at, &line, &column);
     p->rc = base_err_set(p->err, code, "line %u:%u %s", line, column, text);
 }
 
@@ -86,7 +87,8 @@ struct base_slice cqli_identifier(struct cqli_parse *p, struct cqli_token token)
     return base_slice(out, out ? token.len : 0);
 }
 
-struct cql_term *cqli_term(struct cqli_parse *p, enum cql_term_kind kind, struct cqli_token token)
+struct cql_term *cqli_new_leaf_term(struct cqli_parse *p, enum cql_term_kind kind,
+                                    struct cqli_token token)
 {
     struct cql_term *term = cqli_zalloc(p, sizeof *term);
     if (!term)
@@ -127,7 +129,7 @@ static int check_text(struct cqli_parse *p)
     return BASE_OK;
 }
 
-void cqli_unexpected(struct cqli_parse *p)
+void cqli_note_unexpected_token(struct cqli_parse *p)
 {
     p->unexpected = true;
     if (p->rc == BASE_OK)
@@ -136,15 +138,15 @@ void cqli_unexpected(struct cqli_parse *p)
 
 /* Creates a parser and passes it the tokens that start before `until`, or all tokens if `until` is
  * NULL. Returns the parser, which the caller frees, or NULL if out of memory. */
-static struct cqli_grammar *feed_all(struct cqli_parse *p, enum cqli_entry entry,
-                                     const uint8_t *until)
+static struct cqli_grammar *run_parser(struct cqli_parse *p, enum cqli_entry entry,
+                                       const uint8_t *until)
 {
     struct cqli_grammar *grammar = cqli_grammar_new(p);
-    struct cqli_feed feed = {.lexer = {p->text.data, p->text.data + p->text.len},
-                             .before = CQLI_TK_SEMI,
-                             .before_that = CQLI_TK_SEMI};
+    struct cqli_token_stream feed = {.lexer = {p->text.data, p->text.data + p->text.len},
+                                     .previous = CQLI_TK_SEMI,
+                                     .before_previous = CQLI_TK_SEMI};
     struct cqli_token start = {p->text.data, 0, CQLI_TOKEN_END, NULL};
-    p->whole = p->statement;
+    p->top_level = p->statement;
     if (!grammar) {
         p->rc = base_err_no_memory(p->err, "parse");
         return NULL;
@@ -154,7 +156,7 @@ static struct cqli_grammar *feed_all(struct cqli_parse *p, enum cqli_entry entry
     else if (entry == CQLI_ENTRY_OPTIONS)
         cqli_grammar_feed(grammar, CQLI_TK_ENTRY_OPTIONS, start);
     for (bool first = true; p->rc == BASE_OK;) {
-        struct cqli_token token = cqli_feed_next(&feed);
+        struct cqli_token token = cqli_token_stream_next(&feed);
         if (until && token.start >= until)
             break;
         p->token = token;
@@ -179,12 +181,12 @@ static void format_expected_tokens(const struct cqli_parse *p, enum cqli_entry e
 {
     enum { WORDS_MAX = 16 };
     struct cql_statement *scratch = base_arena_zalloc(p->arena, sizeof *scratch);
-    struct cqli_parse again = {.arena = p->arena, .text = p->text, .statement = scratch};
-    struct cqli_grammar *grammar = scratch ? feed_all(&again, entry, p->token.start) : NULL;
+    struct cqli_parse reparse = {.arena = p->arena, .text = p->text, .statement = scratch};
+    struct cqli_grammar *grammar = scratch ? run_parser(&reparse, entry, p->token.start) : NULL;
     size_t len = 0, count = 0;
     out[0] = 0;
     for (int kind = 0;
-         grammar && again.rc == BASE_OK && kind < CQLI_TOKEN_KINDS_MAX && count <= WORDS_MAX;
+         grammar && reparse.rc == BASE_OK && kind < CQLI_TOKEN_KINDS_MAX && count <= WORDS_MAX;
          kind++) {
         const char *name = cqli_token_name(kind);
         if (!name || !cqli_grammar_accepts(grammar, kind))
@@ -219,16 +221,16 @@ int cqli_parse(struct cqli_parse *p, enum cqli_entry entry)
     p->rc = check_text(p);
     if (p->rc != BASE_OK)
         return p->rc;
-    cqli_grammar_free(feed_all(p, entry, NULL));
+    cqli_grammar_free(run_parser(p, entry, NULL));
     if (p->unexpected)
         report_unexpected_token(p, entry);
     if (p->rc == BASE_OK && p->bind_count > BINDS_MAX)
         p->rc = base_err_set(p->err, BASE_E_INVALID,
                              "Too many markers(?). %u markers exceed the allowed maximum of %d",
                              p->bind_count, BINDS_MAX);
-    p->whole->bind_count = p->bind_count;
-    if (p->whole->refused)
-        p->whole->kind = CQL_REFUSED;
+    p->top_level->bind_count = p->bind_count;
+    if (p->top_level->refused)
+        p->top_level->kind = CQL_UNSUPPORTED;
     return p->rc;
 }
 
@@ -262,22 +264,22 @@ struct base_slice cql_use_keyspace(const struct cql_statement *statement)
 size_t cql_split(struct base_slice script)
 {
     struct cqli_lexer lexer = {script.data, script.data + script.len};
-    bool empty = true, batch = false, transaction = false, applied = false;
-    for (int before = CQLI_TK_SEMI;;) {
+    bool empty = true, batch = false, transaction = false, is_block_closed = false;
+    for (int previous = CQLI_TK_SEMI;;) {
         struct cqli_token token = cqli_lex(&lexer);
         if (token.kind == CQLI_TOKEN_END)
             return empty ? 0 : script.len;
         if (token.kind == CQLI_TOKEN_BAD) /* The parser will report the error. */
             return script.len;
-        if (token.kind == CQLI_TK_SEMI && !empty && (!batch || applied))
+        if (token.kind == CQLI_TK_SEMI && !empty && (!batch || is_block_closed))
             return (size_t)(token.start + token.len - script.data);
         if (token.kind == CQLI_TK_TRANSACTION && batch) {
-            applied = applied || (transaction && before == CQLI_TK_COMMIT);
-            transaction = transaction || before == CQLI_TK_BEGIN;
+            is_block_closed = is_block_closed || (transaction && previous == CQLI_TK_COMMIT);
+            transaction = transaction || previous == CQLI_TK_BEGIN;
         }
         batch = batch || (empty && token.kind == CQLI_TK_BEGIN);
-        applied = applied || (token.kind == CQLI_TK_APPLY && !transaction);
-        before = token.kind;
+        is_block_closed = is_block_closed || (token.kind == CQLI_TK_APPLY && !transaction);
+        previous = token.kind;
         empty = empty && token.kind == CQLI_TK_SEMI; /* A lone ';' belongs to the next statement. */
     }
 }

@@ -1,7 +1,7 @@
 /* Parser internals, for use within cql/ only: tokens, the parser's entry point, syntax tree
  * constructors and helpers for analysis. */
-#ifndef CQL_PRIVATE_H
-#define CQL_PRIVATE_H
+#ifndef CQL_PARSE_PARSE_H
+#define CQL_PARSE_PARSE_H
 
 #include "cql/core/ast.h"
 
@@ -28,14 +28,14 @@ struct cqli_token cqli_lex(struct cqli_lexer *lexer);
 
 /* A token stream for the grammar. It disambiguates the tokens whose kind depends on the surrounding
  * tokens (cql/parse/feed.c). */
-struct cqli_feed {
+struct cqli_token_stream {
     struct cqli_lexer lexer;
-    int before, before_that; /* the kinds of the previous token and of the one before it */
+    int previous, before_previous; /* the kinds of the previous token and of the one before it */
     bool has_pending;
     struct cqli_token pending; /* a number whose sign was split off; the next call returns it */
 };
 /* Returns the next token after disambiguation. */
-struct cqli_token cqli_feed_next(struct cqli_feed *feed);
+struct cqli_token cqli_token_stream_next(struct cqli_token_stream *feed);
 
 /* A keyword. Keywords are matched case-insensitively. */
 struct cqli_keyword {
@@ -44,8 +44,8 @@ struct cqli_keyword {
     bool reserved;    /* usable as an identifier only when quoted */
 };
 /* Sets the error "Undefined column name …" and returns INVALID. */
-int cqli_undefined_column(struct base_err *err, const struct base_table *table,
-                          struct base_slice name);
+int cqli_undefined_column_error(struct base_err *err, const struct base_table *table,
+                                struct base_slice name);
 /* Returns NULL if `word` is not a keyword. */
 const struct cqli_keyword *cqli_keyword_find(struct base_slice word);
 const char *cqli_token_name(int kind); /* Returns a token's name for error messages, or NULL. */
@@ -59,7 +59,7 @@ struct cqli_parse {
     struct base_arena *arena;
     struct base_slice text;
     struct cql_statement *statement; /* the statement being built; in a BATCH, the current child */
-    struct cql_statement *whole;     /* the top-level statement */
+    struct cql_statement *top_level; /* the top-level statement */
     uint32_t bind_count;             /* number of bind markers so far */
     bool unexpected;                 /* the grammar rejected the current token */
     struct cqli_token token;         /* the token last passed to the grammar, for error positions */
@@ -75,7 +75,8 @@ void cqli_fail_at(struct cqli_parse *p, const uint8_t *at, int code, const char 
 
 /* Computes the position of `at` in `text` as Cassandra does. Lines count from 1, and columns count
  * characters from 0. */
-void cqli_position(struct base_slice text, const uint8_t *at, unsigned *line, unsigned *column);
+void cqli_compute_position(struct base_slice text, const uint8_t *at, unsigned *line,
+                           unsigned *column);
 
 /* Interface to the generated parser, implemented at the end of cql/parse/grammar.y. */
 struct cqli_grammar;
@@ -89,7 +90,7 @@ void cqli_grammar_feed(struct cqli_grammar *grammar, int kind, struct cqli_token
 bool cqli_grammar_accepts(const struct cqli_grammar *grammar, int kind);
 enum { CQLI_TOKEN_KINDS_MAX = 256 };
 /* Called by the grammar when p->token is a syntax error. cqli_parse() builds the message later. */
-void cqli_unexpected(struct cqli_parse *p);
+void cqli_note_unexpected_token(struct cqli_parse *p);
 /* Returns true if a token of this kind can be an identifier, which includes unreserved keywords. */
 bool cqli_token_is_name(int kind);
 
@@ -100,14 +101,15 @@ bool cqli_token_is_name(int kind);
  * case. */
 struct base_slice cqli_identifier(struct cqli_parse *p, struct cqli_token token);
 /* Creates a leaf term from `token`. A string literal is unquoted. */
-struct cql_term *cqli_term(struct cqli_parse *p, enum cql_term_kind kind, struct cqli_token token);
+struct cql_term *cqli_new_leaf_term(struct cqli_parse *p, enum cql_term_kind kind,
+                                    struct cqli_token token);
 /* Sets p->rc to SYNTAX if an UPDATE assigns a column or a UDT field twice, or both assigns and
  * modifies a column. */
 void cqli_check_assignments(struct cqli_parse *p, const struct cql_assignment *first);
 /* Creates a FLOAT term for NaN or Infinity, which `token` may spell in any case. `name` is the
  * canonical spelling with a leading '-', which is dropped if the token has no sign. */
-struct cql_term *cqli_special_float(struct cqli_parse *p, const char *name,
-                                    struct cqli_token token);
+struct cql_term *cqli_new_special_float(struct cqli_parse *p, const char *name,
+                                        struct cqli_token token);
 void *cqli_zalloc(struct cqli_parse *p, size_t size);
 /* A list of terms under construction, passed by value. `depth` is the greatest nesting depth among
  * them. */
@@ -119,41 +121,44 @@ struct cqli_terms {
 void cqli_terms_add(struct cqli_terms *list, struct cql_term *term);
 /* Creates a term with the given children and the source text [start, end). Fails with LIMIT if it
  * would be deeper than CQL_TERM_DEPTH_MAX. */
-struct cql_term *cqli_compose(struct cqli_parse *p, enum cql_term_kind kind,
-                              struct cqli_terms items, const uint8_t *start, const uint8_t *end);
-struct cql_term *cqli_binary(struct cqli_parse *p, char op, struct cql_term *left,
-                             struct cql_term *right);
-struct cql_term *cqli_column(struct cqli_parse *p, struct cqli_token name);
+struct cql_term *cqli_new_compound_term(struct cqli_parse *p, enum cql_term_kind kind,
+                                        struct cqli_terms items, const uint8_t *start,
+                                        const uint8_t *end);
+struct cql_term *cqli_new_binary_term(struct cqli_parse *p, char op, struct cql_term *left,
+                                      struct cql_term *right);
+struct cql_term *cqli_new_column_term(struct cqli_parse *p, struct cqli_token name);
 /* Creates the term of.name, which selects a UDT field. */
-struct cql_term *cqli_field(struct cqli_parse *p, struct cql_term *of, struct cqli_token name);
+struct cql_term *cqli_new_field_term(struct cqli_parse *p, struct cql_term *of,
+                                     struct cqli_token name);
 /* Creates the term of[at], or a slice of `of` if `slice` is set, in which case `at` holds two
  * bounds. */
-struct cql_term *cqli_element(struct cqli_parse *p, struct cql_term *of, struct cqli_terms at,
-                              bool slice, const uint8_t *end);
+struct cql_term *cqli_new_element_term(struct cqli_parse *p, struct cql_term *of,
+                                       struct cqli_terms at, bool slice, const uint8_t *end);
 /* Creates the term for {k: v, …}, which is a UDT literal if the keys are identifiers and otherwise
  * a map. */
-struct cql_term *cqli_braces(struct cqli_parse *p, struct cqli_terms entries, const uint8_t *start,
-                             const uint8_t *end);
+struct cql_term *cqli_new_map_or_udt_term(struct cqli_parse *p, struct cqli_terms entries,
+                                          const uint8_t *start, const uint8_t *end);
 /* Creates the function call path(args), where `path` is a name or keyspace.name. */
-struct cql_term *cqli_call(struct cqli_parse *p, const struct cql_term *path,
-                           struct cqli_terms args, const uint8_t *end);
+struct cql_term *cqli_new_call_term(struct cqli_parse *p, const struct cql_term *path,
+                                    struct cqli_terms args, const uint8_t *end);
 /* Creates a bind marker with the next marker number. `name` is empty for '?'. */
-struct cql_term *cqli_bind(struct cqli_parse *p, const uint8_t *start, struct base_slice name,
-                           const uint8_t *end);
+struct cql_term *cqli_new_bind_marker(struct cqli_parse *p, const uint8_t *start,
+                                      struct base_slice name, const uint8_t *end);
 /* Creates the term "(type) term". `hint` is the HINT token, including its parentheses. */
-struct cql_term *cqli_hint(struct cqli_parse *p, struct cqli_token hint, struct cql_term *term);
+struct cql_term *cqli_new_type_hint(struct cqli_parse *p, struct cqli_token hint,
+                                    struct cql_term *term);
 /* Creates a relation of a WHERE or IF clause. `left` is the form of its left-hand side. */
-struct cql_relation *cqli_relation(struct cqli_parse *p, enum cql_relation_left left,
-                                   struct cql_name_item *columns, enum cql_operator op,
-                                   const struct cql_term *value);
-struct cql_name_item *cqli_name_item(struct cqli_parse *p, struct base_slice name);
+struct cql_relation *cqli_new_relation(struct cqli_parse *p, enum cql_relation_left left,
+                                       struct cql_name_item *columns, enum cql_operator op,
+                                       const struct cql_term *value);
+struct cql_name_item *cqli_new_name_item(struct cqli_parse *p, struct base_slice name);
 /* Returns the text of the type in [start, end) with comments removed. */
 struct base_slice cqli_type_text(struct cqli_parse *p, const uint8_t *start, const uint8_t *end);
 
 /* Analysis. */
 
 /* Returns true if `keyspace` is a system keyspace, whether node-local or replicated. */
-bool cqli_is_system(struct base_slice keyspace);
+bool cqli_is_system_keyspace(struct base_slice keyspace);
 
 /* Quoting. */
 

@@ -29,8 +29,9 @@ void cqli_terms_add(struct cqli_terms *list, struct cql_term *term)
     list->depth = term->depth > list->depth ? term->depth : list->depth;
 }
 
-struct cql_term *cqli_compose(struct cqli_parse *p, enum cql_term_kind kind,
-                              struct cqli_terms items, const uint8_t *start, const uint8_t *end)
+struct cql_term *cqli_new_compound_term(struct cqli_parse *p, enum cql_term_kind kind,
+                                        struct cqli_terms items, const uint8_t *start,
+                                        const uint8_t *end)
 {
     if (items.depth >= CQL_TERM_DEPTH_MAX)
         cqli_fail_at(p, start, BASE_E_LIMIT, "types or terms are nested too deeply");
@@ -45,8 +46,8 @@ struct cql_term *cqli_compose(struct cqli_parse *p, enum cql_term_kind kind,
     return term;
 }
 
-struct cql_term *cqli_binary(struct cqli_parse *p, char op, struct cql_term *left,
-                             struct cql_term *right)
+struct cql_term *cqli_new_binary_term(struct cqli_parse *p, char op, struct cql_term *left,
+                                      struct cql_term *right)
 {
     struct cqli_terms items = {0};
     if (!left || !right)
@@ -54,43 +55,45 @@ struct cql_term *cqli_binary(struct cqli_parse *p, char op, struct cql_term *lef
     cqli_terms_add(&items, left);
     cqli_terms_add(&items, right);
     struct cql_term *term =
-        cqli_compose(p, CQL_TERM_BINARY, items, left->source.data, end_of(right));
+        cqli_new_compound_term(p, CQL_TERM_BINARY, items, left->source.data, end_of(right));
     if (term)
         term->op = op;
     return term;
 }
 
-struct cql_term *cqli_special_float(struct cqli_parse *p, const char *name, struct cqli_token token)
+struct cql_term *cqli_new_special_float(struct cqli_parse *p, const char *name,
+                                        struct cqli_token token)
 {
-    struct cql_term *term = cqli_term(p, CQL_TERM_FLOAT, token);
+    struct cql_term *term = cqli_new_leaf_term(p, CQL_TERM_FLOAT, token);
     if (term)
         term->text = base_slice_str(token.start[0] == '-' ? name : name + 1);
     return term;
 }
 
-struct cql_term *cqli_column(struct cqli_parse *p, struct cqli_token name)
+struct cql_term *cqli_new_column_term(struct cqli_parse *p, struct cqli_token name)
 {
-    struct cql_term *term = cqli_term(p, CQL_TERM_COLUMN, name);
+    struct cql_term *term = cqli_new_leaf_term(p, CQL_TERM_COLUMN, name);
     if (term)
         term->text = cqli_identifier(p, name);
     return term;
 }
 
-struct cql_term *cqli_field(struct cqli_parse *p, struct cql_term *of, struct cqli_token name)
+struct cql_term *cqli_new_field_term(struct cqli_parse *p, struct cql_term *of,
+                                     struct cqli_token name)
 {
     struct cqli_terms items = {0};
     if (!of)
         return NULL;
     cqli_terms_add(&items, of);
     struct cql_term *term =
-        cqli_compose(p, CQL_TERM_FIELD, items, of->source.data, name.start + name.len);
+        cqli_new_compound_term(p, CQL_TERM_FIELD, items, of->source.data, name.start + name.len);
     if (term)
         term->text = cqli_identifier(p, name);
     return term;
 }
 
-struct cql_term *cqli_element(struct cqli_parse *p, struct cql_term *of, struct cqli_terms at,
-                              bool slice, const uint8_t *end)
+struct cql_term *cqli_new_element_term(struct cqli_parse *p, struct cql_term *of,
+                                       struct cqli_terms at, bool slice, const uint8_t *end)
 {
     struct cqli_terms items = {0};
     if (!of || !at.head)
@@ -100,14 +103,15 @@ struct cql_term *cqli_element(struct cqli_parse *p, struct cql_term *of, struct 
     items.tail = at.tail;
     items.count += at.count;
     items.depth = at.depth > items.depth ? at.depth : items.depth;
-    return cqli_compose(p, slice ? CQL_TERM_SLICE : CQL_TERM_ELEMENT, items, of->source.data, end);
+    return cqli_new_compound_term(p, slice ? CQL_TERM_SLICE : CQL_TERM_ELEMENT, items,
+                                  of->source.data, end);
 }
 
-struct cql_term *cqli_braces(struct cqli_parse *p, struct cqli_terms entries, const uint8_t *start,
-                             const uint8_t *end)
+struct cql_term *cqli_new_map_or_udt_term(struct cqli_parse *p, struct cqli_terms entries,
+                                          const uint8_t *start, const uint8_t *end)
 {
     if (!entries.head || entries.head->kind != CQL_TERM_COLUMN)
-        return cqli_compose(p, CQL_TERM_MAP, entries, start, end);
+        return cqli_new_compound_term(p, CQL_TERM_MAP, entries, start, end);
     struct cqli_terms values = {0};
     for (struct cql_term *key = entries.head, *value, *next; key; key = next) {
         value = key->next;
@@ -124,11 +128,11 @@ struct cql_term *cqli_braces(struct cqli_parse *p, struct cqli_terms entries, co
         value->next = NULL;
         cqli_terms_add(&values, value);
     }
-    return cqli_compose(p, CQL_TERM_UDT, values, start, end);
+    return cqli_new_compound_term(p, CQL_TERM_UDT, values, start, end);
 }
 
-struct cql_term *cqli_call(struct cqli_parse *p, const struct cql_term *path,
-                           struct cqli_terms args, const uint8_t *end)
+struct cql_term *cqli_new_call_term(struct cqli_parse *p, const struct cql_term *path,
+                                    struct cqli_terms args, const uint8_t *end)
 {
     struct cql_name name = {0};
     if (!path)
@@ -143,16 +147,17 @@ struct cql_term *cqli_call(struct cqli_parse *p, const struct cql_term *path,
         }
         name.keyspace = path->items->text;
     }
-    struct cql_term *term = cqli_compose(p, CQL_TERM_CALL, args, path->source.data, end);
+    struct cql_term *term = cqli_new_compound_term(p, CQL_TERM_CALL, args, path->source.data, end);
     if (term)
         term->name = name;
     return term;
 }
 
-struct cql_term *cqli_bind(struct cqli_parse *p, const uint8_t *start, struct base_slice name,
-                           const uint8_t *end)
+struct cql_term *cqli_new_bind_marker(struct cqli_parse *p, const uint8_t *start,
+                                      struct base_slice name, const uint8_t *end)
 {
-    struct cql_term *term = cqli_compose(p, CQL_TERM_BIND, (struct cqli_terms){0}, start, end);
+    struct cql_term *term =
+        cqli_new_compound_term(p, CQL_TERM_BIND, (struct cqli_terms){0}, start, end);
     if (!term)
         return NULL;
     term->text = name;
@@ -160,21 +165,23 @@ struct cql_term *cqli_bind(struct cqli_parse *p, const uint8_t *start, struct ba
     return term;
 }
 
-struct cql_term *cqli_hint(struct cqli_parse *p, struct cqli_token hint, struct cql_term *of)
+struct cql_term *cqli_new_type_hint(struct cqli_parse *p, struct cqli_token hint,
+                                    struct cql_term *of)
 {
     struct cqli_terms items = {0};
     if (!of)
         return NULL;
     cqli_terms_add(&items, of);
-    struct cql_term *term = cqli_compose(p, CQL_TERM_HINT, items, hint.start, end_of(of));
+    struct cql_term *term =
+        cqli_new_compound_term(p, CQL_TERM_TYPE_HINT, items, hint.start, end_of(of));
     if (term)
         term->text = cqli_type_text(p, hint.start + 1, hint.start + hint.len - 1);
     return term;
 }
 
-struct cql_relation *cqli_relation(struct cqli_parse *p, enum cql_relation_left left,
-                                   struct cql_name_item *columns, enum cql_operator op,
-                                   const struct cql_term *value)
+struct cql_relation *cqli_new_relation(struct cqli_parse *p, enum cql_relation_left left,
+                                       struct cql_name_item *columns, enum cql_operator op,
+                                       const struct cql_term *value)
 {
     struct cql_relation *relation = cqli_zalloc(p, sizeof *relation);
     if (!relation)
@@ -186,7 +193,7 @@ struct cql_relation *cqli_relation(struct cqli_parse *p, enum cql_relation_left 
     return relation;
 }
 
-struct cql_name_item *cqli_name_item(struct cqli_parse *p, struct base_slice name)
+struct cql_name_item *cqli_new_name_item(struct cqli_parse *p, struct base_slice name)
 {
     struct cql_name_item *item = cqli_zalloc(p, sizeof *item);
     if (item)

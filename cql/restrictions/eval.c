@@ -21,8 +21,8 @@ int cqli_target_no_memory(struct cqli_eval *eval)
 /* Values. */
 
 /* Stores the bytes of `value` in *out. Fails with INVALID if it is null or unset. */
-static int key_value(const struct base_column *column, struct cqli_eval *eval,
-                     const struct cql_value *value, struct base_slice *out)
+static int require_key_value(const struct base_column *column, struct cqli_eval *eval,
+                             const struct cql_value *value, struct base_slice *out)
 {
     if (value->state != CQL_VALUE_SET)
         return base_err_set(eval->err, BASE_E_INVALID,
@@ -50,7 +50,7 @@ static int split_tuple(const struct cqli_restrictions *r, uint32_t first, uint32
             value.state = CQL_VALUE_SET;
         else if (n >= 0)
             return base_err_set(eval->err, BASE_E_INVALID, "Truncated value tuple");
-        int rc = key_value(&r->table->columns[first + i], eval, &value, &out[i]);
+        int rc = require_key_value(&r->table->columns[first + i], eval, &value, &out[i]);
         if (rc != BASE_OK)
             return rc;
     }
@@ -60,29 +60,29 @@ static int split_tuple(const struct cqli_restrictions *r, uint32_t first, uint32
     return BASE_OK;
 }
 
-int cqli_operand_values(const struct cqli_restrictions *r, uint32_t first,
-                        const struct cqli_operand *operand, struct cqli_eval *eval,
-                        struct base_slice *out)
+int cqli_operand_eval(const struct cqli_restrictions *r, uint32_t first,
+                      const struct cqli_operand *operand, struct cqli_eval *eval,
+                      struct base_slice *out)
 {
     struct cql_value value;
     int rc = BASE_OK;
     if (operand->whole) {
         rc = cqli_expr_eval(operand->whole, eval, &value);
         if (rc == BASE_OK && value.state != CQL_VALUE_SET)
-            rc = key_value(&r->table->columns[first], eval, &value, out);
+            rc = require_key_value(&r->table->columns[first], eval, &value, out);
         return rc == BASE_OK ? split_tuple(r, first, operand->count, value.bytes, eval, out) : rc;
     }
     for (uint32_t i = 0; rc == BASE_OK && i < operand->count; i++) {
         rc = cqli_expr_eval(operand->items[i], eval, &value);
         if (rc == BASE_OK)
-            rc = key_value(&r->table->columns[first + i], eval, &value, &out[i]);
+            rc = require_key_value(&r->table->columns[first + i], eval, &value, &out[i]);
     }
     return rc;
 }
 
 /* Evaluates "IN ?", whose bound value is a list of values or tuples. */
-static int list_alternatives(const struct cqli_restrictions *r, const struct cqli_restriction *c,
-                             struct cqli_eval *eval, struct cqli_alternatives *out)
+static int eval_in_list_marker(const struct cqli_restrictions *r, const struct cqli_restriction *c,
+                               struct cqli_eval *eval, struct cqli_alternatives *out)
 {
     const struct base_column *column = &r->table->columns[c->first];
     const struct base_type *type = cqli_expr_type(c->list);
@@ -93,7 +93,7 @@ static int list_alternatives(const struct cqli_restrictions *r, const struct cql
     if (rc != BASE_OK)
         return rc;
     if (value.state != CQL_VALUE_SET)
-        return key_value(column, eval, &value, &whole);
+        return require_key_value(column, eval, &value, &whole);
     if (!base_elements_begin(&it, type, value.bytes))
         return base_err_set(eval->err, BASE_E_INVALID,
                             "Invalid IN values for column %.*s: expected a list",
@@ -113,7 +113,7 @@ static int list_alternatives(const struct cqli_restrictions *r, const struct cql
         if (is_null)
             element.state = CQL_VALUE_NULL;
         rc = c->multi && !is_null ? split_tuple(r, c->first, c->count, element.bytes, eval, at)
-                                  : key_value(column, eval, &element, at);
+                                  : require_key_value(column, eval, &element, at);
         if (rc != BASE_OK)
             return rc;
         out->count++;
@@ -127,22 +127,23 @@ int cqli_alternatives(const struct cqli_restrictions *r, const struct cqli_restr
     BASE_ASSERT(c->kind == CQLI_RESTRICTION_EQ || c->kind == CQLI_RESTRICTION_IN);
     *out = (struct cqli_alternatives){.width = c->count};
     if (c->list)
-        return list_alternatives(r, c, eval, out);
+        return eval_in_list_marker(r, c, eval, out);
     out->values =
         base_arena_alloc(eval->arena, (c->operand_count * c->count + 1) * sizeof *out->values);
     if (!out->values)
         return cqli_target_no_memory(eval);
     for (; out->count < c->operand_count; out->count++) {
-        int rc = cqli_operand_values(r, c->first, &c->operands[out->count], eval,
-                                     out->values + out->count * c->count);
+        int rc = cqli_operand_eval(r, c->first, &c->operands[out->count], eval,
+                                   out->values + out->count * c->count);
         if (rc != BASE_OK)
             return rc;
     }
     return BASE_OK;
 }
 
-int cqli_ckey_values(const struct base_table *table, struct base_slice ckey,
-                     struct base_arena *arena, struct base_slice *values, struct base_err *err)
+int cqli_ckey_decode_values(const struct base_table *table, struct base_slice ckey,
+                            struct base_arena *arena, struct base_slice *values,
+                            struct base_err *err)
 {
     const struct base_column *columns = table->columns + table->partition_key_count;
     struct base_reader in = base_reader(ckey);
@@ -181,15 +182,15 @@ static void restore_given_values(const struct base_column *columns,
     }
 }
 
-int cqli_restrictions_rows(const struct cqli_restrictions *r, struct cqli_eval *eval,
-                           const struct base_slices *rows, struct base_slice *values)
+int cqli_restrictions_clustering_values(const struct cqli_restrictions *r, struct cqli_eval *eval,
+                                        const struct base_slices *rows, struct base_slice *values)
 {
     const struct cqli_restriction *c;
     uint32_t i = 0, first = (uint32_t)r->table->partition_key_count;
     int rc = BASE_OK;
     for (size_t row = 0; rc == BASE_OK && rows->count > 1 && row < rows->count; row++)
-        rc = cqli_ckey_values(r->table, rows->ranges[row].lo, eval->arena,
-                              values + row * r->table->clustering_count, eval->err);
+        rc = cqli_ckey_decode_values(r->table, rows->ranges[row].lo, eval->arena,
+                                     values + row * r->table->clustering_count, eval->err);
     while (rc == BASE_OK && (c = cqli_clustering_next(r, &i))) {
         struct cqli_alternatives alternatives;
         BASE_ASSERT(c->kind == CQLI_RESTRICTION_EQ || c->kind == CQLI_RESTRICTION_IN);
@@ -205,7 +206,7 @@ int cqli_restrictions_rows(const struct cqli_restrictions *r, struct cqli_eval *
 
 /* Tokens. */
 
-static int token_value(const struct cqli_operand *operand, struct cqli_eval *eval, int64_t *out)
+static int eval_token(const struct cqli_operand *operand, struct cqli_eval *eval, int64_t *out)
 {
     struct cql_value value;
     int rc = cqli_expr_eval(operand->whole, eval, &value);
@@ -218,34 +219,37 @@ static int token_value(const struct cqli_operand *operand, struct cqli_eval *eva
     return BASE_OK;
 }
 
-/* The evaluated restriction on token(). `any` is false if there is none. */
+/* The evaluated restriction on token(). `is_restricted` is false if there is none. */
 struct token_bounds {
-    bool any, has_lo, has_hi, lo_inclusive, hi_inclusive;
+    bool is_restricted, has_lo, has_hi, lo_inclusive, hi_inclusive;
     int64_t lo, hi;
 };
 
 static int eval_tokens(const struct cqli_restriction *c, struct cqli_eval *eval,
                        struct token_bounds *out)
 {
-    *out = (struct token_bounds){
-        .any = true, .has_lo = true, .has_hi = true, .lo_inclusive = true, .hi_inclusive = true};
+    *out = (struct token_bounds){.is_restricted = true,
+                                 .has_lo = true,
+                                 .has_hi = true,
+                                 .lo_inclusive = true,
+                                 .hi_inclusive = true};
     if (c->kind == CQLI_RESTRICTION_EQ) {
-        int rc = token_value(&c->operands[0], eval, &out->lo);
+        int rc = eval_token(&c->operands[0], eval, &out->lo);
         out->hi = out->lo;
         return rc;
     }
-    *out = (struct token_bounds){.any = true,
+    *out = (struct token_bounds){.is_restricted = true,
                                  .has_lo = c->lo.count > 0,
                                  .has_hi = c->hi.count > 0,
                                  .lo_inclusive = c->lo_inclusive,
                                  .hi_inclusive = c->hi_inclusive};
-    int rc = out->has_lo ? token_value(&c->lo, eval, &out->lo) : BASE_OK;
-    return rc == BASE_OK && out->has_hi ? token_value(&c->hi, eval, &out->hi) : rc;
+    int rc = out->has_lo ? eval_token(&c->lo, eval, &out->lo) : BASE_OK;
+    return rc == BASE_OK && out->has_hi ? eval_token(&c->hi, eval, &out->hi) : rc;
 }
 
 /* Converts token bounds to a scan range. As in Cassandra, an upper bound equal to the minimum
  * token, which no key has, means unbounded. */
-static void range_of_tokens(const struct token_bounds *b, struct cqli_target *out)
+static void set_token_range(const struct token_bounds *b, struct cqli_target *out)
 {
     if (b->has_lo)
         out->token_after = b->lo_inclusive && b->lo != INT64_MIN ? b->lo - 1 : b->lo;
@@ -256,9 +260,9 @@ static void range_of_tokens(const struct token_bounds *b, struct cqli_target *ou
 
 /* Returns true if the token of an explicitly named partition is within the bounds. As in Cassandra,
  * a range that ends before it starts wraps around here. */
-static bool admits_token(const struct token_bounds *b, int64_t token)
+static bool is_token_in_bounds(const struct token_bounds *b, int64_t token)
 {
-    if (!b->any)
+    if (!b->is_restricted)
         return true;
     bool lo = !b->has_lo || token > b->lo || (b->lo_inclusive && token == b->lo);
     bool hi = !b->has_hi || token < b->hi || (b->hi_inclusive && token == b->hi);
@@ -282,32 +286,32 @@ static int make_pkey(const struct base_slice *values, size_t count, struct cqli_
 
 /* A value with the first 8 bytes of its order-preserving encoding, which decide most comparisons.
  * Speed matters because tens of thousands of values may be sorted while other requests wait. */
-struct ranked {
-    uint64_t head;
+struct sort_entry {
+    uint64_t sort_prefix;
     struct base_slice value;
-    size_t place; /* position in the statement */
+    size_t input_index; /* position in the statement */
 };
 
 /* Orders by value. Equal values, such as 1.0 and 1.00, keep their order in the statement. */
-static int compare_ranked(const void *a, const void *b, void *type)
+static int compare_sort_entries(const void *a, const void *b, void *type)
 {
-    const struct ranked *x = a, *y = b;
-    if (x->head != y->head)
-        return x->head < y->head ? -1 : 1;
+    const struct sort_entry *x = a, *y = b;
+    if (x->sort_prefix != y->sort_prefix)
+        return x->sort_prefix < y->sort_prefix ? -1 : 1;
     int order = base_value_compare(type, x->value, y->value);
-    return order ? order : x->place < y->place ? -1 : x->place > y->place;
+    return order ? order : x->input_index < y->input_index ? -1 : x->input_index > y->input_index;
 }
 
 /* Fills `out` with `value` and its sort prefix. */
-static int rank(const struct base_type *type, struct base_slice value, struct base_buf *scratch,
-                struct ranked *out)
+static int init_sort_entry(const struct base_type *type, struct base_slice value,
+                           struct base_buf *scratch, struct sort_entry *out)
 {
-    uint8_t head[8] = {0};
+    uint8_t sort_prefix[8] = {0};
     base_buf_reset(scratch);
     int rc = value.len ? base_order_encode(type, value, scratch, NULL, NULL) : BASE_OK;
     if (scratch->len)
-        memcpy(head, scratch->data, scratch->len < 8 ? scratch->len : 8);
-    out->head = base_get_be64(head);
+        memcpy(sort_prefix, scratch->data, scratch->len < 8 ? scratch->len : 8);
+    out->sort_prefix = base_get_be64(sort_prefix);
     out->value = value;
     return rc;
 }
@@ -319,19 +323,20 @@ static int sort_alternatives(const struct base_type *type, struct cqli_eval *eva
     size_t n = 0;
     if (a->count < 2)
         return BASE_OK;
-    struct ranked *ranked = base_arena_alloc(eval->arena, a->count * sizeof *ranked);
+    struct sort_entry *sort_entry = base_arena_alloc(eval->arena, a->count * sizeof *sort_entry);
     struct base_buf scratch;
-    int rc = ranked ? BASE_OK : BASE_E_NOMEM;
+    int rc = sort_entry ? BASE_OK : BASE_E_NOMEM;
     base_buf_init_in_arena(&scratch, eval->arena, BASE_CKEY_LEN_MAX);
     for (size_t i = 0; rc == BASE_OK && i < a->count; i++) {
-        ranked[i].place = i;
-        rc = rank(type, a->values[i], &scratch, &ranked[i]);
+        sort_entry[i].input_index = i;
+        rc = init_sort_entry(type, a->values[i], &scratch, &sort_entry[i]);
     }
     if (rc != BASE_OK)
         return cqli_target_no_memory(eval);
-    qsort_r(ranked, a->count, sizeof *ranked, compare_ranked, (void *)(uintptr_t)type);
+    qsort_r(sort_entry, a->count, sizeof *sort_entry, compare_sort_entries,
+            (void *)(uintptr_t)type);
     for (size_t i = 0; i < a->count; i++)
-        a->values[i] = ranked[i].value;
+        a->values[i] = sort_entry[i].value;
     for (size_t i = 0; i < a->count; i++) {
         if (n == 0 || base_value_compare(type, a->values[n - 1], a->values[i]) != 0)
             a->values[n++] = a->values[i]; /* of 1.0 and 1.00 keep the first, like Cassandra */
@@ -375,7 +380,8 @@ static int eval_partitions(const struct cqli_restrictions *r, const struct token
         int rc = make_pkey(values, columns, eval, &out->pkeys[out->pkey_count]);
         if (rc != BASE_OK)
             return rc;
-        out->pkey_count += admits_token(tokens, base_token_get(out->pkeys[out->pkey_count].data));
+        out->pkey_count +=
+            is_token_in_bounds(tokens, base_token_get(out->pkeys[out->pkey_count].data));
     }
     out->nothing = out->nothing || out->pkey_count == 0;
     return BASE_OK;
@@ -383,8 +389,8 @@ static int eval_partitions(const struct cqli_restrictions *r, const struct token
 
 /* Filters. */
 
-static int filter_value(const struct base_column *column, struct cqli_expr *expr, const char *what,
-                        struct cqli_eval *eval, struct base_slice *out)
+static int eval_filter_value(const struct base_column *column, struct cqli_expr *expr,
+                             const char *what, struct cqli_eval *eval, struct base_slice *out)
 {
     struct cql_value value;
     int rc = cqli_expr_eval(expr, eval, &value);
@@ -409,7 +415,7 @@ static int put_in_values(const struct cqli_restrictions *r, const struct cqli_re
         if (rc == BASE_OK && value.state != CQL_VALUE_SET)
             continue;
         if (rc == BASE_OK)
-            rc = key_value(&r->table->columns[c->first], eval, &value, &bytes);
+            rc = require_key_value(&r->table->columns[c->first], eval, &value, &bytes);
         if (rc == BASE_OK)
             rc = base_buf_put_bytes(list, bytes);
     }
@@ -441,7 +447,7 @@ static int put_bound_filter(const struct cqli_restrictions *r, const struct cqli
 {
     const struct base_column *column = &r->table->columns[c->first];
     *out = (struct base_filter){.column = column->id, .op = op};
-    return filter_value(column, operand->items[0], "value", eval, &out->operand);
+    return eval_filter_value(column, operand->items[0], "value", eval, &out->operand);
 }
 
 static int put_eq_filters(const struct cqli_restrictions *r, const struct cqli_restriction *c,
@@ -453,7 +459,7 @@ static int put_eq_filters(const struct cqli_restrictions *r, const struct cqli_r
     struct base_slice *values = base_arena_alloc(eval->arena, c->count * sizeof *values);
     if (!values)
         return cqli_target_no_memory(eval);
-    int rc = cqli_operand_values(r, c->first, &c->operands[0], eval, values);
+    int rc = cqli_operand_eval(r, c->first, &c->operands[0], eval, values);
     for (uint32_t i = 0; rc == BASE_OK && i < c->count; i++)
         out->filters[out->filter_count++] =
             (struct base_filter){.column = r->table->columns[c->first + i].id,
@@ -489,10 +495,10 @@ static int put_filters(const struct cqli_restrictions *r, const struct cqli_rest
         for (const struct cqli_containment *k = c->contains; rc == BASE_OK && k; k = k->next) {
             struct base_filter *filter = &out->filters[out->filter_count++];
             *filter = (struct base_filter){.column = column->id, .op = k->op};
-            rc = filter_value(column, k->value, k->key ? "map value" : "value", eval,
-                              &filter->operand);
+            rc = eval_filter_value(column, k->value, k->key ? "map value" : "value", eval,
+                                   &filter->operand);
             if (rc == BASE_OK && k->key)
-                rc = filter_value(column, k->key, "map key", eval, &filter->element);
+                rc = eval_filter_value(column, k->key, "map key", eval, &filter->element);
         }
         return rc;
     }
@@ -513,11 +519,11 @@ static int eval_filters(const struct cqli_restrictions *r, struct cqli_eval *eva
                         struct cqli_target *out)
 {
     const struct base_table *table = r->table;
-    size_t most = 0, key = table->partition_key_count;
+    size_t filter_count_max = 0, key = table->partition_key_count;
     const struct cqli_restriction *c;
     for (size_t i = 0; i < table->column_count; i++)
-        most += r->by_column[i] ? max_filter_count(r->by_column[i]) : 0;
-    out->filters = base_arena_alloc(eval->arena, (most + 1) * sizeof *out->filters);
+        filter_count_max += r->by_column[i] ? max_filter_count(r->by_column[i]) : 0;
+    out->filters = base_arena_alloc(eval->arena, (filter_count_max + 1) * sizeof *out->filters);
     if (!out->filters)
         return cqli_target_no_memory(eval);
     int rc = BASE_OK;
@@ -527,7 +533,7 @@ static int eval_filters(const struct cqli_restrictions *r, struct cqli_eval *eva
     }
     uint32_t position = 0, i = 0;
     while (rc == BASE_OK && (c = cqli_clustering_next(r, &i))) {
-        bool filtered = cqli_clustering_filtered(r, c, position);
+        bool filtered = cqli_clustering_is_filter(r, c, position);
         if (filtered || (c->indexed && r->uses_index))
             rc = put_filters(r, c, eval, out);
         if (!filtered && c->kind != CQLI_RESTRICTION_SLICE)
@@ -537,7 +543,7 @@ static int eval_filters(const struct cqli_restrictions *r, struct cqli_eval *eva
         if (r->by_column[n])
             rc = put_filters(r, r->by_column[n], eval, out);
     }
-    BASE_ASSERT(out->filter_count <= most);
+    BASE_ASSERT(out->filter_count <= filter_count_max);
     for (size_t n = 0; rc == BASE_OK && n < out->filter_count; n++)
         if (out->filters[n].op != BASE_FILTER_IN) /* indexes do not support IN */
             rc = base_index_check_operand(table, out->filters[n].column, out->filters[n].operand,
@@ -550,15 +556,15 @@ int cqli_restrictions_eval(const struct cqli_restrictions *r, const struct base_
 {
     BASE_ASSERT(table == r->table);
     *out = (struct cqli_target){.token_after = INT64_MIN, .token_upto = INT64_MAX};
-    struct token_bounds tokens = {.any = false};
+    struct token_bounds tokens = {.is_restricted = false};
     int rc = r->token ? eval_tokens(r->token, eval, &tokens) : BASE_OK;
     if (rc == BASE_OK && r->pk_complete)
         rc = eval_partitions(r, &tokens, eval, out);
     else if (rc == BASE_OK && r->token)
-        range_of_tokens(&tokens, out);
+        set_token_range(&tokens, out);
     if (rc == BASE_OK)
-        rc = cqli_restrictions_slices(r, eval, out);
-    if (rc == BASE_OK && (r->pk_filtered || r->ck_filtered || r->uses_index || r->other_count))
+        rc = cqli_restrictions_eval_slices(r, eval, out);
+    if (rc == BASE_OK && (r->pk_filtered || r->ck_filtered || r->uses_index || r->non_key_count))
         rc = eval_filters(r, eval, out);
     return rc;
 }

@@ -25,72 +25,73 @@ const char *cqli_common_columns(struct cqli_prepare *p, const struct cqli_restri
     return base_buf_put_u8(&text, 0) == BASE_OK ? (const char *)text.data : "";
 }
 
-/* Adds the single bound of the new slice restriction `more` to `old`. */
+/* Adds the single bound of the new slice restriction `added` to `old`. */
 static int merge_slices(struct cqli_prepare *p, struct cqli_restriction *old,
-                        const struct cqli_restriction *more)
+                        const struct cqli_restriction *added)
 {
-    if (old->first != more->first) {
-        uint32_t later = old->first > more->first ? old->first : more->first;
+    if (old->first != added->first) {
+        uint32_t later = old->first > added->first ? old->first : added->first;
         return base_err_set(p->err, BASE_E_INVALID,
                             "Column \"%.*s\" cannot be restricted by two inequalities not starting "
                             "with the same column",
                             BASE_SLICE_ARG(p->table->columns[later].name));
     }
-    if (old->lo.count && more->lo.count)
+    if (old->lo.count && added->lo.count)
         return base_err_set(p->err, BASE_E_INVALID,
                             "More than one restriction was found for the start bound on %s",
-                            cqli_common_columns(p, old, more));
-    if (old->hi.count && more->hi.count)
+                            cqli_common_columns(p, old, added));
+    if (old->hi.count && added->hi.count)
         return base_err_set(p->err, BASE_E_INVALID,
                             "More than one restriction was found for the end bound on %s",
-                            cqli_common_columns(p, old, more));
-    if (more->lo.count) {
-        old->lo = more->lo;
-        old->lo_inclusive = more->lo_inclusive;
+                            cqli_common_columns(p, old, added));
+    if (added->lo.count) {
+        old->lo = added->lo;
+        old->lo_inclusive = added->lo_inclusive;
     } else {
-        old->hi = more->hi;
-        old->hi_inclusive = more->hi_inclusive;
+        old->hi = added->hi;
+        old->hi_inclusive = added->hi_inclusive;
     }
-    old->multi = old->multi || more->multi;
-    old->count = more->count > old->count ? more->count : old->count;
+    old->multi = old->multi || added->multi;
+    old->count = added->count > old->count ? added->count : old->count;
     return BASE_OK;
 }
 
 int cqli_restriction_merge(struct cqli_prepare *p, struct cqli_restriction *old,
-                           const struct cqli_restriction *more)
+                           const struct cqli_restriction *added)
 {
     if (old->kind == CQLI_RESTRICTION_EQ)
         return base_err_set(
             p->err, BASE_E_INVALID,
             "%s cannot be restricted by more than one relation if it includes an Equal",
-            cqli_common_columns(p, old, more));
+            cqli_common_columns(p, old, added));
     if (old->kind == CQLI_RESTRICTION_IN)
         return base_err_set(p->err, BASE_E_INVALID,
                             "%s cannot be restricted by more than one relation if it includes a IN",
-                            cqli_common_columns(p, old, more));
+                            cqli_common_columns(p, old, added));
     if (old->kind == CQLI_RESTRICTION_CONTAINS) {
-        if (more->kind != CQLI_RESTRICTION_CONTAINS)
+        if (added->kind != CQLI_RESTRICTION_CONTAINS)
             return base_err_set(p->err, BASE_E_INVALID,
                                 "Collection column %s can only be restricted by CONTAINS, CONTAINS "
                                 "KEY, or map-entry equality",
-                                cqli_common_columns(p, old, more));
+                                cqli_common_columns(p, old, added));
         struct cqli_containment **end = &old->contains;
         while (*end)
             end = &(*end)->next;
-        *end = more->contains;
+        *end = added->contains;
         return BASE_OK;
     }
-    if (more->kind != CQLI_RESTRICTION_SLICE)
+    if (added->kind != CQLI_RESTRICTION_SLICE)
         return base_err_set(
             p->err, BASE_E_INVALID,
             "Column \"%s\" cannot be restricted by both an equality and an inequality relation",
-            cqli_common_columns(p, old, more));
-    return merge_slices(p, old, more);
+            cqli_common_columns(p, old, added));
+    return merge_slices(p, old, added);
 }
 
 /* Returns true if `index` can evaluate the relation's operator. */
-static bool index_serves(const struct base_index *index, const struct cql_relation *relation,
-                         const struct cqli_restriction *r)
+static bool index_supports_relation(const struct base_index *index,
+                                    const struct cql_relation *relation,
+                                    const struct cqli_restriction *r)
 {
     if (relation->left == CQL_LEFT_ELEMENT)
         return index->target == BASE_INDEX_ENTRIES;
@@ -129,7 +130,7 @@ void cqli_restriction_find_index(struct cqli_prepare *p, const struct cql_relati
         return;
     for (size_t i = 0; i < p->table->index_count; i++) {
         const struct base_index *index = &p->table->indexes[i];
-        if (!covers_indexed_column(p, index, r) || !index_serves(index, relation, r))
+        if (!covers_indexed_column(p, index, r) || !index_supports_relation(index, relation, r))
             continue;
         r->indexed = true;
         r->sai = ends_with_nocase(index->index_class, "StorageAttachedIndex") ||
@@ -149,52 +150,52 @@ static const struct cqli_restriction *last_clustering(const struct cqli_restrict
 }
 
 /* Applies Cassandra's check that no clustering column after a slice is restricted, unless filtering
- * is allowed or an index supports `more`. `last` is the existing restriction on the highest
+ * is allowed or an index supports `added`. `last` is the existing restriction on the highest
  * clustering column, or NULL. */
 static int check_order(struct cqli_prepare *p, const struct cqli_restrictions *r,
-                       const struct cqli_restriction *last, const struct cqli_restriction *more)
+                       const struct cqli_restriction *last, const struct cqli_restriction *added)
 {
     const struct base_table *table = p->table;
-    if (!last || r->allow_filtering || more->indexed)
+    if (!last || r->allow_filtering || added->indexed)
         return BASE_OK;
-    if (last->kind == CQLI_RESTRICTION_SLICE && more->first > last->first)
+    if (last->kind == CQLI_RESTRICTION_SLICE && added->first > last->first)
         return base_err_set(p->err, BASE_E_INVALID,
                             "Clustering column \"%.*s\" cannot be restricted "
                             "(preceding column \"%.*s\" is restricted by a non-EQ relation)",
-                            BASE_SLICE_ARG(table->columns[more->first].name),
+                            BASE_SLICE_ARG(table->columns[added->first].name),
                             BASE_SLICE_ARG(table->columns[last->first].name));
-    if (more->first < last->first && more->kind == CQLI_RESTRICTION_SLICE) {
-        uint32_t next = more->first + 1;
+    if (added->first < last->first && added->kind == CQLI_RESTRICTION_SLICE) {
+        uint32_t next = added->first + 1;
         while (!r->by_column[next])
             next++;
         return base_err_set(p->err, BASE_E_INVALID,
                             "PRIMARY KEY column \"%.*s\" cannot be restricted "
                             "(preceding column \"%.*s\" is restricted by a non-EQ relation)",
                             BASE_SLICE_ARG(table->columns[next].name),
-                            BASE_SLICE_ARG(table->columns[more->first].name));
+                            BASE_SLICE_ARG(table->columns[added->first].name));
     }
     return BASE_OK;
 }
 
-int cqli_restriction_put(struct cqli_prepare *p, struct cqli_restrictions *r,
-                         struct cqli_restriction *more)
+int cqli_restrictions_add(struct cqli_prepare *p, struct cqli_restrictions *r,
+                          struct cqli_restriction *added)
 {
-    struct cqli_restriction *merged = more;
+    struct cqli_restriction *merged = added;
     const struct cqli_restriction *last = last_clustering(r);
     int rc;
     /* report the last column's conflict, like Cassandra */
-    for (uint32_t i = more->count; i-- > 0;) {
-        struct cqli_restriction *old = r->by_column[more->first + i];
+    for (uint32_t i = added->count; i-- > 0;) {
+        struct cqli_restriction *old = r->by_column[added->first + i];
         if (!old || old == merged)
             continue;
-        if ((rc = cqli_restriction_merge(p, old, more)) != BASE_OK)
+        if ((rc = cqli_restriction_merge(p, old, added)) != BASE_OK)
             return rc;
-        old->indexed = old->indexed || more->indexed;
-        old->sai = old->sai || more->sai;
+        old->indexed = old->indexed || added->indexed;
+        old->sai = old->sai || added->sai;
         merged = old;
     }
-    if (p->table->columns[more->first].kind == BASE_COLUMN_CLUSTERING &&
-        (rc = check_order(p, r, last, more)) != BASE_OK)
+    if (p->table->columns[added->first].kind == BASE_COLUMN_CLUSTERING &&
+        (rc = check_order(p, r, last, added)) != BASE_OK)
         return rc;
     for (uint32_t i = 0; i < merged->count; i++) {
         BASE_ASSERT(!r->by_column[merged->first + i] || r->by_column[merged->first + i] == merged);

@@ -14,8 +14,8 @@
 /* Bind marker names. */
 
 /* Concatenates `before`, `name` and `after` into a marker name such as "value(tags)". */
-static int marker_name(struct cqli_prepare *p, const char *before, struct base_slice name,
-                       const char *after, struct base_slice *out)
+static int format_marker_name(struct cqli_prepare *p, const char *before, struct base_slice name,
+                              const char *after, struct base_slice *out)
 {
     struct base_buf text;
     base_buf_init_in_arena(&text, p->arena, 1 << 18);
@@ -26,8 +26,8 @@ static int marker_name(struct cqli_prepare *p, const char *before, struct base_s
 }
 
 /* Builds a marker name from a range of columns, such as "(a,b)" or "in(a)". */
-static int tuple_name(struct cqli_prepare *p, const char *before, uint32_t first, uint32_t count,
-                      const char *after, struct base_slice *out)
+static int format_tuple_marker_name(struct cqli_prepare *p, const char *before, uint32_t first,
+                                    uint32_t count, const char *after, struct base_slice *out)
 {
     struct base_buf text;
     base_buf_init_in_arena(&text, p->arena, 1 << 20);
@@ -82,7 +82,7 @@ static int prepare_operand(struct cqli_prepare *p, const struct cqli_restriction
     if (r->multi && term->kind != CQL_TERM_TUPLE) {
         int rc = column_type(p, r->first, r->count, true, &type);
         if (rc == BASE_OK)
-            rc = tuple_name(p, "(", r->first, r->count, ")", &name);
+            rc = format_tuple_marker_name(p, "(", r->first, r->count, ")", &name);
         return rc == BASE_OK ? cqli_expr_prepare(p, term, name, type, &out->whole) : rc;
     }
     if (r->multi && term->item_count != r->count)
@@ -118,7 +118,7 @@ static int prepare_in(struct cqli_prepare *p, struct cqli_restriction *r,
         if (rc == BASE_OK)
             rc = make_type(p, BASE_TYPE_LIST, params, 1, &type);
         if (rc == BASE_OK)
-            rc = tuple_name(p, "in(", r->first, r->count, ")", &name);
+            rc = format_tuple_marker_name(p, "in(", r->first, r->count, ")", &name);
         return rc == BASE_OK ? cqli_expr_prepare(p, term, name, type, &r->list) : rc;
     }
     r->operands = base_arena_zalloc(p->arena, (term->item_count + 1) * sizeof *r->operands);
@@ -225,9 +225,9 @@ static int prepare_contains(struct cqli_prepare *p, const struct cql_relation *r
         return cqli_prepare_no_memory(p);
     r->kind = CQLI_RESTRICTION_CONTAINS;
     r->contains = c;
-    int rc = marker_name(p, "key(", column->name, ")", &key_name);
+    int rc = format_marker_name(p, "key(", column->name, ")", &key_name);
     if (rc == BASE_OK)
-        rc = marker_name(p, "value(", column->name, ")", &value_name);
+        rc = format_marker_name(p, "value(", column->name, ")", &value_name);
     if (rc != BASE_OK)
         return rc;
     switch (relation->op) {
@@ -249,8 +249,8 @@ static int prepare_contains(struct cqli_prepare *p, const struct cql_relation *r
 
 /* Prepares the right-hand side of `relation` into the new restriction `r`, whose `first` and
  * `count` are already set. */
-static int prepare_right(struct cqli_prepare *p, const struct cql_relation *relation,
-                         struct cqli_restriction *r)
+static int prepare_right_side(struct cqli_prepare *p, const struct cql_relation *relation,
+                              struct cqli_restriction *r)
 {
     struct cqli_operand *bound =
         relation->op == CQL_OP_GT || relation->op == CQL_OP_GE ? &r->lo : &r->hi;
@@ -289,14 +289,14 @@ static int find_column(struct cqli_prepare *p, struct base_slice name, uint32_t 
     const struct base_column *column = base_table_column(p->table, name);
     *out = 0;
     if (!column)
-        return cqli_undefined_column(p->err, p->table, name);
+        return cqli_undefined_column_error(p->err, p->table, name);
     *out = (uint32_t)(column - p->table->columns);
     return BASE_OK;
 }
 
 /* Resolves the columns of a multi-column relation, which must be consecutive clustering columns. */
-static int tuple_columns(struct cqli_prepare *p, const struct cql_relation *relation,
-                         struct cqli_restriction *r)
+static int resolve_tuple_columns(struct cqli_prepare *p, const struct cql_relation *relation,
+                                 struct cqli_restriction *r)
 {
     const struct base_table *table = p->table;
     uint32_t previous = 0;
@@ -333,26 +333,26 @@ static int tuple_columns(struct cqli_prepare *p, const struct cql_relation *rela
 static int check_token_columns(struct cqli_prepare *p, const struct cql_relation *relation)
 {
     const struct base_table *table = p->table;
-    size_t n = 0, of_key = 0;
+    size_t n = 0, key_column_count = 0;
     bool in_order = true;
     for (const struct cql_name_item *item = relation->columns; item; item = item->next, n++) {
         uint32_t at;
         int rc = find_column(p, item->name, &at);
         if (rc != BASE_OK)
             return rc;
-        of_key += table->columns[at].kind == BASE_COLUMN_PARTITION_KEY;
+        key_column_count += table->columns[at].kind == BASE_COLUMN_PARTITION_KEY;
         in_order = in_order && at == n;
     }
     if (in_order && n == table->partition_key_count)
         return BASE_OK;
-    if (of_key < table->partition_key_count)
+    if (key_column_count < table->partition_key_count)
         return base_err_set(
             p->err, BASE_E_INVALID,
             "The token() function must be applied to all partition key components or none of them");
-    if (of_key > table->partition_key_count)
+    if (key_column_count > table->partition_key_count)
         return base_err_set(p->err, BASE_E_INVALID,
                             "The token() function contains duplicate partition key components");
-    if (n > of_key)
+    if (n > key_column_count)
         return base_err_set(p->err, BASE_E_INVALID,
                             "The token() function must contains only partition key components");
     const struct cqli_restriction key = {.count = (uint32_t)table->partition_key_count};
@@ -362,51 +362,51 @@ static int check_token_columns(struct cqli_prepare *p, const struct cql_relation
 }
 
 /* Prepares a relation on token() and merges it into r->token. */
-static int token_relation(struct cqli_prepare *p, struct cqli_restrictions *r,
-                          const struct cql_relation *relation)
+static int add_token_relation(struct cqli_prepare *p, struct cqli_restrictions *r,
+                              const struct cql_relation *relation)
 {
-    struct cqli_restriction *more = base_arena_zalloc(p->arena, sizeof *more);
+    struct cqli_restriction *added = base_arena_zalloc(p->arena, sizeof *added);
     struct cqli_operand *operand;
-    int rc = more ? check_token_columns(p, relation) : cqli_prepare_no_memory(p);
+    int rc = added ? check_token_columns(p, relation) : cqli_prepare_no_memory(p);
     if (rc != BASE_OK)
         return rc;
-    more->count = (uint32_t)p->table->partition_key_count;
+    added->count = (uint32_t)p->table->partition_key_count;
     switch (relation->op) {
     case CQL_OP_EQ:
-        more->kind = CQLI_RESTRICTION_EQ;
-        more->operands = operand = base_arena_zalloc(p->arena, sizeof *operand);
+        added->kind = CQLI_RESTRICTION_EQ;
+        added->operands = operand = base_arena_zalloc(p->arena, sizeof *operand);
         if (!operand)
             return cqli_prepare_no_memory(p);
-        more->operand_count = 1;
+        added->operand_count = 1;
         break;
     case CQL_OP_LT:
     case CQL_OP_LE:
     case CQL_OP_GT:
     case CQL_OP_GE:
-        more->kind = CQLI_RESTRICTION_SLICE;
-        more->lo_inclusive = relation->op == CQL_OP_GE;
-        more->hi_inclusive = relation->op == CQL_OP_LE;
-        operand = relation->op == CQL_OP_GT || relation->op == CQL_OP_GE ? &more->lo : &more->hi;
+        added->kind = CQLI_RESTRICTION_SLICE;
+        added->lo_inclusive = relation->op == CQL_OP_GE;
+        added->hi_inclusive = relation->op == CQL_OP_LE;
+        operand = relation->op == CQL_OP_GT || relation->op == CQL_OP_GE ? &added->lo : &added->hi;
         break;
     default:
         return base_err_set(p->err, BASE_E_INVALID, "%s cannot be used with the token function",
                             cqli_operator_text(relation->op));
     }
-    operand->count = more->count;
+    operand->count = added->count;
     rc = cqli_expr_prepare(p, relation->value, BASE_SLICE_LIT("partition key token"),
                            base_type_scalar(BASE_TYPE_BIGINT), &operand->whole);
     if (rc != BASE_OK)
         return rc;
     if (!r->token) {
-        r->token = more;
+        r->token = added;
         return BASE_OK;
     }
-    if (r->token->kind != more->kind && r->token->kind == CQLI_RESTRICTION_SLICE)
+    if (r->token->kind != added->kind && r->token->kind == CQLI_RESTRICTION_SLICE)
         return base_err_set(
             p->err, BASE_E_INVALID,
             "Columns \"%s\" cannot be restricted by both an equality and an inequality relation",
-            cqli_common_columns(p, more, more));
-    return cqli_restriction_merge(p, r->token, more);
+            cqli_common_columns(p, added, added));
+    return cqli_restriction_merge(p, r->token, added);
 }
 
 /* The whole clause. */
@@ -416,15 +416,15 @@ static int add_relation(struct cqli_prepare *p, struct cqli_restrictions *r,
 {
     int rc = BASE_OK;
     if (relation->left == CQL_LEFT_TOKEN)
-        return token_relation(p, r, relation);
-    struct cqli_restriction *more = base_arena_zalloc(p->arena, sizeof *more);
-    if (!more)
+        return add_token_relation(p, r, relation);
+    struct cqli_restriction *added = base_arena_zalloc(p->arena, sizeof *added);
+    if (!added)
         return cqli_prepare_no_memory(p);
     if (relation->left == CQL_LEFT_TUPLE) {
-        rc = tuple_columns(p, relation, more);
+        rc = resolve_tuple_columns(p, relation, added);
     } else {
-        more->count = 1;
-        rc = find_column(p, relation->columns->name, &more->first);
+        added->count = 1;
+        rc = find_column(p, relation->columns->name, &added->first);
     }
     if (rc != BASE_OK)
         return rc;
@@ -445,30 +445,30 @@ static int add_relation(struct cqli_prepare *p, struct cqli_restrictions *r,
                             cqli_relation_text(p, relation));
     if (r->use != CQLI_FOR_SELECT &&
         (relation->op == CQL_OP_CONTAINS || relation->op == CQL_OP_CONTAINS_KEY))
-        return base_err_set(p->err, BASE_E_INVALID, "Cannot use %s with %s", cqli_use_text(r),
-                            cqli_operator_text(relation->op));
-    if (!more->multi &&
-        (rc = check_column(p, relation, &p->table->columns[more->first])) != BASE_OK)
+        return base_err_set(p->err, BASE_E_INVALID, "Cannot use %s with %s",
+                            cqli_restrictions_statement_name(r), cqli_operator_text(relation->op));
+    if (!added->multi &&
+        (rc = check_column(p, relation, &p->table->columns[added->first])) != BASE_OK)
         return rc;
     bool contains = relation->op == CQL_OP_CONTAINS || relation->op == CQL_OP_CONTAINS_KEY ||
                     relation->left == CQL_LEFT_ELEMENT;
-    rc = contains ? prepare_contains(p, relation, more) : prepare_right(p, relation, more);
+    rc = contains ? prepare_contains(p, relation, added) : prepare_right_side(p, relation, added);
     if (rc != BASE_OK)
         return rc;
-    cqli_restriction_find_index(p, relation, more);
-    return cqli_restriction_put(p, r, more);
+    cqli_restriction_find_index(p, relation, added);
+    return cqli_restrictions_add(p, r, added);
 }
 
-/* Builds and validates the restrictions for `where`, starting from a copy of `begun`. */
+/* Builds and validates the restrictions for `where`, starting from a copy of `initial`. */
 static int prepare_relations(struct cqli_prepare *p, const struct cql_relation *where,
-                             const struct cqli_restrictions *begun,
+                             const struct cqli_restrictions *initial,
                              const struct cqli_restrictions **out)
 {
     struct cqli_restrictions *r = base_arena_zalloc(p->arena, sizeof *r);
     *out = NULL;
     if (!r)
         return cqli_prepare_no_memory(p);
-    *r = *begun;
+    *r = *initial;
     r->by_column =
         base_arena_zalloc(p->arena, p->table->column_count * sizeof(struct cqli_restriction *));
     if (!r->by_column)
@@ -515,25 +515,25 @@ int cqli_restrictions_prepare(struct cqli_prepare *p, const struct cql_relation 
                               const struct cqli_restrictions **out)
 {
     BASE_ASSERT(p->table);
-    const struct cqli_restrictions begun = {.use = use,
-                                            .table = p->table,
-                                            .allow_filtering = allow_filtering,
-                                            .only_statics =
-                                                use != CQLI_FOR_SELECT && uses_only_statics(p)};
-    int rc = prepare_relations(p, where, &begun, out);
+    const struct cqli_restrictions initial = {.use = use,
+                                              .table = p->table,
+                                              .allow_filtering = allow_filtering,
+                                              .only_statics =
+                                                  use != CQLI_FOR_SELECT && uses_only_statics(p)};
+    int rc = prepare_relations(p, where, &initial, out);
     return rc == BASE_OK && use == CQLI_FOR_SELECT ? cqli_restrictions_check_filtering(p, *out)
                                                    : rc;
 }
 
-int cqli_restrictions_of_select(struct cqli_prepare *p, const struct cql_relation *where,
-                                bool allow_filtering, bool only_statics,
-                                const struct cqli_restrictions **out)
+int cqli_restrictions_prepare_select(struct cqli_prepare *p, const struct cql_relation *where,
+                                     bool allow_filtering, bool only_statics,
+                                     const struct cqli_restrictions **out)
 {
-    const struct cqli_restrictions begun = {.use = CQLI_FOR_SELECT,
-                                            .table = p->table,
-                                            .allow_filtering = allow_filtering,
-                                            .only_statics = only_statics};
-    return prepare_relations(p, where, &begun, out);
+    const struct cqli_restrictions initial = {.use = CQLI_FOR_SELECT,
+                                              .table = p->table,
+                                              .allow_filtering = allow_filtering,
+                                              .only_statics = only_statics};
+    return prepare_relations(p, where, &initial, out);
 }
 
 /* Returns the marker number if `c` is an equality with a bare bind marker, and -1 otherwise. */
@@ -541,7 +541,7 @@ static int pk_bind(const struct cqli_restriction *c)
 {
     if (!c || c->kind != CQLI_RESTRICTION_EQ || c->operand_count != 1 || c->operands[0].whole)
         return -1;
-    return cqli_expr_bind(c->operands[0].items[0]);
+    return cqli_expr_bind_number(c->operands[0].items[0]);
 }
 
 bool cqli_restrictions_have_in(const struct cqli_restrictions *r, bool of_partition)

@@ -97,12 +97,12 @@ struct cqli_restrictions {
     struct cqli_restriction **by_column;
     struct cqli_restriction *token; /* restriction on token(), or NULL */
     /* numbers of restricted partition key, clustering and non-key columns */
-    uint32_t pk_count, ck_count, other_count;
+    uint32_t pk_count, ck_count, non_key_count;
     bool pk_complete; /* every partition key column is restricted by EQ or IN */
     bool pk_filtered; /* the partition key restrictions filter the results of a scan */
-    /* `key_is_in`: the partition key has an IN. `key_range`: the query scans a token range instead
+    /* `key_is_in`: the partition key has an IN. `is_range_scan`: the query scans a token range instead
      * of naming its partitions. */
-    bool key_is_in, key_range;
+    bool key_is_in, is_range_scan;
     bool ck_filtered; /* some clustering restriction is a filter rather than part of a slice */
     /* `uses_index`: the query reads through a secondary index. `regular_restricted`: a regular
      * (non-static) column is restricted. */
@@ -110,38 +110,39 @@ struct cqli_restrictions {
     bool only_statics; /* the statement selects or writes only static columns */
     /* Inputs of the ALLOW FILTERING check: whether the partition key and clustering restrictions
      * count as filters, and whether a non-key column has several CONTAINS relations. */
-    bool key_conditions, clustering_conditions, multiple_contains;
+    bool pk_counts_as_filter, ck_counts_as_filter, multiple_contains;
 };
 
 /* Like cqli_restrictions_prepare() for a SELECT, but omits the final ALLOW FILTERING check. The
  * caller runs cqli_restrictions_check_filtering() later. */
-BASE_MUST int cqli_restrictions_of_select(struct cqli_prepare *p, const struct cql_relation *where,
-                                          bool allow_filtering, bool only_statics,
-                                          const struct cqli_restrictions **out);
+BASE_MUST int cqli_restrictions_prepare_select(struct cqli_prepare *p,
+                                               const struct cql_relation *where,
+                                               bool allow_filtering, bool only_statics,
+                                               const struct cqli_restrictions **out);
 /* Returns INVALID if a SELECT needs ALLOW FILTERING but lacks it, or if it would filter by a
  * multi-column slice or IN. */
 BASE_MUST int cqli_restrictions_check_filtering(struct cqli_prepare *p,
                                                 const struct cqli_restrictions *r);
 /* Checks the remaining rules and sets the derived fields of `r`, after all relations are added. */
 BASE_MUST int cqli_restrictions_validate(struct cqli_prepare *p, struct cqli_restrictions *r);
-extern const char cqli_needs_filtering[]; /* Cassandra's ALLOW FILTERING error message */
+extern const char cqli_allow_filtering_message[]; /* Cassandra's ALLOW FILTERING error message */
 
 /* Returns true if clustering restriction `c` must be applied as a filter, given that the slices
  * cover the first `position` clustering columns. */
-bool cqli_clustering_filtered(const struct cqli_restrictions *r, const struct cqli_restriction *c,
-                              uint32_t position);
+bool cqli_clustering_is_filter(const struct cqli_restrictions *r, const struct cqli_restriction *c,
+                               uint32_t position);
 /* Returns the next clustering restriction at or after column *i and advances *i past its columns.
  * Returns NULL at the end. Start with *i == 0 to visit each restriction once, in order. */
 const struct cqli_restriction *cqli_clustering_next(const struct cqli_restrictions *r, uint32_t *i);
 
-/* Merges `more` into `old`, which restricts some of the same columns. Returns INVALID if they
+/* Merges `added` into `old`, which restricts some of the same columns. Returns INVALID if they
  * cannot be combined. */
 BASE_MUST int cqli_restriction_merge(struct cqli_prepare *p, struct cqli_restriction *old,
-                                     const struct cqli_restriction *more);
-/* Adds `more` to `r`, merging it with existing restrictions on its columns. Returns INVALID for a
+                                     const struct cqli_restriction *added);
+/* Adds `added` to `r`, merging it with existing restrictions on its columns. Returns INVALID for a
  * conflict or a violation of the clustering order rules. */
-BASE_MUST int cqli_restriction_put(struct cqli_prepare *p, struct cqli_restrictions *r,
-                                   struct cqli_restriction *more);
+BASE_MUST int cqli_restrictions_add(struct cqli_prepare *p, struct cqli_restrictions *r,
+                                    struct cqli_restriction *added);
 /* Sets r->indexed and r->sai if an index supports the relation. Does nothing unless the statement
  * is a SELECT. */
 void cqli_restriction_find_index(struct cqli_prepare *p, const struct cql_relation *relation,
@@ -151,7 +152,8 @@ void cqli_restriction_find_index(struct cqli_prepare *p, const struct cql_relati
 const char *cqli_common_columns(struct cqli_prepare *p, const struct cqli_restriction *a,
                                 const struct cqli_restriction *b);
 const char *cqli_operator_text(enum cql_operator op);
-const char *cqli_use_text(const struct cqli_restrictions *r); /* "SELECT", "UPDATE" or "DELETE" */
+const char *cqli_restrictions_statement_name(
+    const struct cqli_restrictions *r); /* "SELECT", "UPDATE" or "DELETE" */
 /* Formats a relation for an error message, such as "(a, b) > (1, ?)", in the arena. Never returns
  * NULL. */
 const char *cqli_relation_text(struct cqli_prepare *p, const struct cql_relation *relation);
@@ -165,19 +167,19 @@ struct cqli_alternatives {
 };
 /* Evaluates `operand` into one value for each of its columns, which start at index `first`. Returns
  * INVALID for a null or unset value. */
-BASE_MUST int cqli_operand_values(const struct cqli_restrictions *r, uint32_t first,
-                                  const struct cqli_operand *operand, struct cqli_eval *eval,
-                                  struct base_slice *out);
+BASE_MUST int cqli_operand_eval(const struct cqli_restrictions *r, uint32_t first,
+                                const struct cqli_operand *operand, struct cqli_eval *eval,
+                                struct base_slice *out);
 BASE_MUST int cqli_alternatives(const struct cqli_restrictions *r, const struct cqli_restriction *c,
                                 struct cqli_eval *eval, struct cqli_alternatives *out);
 /* Evaluates the clustering restrictions into out->slices, and may set out->nothing or
  * out->static_only. out->pkeys must already be set. */
-BASE_MUST int cqli_restrictions_slices(const struct cqli_restrictions *r, struct cqli_eval *eval,
-                                       struct cqli_target *out);
+BASE_MUST int cqli_restrictions_eval_slices(const struct cqli_restrictions *r,
+                                            struct cqli_eval *eval, struct cqli_target *out);
 /* Records an allocation failure in eval->err and returns NOMEM. */
 int cqli_target_no_memory(struct cqli_eval *eval);
 
 /* Returns true if the column with index `column` is restricted by EQ. Used to validate SELECT. */
-bool cqli_restricted_by_eq(const struct cqli_restrictions *r, uint32_t column);
+bool cqli_is_restricted_by_eq(const struct cqli_restrictions *r, uint32_t column);
 
 #endif

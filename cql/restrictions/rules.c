@@ -9,24 +9,25 @@
 #include "cql/expr/expr.h"
 #include "cql/restrictions/restrictions.h"
 
-const char cqli_needs_filtering[] =
+const char cqli_allow_filtering_message[] =
     "Cannot execute this query as it might involve data filtering and thus may have unpredictable "
     "performance. If you want to execute "
     "this query despite the performance unpredictability, use ALLOW FILTERING";
 
-static int needs_filtering(struct cqli_prepare *p)
+static int allow_filtering_error(struct cqli_prepare *p)
 {
-    return base_err_set(p->err, BASE_E_INVALID, "%s", cqli_needs_filtering);
+    return base_err_set(p->err, BASE_E_INVALID, "%s", cqli_allow_filtering_message);
 }
 
-const char *cqli_use_text(const struct cqli_restrictions *r)
+const char *cqli_restrictions_statement_name(const struct cqli_restrictions *r)
 {
     return r->use == CQLI_FOR_SELECT ? "SELECT" : r->use == CQLI_FOR_UPDATE ? "UPDATE" : "DELETE";
 }
 
 /* Returns the names of the unrestricted columns in [from, from + count), as "a, b". */
-static const char *unrestricted(struct cqli_prepare *p, const struct cqli_restrictions *r,
-                                size_t from, size_t count)
+static const char *format_unrestricted_columns(struct cqli_prepare *p,
+                                               const struct cqli_restrictions *r, size_t from,
+                                               size_t count)
 {
     struct base_buf text;
     base_buf_init_in_arena(&text, p->arena, 1 << 18);
@@ -56,8 +57,8 @@ const struct cqli_restriction *cqli_clustering_next(const struct cqli_restrictio
     return c;
 }
 
-bool cqli_clustering_filtered(const struct cqli_restrictions *r, const struct cqli_restriction *c,
-                              uint32_t position)
+bool cqli_clustering_is_filter(const struct cqli_restrictions *r, const struct cqli_restriction *c,
+                               uint32_t position)
 {
     return c->kind == CQLI_RESTRICTION_CONTAINS ||
            c->first != r->table->partition_key_count + position;
@@ -70,7 +71,7 @@ static void analyze_clustering(struct cqli_restrictions *r)
     uint32_t position = 0, i = 0;
     while ((c = cqli_clustering_next(r, &i))) {
         r->ck_count += c->count;
-        if (cqli_clustering_filtered(r, c, position))
+        if (cqli_clustering_is_filter(r, c, position))
             r->ck_filtered = true;
         else if (c->kind != CQLI_RESTRICTION_SLICE)
             position = i - (uint32_t)r->table->partition_key_count;
@@ -99,71 +100,72 @@ static int check_clustering_gap(struct cqli_prepare *p, const struct cqli_restri
 /* The partition key. */
 
 /* Whether any partition key restriction is a slice, is a CONTAINS, or is supported by an index. */
-struct key_facts {
+struct key_summary {
     bool slice, contains, indexed;
 };
 
-static struct key_facts analyze_partition_key(struct cqli_restrictions *r)
+static struct key_summary analyze_partition_key(struct cqli_restrictions *r)
 {
-    struct key_facts facts = {0};
+    struct key_summary summary = {0};
     for (size_t i = 0; i < r->table->partition_key_count; i++) {
         const struct cqli_restriction *c = r->by_column[i];
         if (!c)
             continue;
         r->pk_count++;
-        facts.slice = facts.slice || c->kind == CQLI_RESTRICTION_SLICE;
-        facts.contains = facts.contains || c->kind == CQLI_RESTRICTION_CONTAINS;
-        facts.indexed = facts.indexed || c->indexed;
+        summary.slice = summary.slice || c->kind == CQLI_RESTRICTION_SLICE;
+        summary.contains = summary.contains || c->kind == CQLI_RESTRICTION_CONTAINS;
+        summary.indexed = summary.indexed || c->indexed;
         r->key_is_in = r->key_is_in || c->kind == CQLI_RESTRICTION_IN;
     }
     r->pk_complete =
-        r->pk_count == r->table->partition_key_count && !facts.slice && !facts.contains;
+        r->pk_count == r->table->partition_key_count && !summary.slice && !summary.contains;
     r->pk_filtered = r->pk_count > 0 && !r->pk_complete;
-    return facts;
+    return summary;
 }
 
 static int validate_write_partition_key(struct cqli_prepare *p, const struct cqli_restrictions *r,
-                                        struct key_facts facts)
+                                        struct key_summary summary)
 {
     if (r->token && r->pk_count < r->table->partition_key_count)
         return base_err_set(p->err, BASE_E_INVALID,
                             "The token function cannot be used in WHERE clauses for %s statements",
-                            cqli_use_text(r));
+                            cqli_restrictions_statement_name(r));
     if (r->pk_count < r->table->partition_key_count)
         return base_err_set(p->err, BASE_E_INVALID, "Some partition key parts are missing: %s",
-                            unrestricted(p, r, 0, r->table->partition_key_count));
-    if (facts.slice || facts.contains)
+                            format_unrestricted_columns(p, r, 0, r->table->partition_key_count));
+    if (summary.slice || summary.contains)
         return base_err_set(p->err, BASE_E_INVALID,
                             "Only EQ and IN relation are supported on the partition key (unless "
                             "you use the token() function) "
                             "for %s statements",
-                            cqli_use_text(r));
+                            cqli_restrictions_statement_name(r));
     return BASE_OK;
 }
 
 /* Decides whether a SELECT scans a token range and uses an index, and rejects filtering on the
- * partition key unless it is allowed. `queriable` is set if an index supports some restriction. */
+ * partition key unless it is allowed. `has_usable_index` is set if an index supports some restriction. */
 static int validate_partition_key(struct cqli_prepare *p, struct cqli_restrictions *r,
-                                  bool queriable)
+                                  bool has_usable_index)
 {
     if (r->token && r->pk_count < r->table->partition_key_count)
-        r->key_range = true;
+        r->is_range_scan = true;
     if (!r->token && r->pk_count == 0) {
-        r->key_range = true;
-        r->uses_index = queriable;
+        r->is_range_scan = true;
+        r->uses_index = has_usable_index;
     }
     if (!r->pk_filtered)
         return BASE_OK;
-    if (!r->allow_filtering && !queriable)
-        return needs_filtering(p);
-    r->key_range = true;
-    r->uses_index = queriable;
+    if (!r->allow_filtering && !has_usable_index)
+        return allow_filtering_error(p);
+    r->is_range_scan = true;
+    r->uses_index = has_usable_index;
     return BASE_OK;
 }
 
 /* Validation of clustering and non-key restrictions, and of filtering. */
 
-static int validate_clustering(struct cqli_prepare *p, struct cqli_restrictions *r, bool queriable)
+static int validate_clustering(struct cqli_prepare *p, struct cqli_restrictions *r,
+                               bool has_usable_index)
 {
     bool slice = false, contains = false;
     const struct cqli_restriction *c;
@@ -177,17 +179,17 @@ static int validate_clustering(struct cqli_prepare *p, struct cqli_restrictions 
                                 "Slice restrictions are not supported on the clustering columns in "
                                 "UPDATE statements");
         if (!r->only_statics && r->ck_count < r->table->clustering_count)
-            return base_err_set(
-                p->err, BASE_E_INVALID, "Some clustering keys are missing: %s",
-                unrestricted(p, r, r->table->partition_key_count, r->table->clustering_count));
+            return base_err_set(p->err, BASE_E_INVALID, "Some clustering keys are missing: %s",
+                                format_unrestricted_columns(p, r, r->table->partition_key_count,
+                                                            r->table->clustering_count));
     }
-    if (contains && !queriable && !r->allow_filtering)
+    if (contains && !has_usable_index && !r->allow_filtering)
         return base_err_set(p->err, BASE_E_INVALID,
                             "Clustering columns can only be restricted with CONTAINS with a "
                             "secondary index or filtering");
     if (!r->ck_filtered)
         return BASE_OK;
-    if (queriable) {
+    if (has_usable_index) {
         r->uses_index = true;
         return BASE_OK;
     }
@@ -205,28 +207,28 @@ static bool clustering_indexed(const struct cqli_restrictions *r)
 }
 
 /* Whether any non-key restriction is supported by an index, or has several CONTAINS relations. */
-struct other_facts {
+struct non_key_summary {
     bool indexed, multiple_contains;
 };
 
-static struct other_facts analyze_non_key_columns(struct cqli_restrictions *r)
+static struct non_key_summary analyze_non_key_columns(struct cqli_restrictions *r)
 {
-    struct other_facts facts = {0};
+    struct non_key_summary summary = {0};
     for (size_t i = r->table->partition_key_count + r->table->clustering_count;
          i < r->table->column_count; i++) {
         const struct cqli_restriction *c = r->by_column[i];
         if (!c)
             continue;
-        r->other_count++;
-        facts.indexed = facts.indexed || c->indexed;
-        facts.multiple_contains = facts.multiple_contains || (c->contains && c->contains->next);
+        r->non_key_count++;
+        summary.indexed = summary.indexed || c->indexed;
+        summary.multiple_contains = summary.multiple_contains || (c->contains && c->contains->next);
         r->regular_restricted =
             r->regular_restricted || r->table->columns[i].kind == BASE_COLUMN_REGULAR;
     }
-    return facts;
+    return summary;
 }
 
-static int refuse_non_key_columns(struct cqli_prepare *p, const struct cqli_restrictions *r)
+static int non_key_columns_error(struct cqli_prepare *p, const struct cqli_restrictions *r)
 {
     struct base_buf text;
     base_buf_init_in_arena(&text, p->arena, 1 << 18);
@@ -243,12 +245,12 @@ static int refuse_non_key_columns(struct cqli_prepare *p, const struct cqli_rest
 }
 
 /* Rejects a multi-column IN or slice that would have to be applied as a filter. */
-static int check_conditions(struct cqli_prepare *p, const struct cqli_restrictions *r)
+static int check_multi_column_filters(struct cqli_prepare *p, const struct cqli_restrictions *r)
 {
     uint32_t position = 0, i = 0;
     const struct cqli_restriction *c;
     while ((c = cqli_clustering_next(r, &i))) {
-        if (!cqli_clustering_filtered(r, c, position)) {
+        if (!cqli_clustering_is_filter(r, c, position)) {
             if (c->kind != CQLI_RESTRICTION_SLICE)
                 position = i - (uint32_t)r->table->partition_key_count;
             continue;
@@ -264,7 +266,8 @@ static int check_conditions(struct cqli_prepare *p, const struct cqli_restrictio
 
 /* Returns true if an index supports every restriction in [from, from + count). If `several` is set,
  * the indexes must be SAI, so that their results can be intersected. */
-static bool all_served(const struct cqli_restrictions *r, size_t from, size_t count, bool several)
+static bool are_all_indexed(const struct cqli_restrictions *r, size_t from, size_t count,
+                            bool several)
 {
     for (size_t i = from; i < from + count; i++) {
         const struct cqli_restriction *c = r->by_column[i];
@@ -277,62 +280,63 @@ static bool all_served(const struct cqli_restrictions *r, size_t from, size_t co
 int cqli_restrictions_check_filtering(struct cqli_prepare *p, const struct cqli_restrictions *r)
 {
     const struct base_table *table = r->table;
-    bool key = r->key_conditions, clustering = r->clustering_conditions;
-    size_t conditions = (key ? r->pk_count : 0) + (clustering ? r->ck_count : 0) + r->other_count;
-    if (r->allow_filtering || !(r->key_range || r->uses_index))
-        return check_conditions(p, r);
+    bool key = r->pk_counts_as_filter, clustering = r->ck_counts_as_filter;
+    size_t conditions = (key ? r->pk_count : 0) + (clustering ? r->ck_count : 0) + r->non_key_count;
+    if (r->allow_filtering || !(r->is_range_scan || r->uses_index))
+        return check_multi_column_filters(p, r);
     if (conditions == 0)
-        return r->ck_count ? needs_filtering(p) : BASE_OK;
+        return r->ck_count ? allow_filtering_error(p) : BASE_OK;
     size_t pk = table->partition_key_count, ck = table->clustering_count;
-    bool served = !r->multiple_contains && (!key || all_served(r, 0, pk, conditions > 1)) &&
-                  (!clustering || all_served(r, pk, ck, conditions > 1)) &&
-                  all_served(r, pk + ck, table->column_count - pk - ck, conditions > 1);
-    return served ? check_conditions(p, r) : needs_filtering(p);
+    bool is_indexed = !r->multiple_contains &&
+                      (!key || are_all_indexed(r, 0, pk, conditions > 1)) &&
+                      (!clustering || are_all_indexed(r, pk, ck, conditions > 1)) &&
+                      are_all_indexed(r, pk + ck, table->column_count - pk - ck, conditions > 1);
+    return is_indexed ? check_multi_column_filters(p, r) : allow_filtering_error(p);
 }
 
 static int validate_write(struct cqli_prepare *p, struct cqli_restrictions *r,
-                          struct key_facts facts)
+                          struct key_summary summary)
 {
-    int rc = validate_write_partition_key(p, r, facts);
+    int rc = validate_write_partition_key(p, r, summary);
     if (rc == BASE_OK && r->only_statics && r->ck_count)
         return base_err_set(p->err, BASE_E_INVALID,
                             "Invalid restrictions on clustering columns since the %s statement "
                             "modifies only static columns",
-                            cqli_use_text(r));
+                            cqli_restrictions_statement_name(r));
     if (rc == BASE_OK)
         rc = validate_clustering(p, r, false);
-    if (rc == BASE_OK && r->other_count)
-        rc = refuse_non_key_columns(p, r);
+    if (rc == BASE_OK && r->non_key_count)
+        rc = non_key_columns_error(p, r);
     return rc;
 }
 
 int cqli_restrictions_validate(struct cqli_prepare *p, struct cqli_restrictions *r)
 {
-    struct key_facts key_facts = analyze_partition_key(r);
-    struct other_facts other_facts = analyze_non_key_columns(r);
+    struct key_summary key_summary = analyze_partition_key(r);
+    struct non_key_summary non_key_summary = analyze_non_key_columns(r);
     analyze_clustering(r);
     if (r->use != CQLI_FOR_SELECT)
-        return validate_write(p, r, key_facts);
+        return validate_write(p, r, key_summary);
     bool clustering_index = clustering_indexed(r),
-         queriable = key_facts.indexed || clustering_index || other_facts.indexed;
-    int rc = validate_partition_key(p, r, queriable);
+         has_usable_index = key_summary.indexed || clustering_index || non_key_summary.indexed;
+    int rc = validate_partition_key(p, r, has_usable_index);
     if (rc != BASE_OK)
         return rc;
-    r->key_conditions = r->uses_index || r->pk_filtered;
+    r->pk_counts_as_filter = r->uses_index || r->pk_filtered;
     if (r->only_statics && r->ck_count)
         return base_err_set(
             p->err, BASE_E_INVALID,
             "Cannot restrict clustering columns when selecting only static columns");
-    if ((rc = validate_clustering(p, r, queriable)) != BASE_OK)
+    if ((rc = validate_clustering(p, r, has_usable_index)) != BASE_OK)
         return rc;
-    if (r->key_range && clustering_index)
+    if (r->is_range_scan && clustering_index)
         r->uses_index = true;
-    r->clustering_conditions = r->uses_index || r->ck_filtered;
-    r->multiple_contains = other_facts.multiple_contains;
-    if (r->other_count && queriable)
+    r->ck_counts_as_filter = r->uses_index || r->ck_filtered;
+    r->multiple_contains = non_key_summary.multiple_contains;
+    if (r->non_key_count && has_usable_index)
         r->uses_index = true;
-    else if (r->other_count && !r->allow_filtering)
-        return needs_filtering(p);
+    else if (r->non_key_count && !r->allow_filtering)
+        return allow_filtering_error(p);
     if (r->uses_index && r->key_is_in)
         return base_err_set(
             p->err, BASE_E_INVALID,
@@ -340,7 +344,7 @@ int cqli_restrictions_validate(struct cqli_prepare *p, struct cqli_restrictions 
     return BASE_OK;
 }
 
-bool cqli_restricted_by_eq(const struct cqli_restrictions *r, uint32_t column)
+bool cqli_is_restricted_by_eq(const struct cqli_restrictions *r, uint32_t column)
 {
     return r->by_column[column] && r->by_column[column]->kind == CQLI_RESTRICTION_EQ;
 }

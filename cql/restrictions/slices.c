@@ -21,22 +21,23 @@
 #define RANGES_MAX 65535
 
 /* The state of one conversion. `ranges` collects the result, unsorted until merge_ranges(). */
-struct slicing {
+struct slice_builder {
     const struct cqli_restrictions *r;
     struct cqli_eval *eval;
     struct base_range *ranges;
     size_t count, cap;
 };
 
-static const struct base_column *clustering_column(const struct slicing *s, uint32_t i)
+static const struct base_column *clustering_column(const struct slice_builder *s, uint32_t i)
 {
     return &s->r->table->columns[i];
 }
 
 /* Encodes a key from `prefix`, the values of `count` columns starting at `first`, and the position
  * marker `position` unless it is 0. */
-static int make_key(struct slicing *s, struct base_slice prefix, uint32_t first, uint32_t count,
-                    const struct base_slice *values, uint8_t position, struct base_slice *out)
+static int make_key(struct slice_builder *s, struct base_slice prefix, uint32_t first,
+                    uint32_t count, const struct base_slice *values, uint8_t position,
+                    struct base_slice *out)
 {
     struct base_buf key;
     base_buf_init_in_arena(&key, s->eval->arena, BASE_CKEY_LEN_MAX + 1);
@@ -59,7 +60,7 @@ static int make_key(struct slicing *s, struct base_slice prefix, uint32_t first,
     return rc;
 }
 
-static int refuse_too_many_ranges(const struct slicing *s)
+static int too_many_ranges_error(const struct slice_builder *s)
 {
     return base_err_set(
         s->eval->err, BASE_E_INVALID,
@@ -67,13 +68,13 @@ static int refuse_too_many_ranges(const struct slicing *s)
         (unsigned)RANGES_MAX);
 }
 
-static int add_range(struct slicing *s, struct base_slice lo, struct base_slice hi)
+static int add_range(struct slice_builder *s, struct base_slice lo, struct base_slice hi)
 {
     if (base_arena_array_reserve(s->eval->arena, (void **)&s->ranges, &s->cap, s->count + 1,
                                  sizeof *s->ranges) != BASE_OK)
         return cqli_target_no_memory(s->eval);
     if (s->count == RANGES_MAX)
-        return refuse_too_many_ranges(s);
+        return too_many_ranges_error(s);
     s->ranges[s->count++] = (struct base_range){lo, hi};
     return BASE_OK;
 }
@@ -89,7 +90,7 @@ struct bound {
 
 /* Computes the range of rows under `prefix` that equal the bound in its first count - 1 columns and
  * satisfy it in the next one. */
-static int bound_range(struct slicing *s, struct base_slice prefix, const struct bound *b,
+static int bound_range(struct slice_builder *s, struct base_slice prefix, const struct bound *b,
                        uint32_t count, bool inclusive, struct base_range *out)
 {
     bool low = b->start != clustering_column(s, b->first + count - 1)->descending;
@@ -105,7 +106,7 @@ static int bound_range(struct slicing *s, struct base_slice prefix, const struct
 }
 
 /* Returns true if all columns of the bound have the same clustering order. */
-static bool one_direction(const struct slicing *s, const struct bound *b)
+static bool has_uniform_order(const struct slice_builder *s, const struct bound *b)
 {
     for (uint32_t i = 1; i < b->count; i++) {
         if (clustering_column(s, b->first + i)->descending !=
@@ -117,7 +118,7 @@ static bool one_direction(const struct slicing *s, const struct bound *b)
 
 /* Computes the ranges that satisfy bound `b` under `prefix`. Stores at most b->count ranges in
  * `out`, or one for an absent bound. */
-static int bound_ranges(struct slicing *s, struct base_slice prefix, const struct bound *b,
+static int bound_ranges(struct slice_builder *s, struct base_slice prefix, const struct bound *b,
                         struct base_range *out, uint32_t *count)
 {
     int rc = BASE_OK;
@@ -131,7 +132,7 @@ static int bound_ranges(struct slicing *s, struct base_slice prefix, const struc
             rc = make_key(s, prefix, 0, 0, NULL, BASE_KEY_AFTER, &out[0].hi);
         return rc;
     }
-    if (one_direction(s, b)) {
+    if (has_uniform_order(s, b)) {
         *count = 1;
         rc = bound_range(s, prefix, b, b->count, b->inclusive, &out[0]);
         struct base_slice *other =
@@ -148,8 +149,8 @@ static int bound_ranges(struct slicing *s, struct base_slice prefix, const struc
 }
 
 /* Adds the ranges under `prefix` that satisfy both bounds. */
-static int slice_of_prefix(struct slicing *s, struct base_slice prefix, const struct bound *lo,
-                           const struct bound *hi)
+static int add_slice_ranges(struct slice_builder *s, struct base_slice prefix,
+                            const struct bound *lo, const struct bound *hi)
 {
     uint32_t lo_count, hi_count;
     struct base_range *a =
@@ -165,9 +166,9 @@ static int slice_of_prefix(struct slicing *s, struct base_slice prefix, const st
     for (uint32_t i = 0; i < lo_count; i++) {
         for (uint32_t j = 0; j < hi_count; j++) {
             struct base_slice from = base_slice_compare(a[i].lo, b[j].lo) >= 0 ? a[i].lo : b[j].lo;
-            bool a_ends =
+            bool a_ends_first =
                 b[j].hi.len == 0 || (a[i].hi.len && base_slice_compare(a[i].hi, b[j].hi) <= 0);
-            struct base_slice to = a_ends ? a[i].hi : b[j].hi;
+            struct base_slice to = a_ends_first ? a[i].hi : b[j].hi;
             if (from.len && to.len && base_slice_compare(from, to) >= 0)
                 continue; /* both ends lie between rows, so equal ends enclose none */
             if ((rc = add_range(s, from, to)) != BASE_OK)
@@ -179,9 +180,9 @@ static int slice_of_prefix(struct slicing *s, struct base_slice prefix, const st
 
 /* Evaluates one bound of the slice restriction `c`. Sets *nothing if a SELECT has a null upper
  * bound. */
-static int bound_values(struct slicing *s, const struct cqli_restriction *c,
-                        const struct cqli_operand *operand, bool start, bool inclusive,
-                        struct bound *out, bool *nothing)
+static int eval_bound(struct slice_builder *s, const struct cqli_restriction *c,
+                      const struct cqli_operand *operand, bool start, bool inclusive,
+                      struct bound *out, bool *nothing)
 {
     struct base_slice *values =
         base_arena_alloc(s->eval->arena, (operand->count + 1) * sizeof *values);
@@ -203,7 +204,7 @@ static int bound_values(struct slicing *s, const struct cqli_restriction *c,
             return rc;
         }
     }
-    return cqli_operand_values(s->r, c->first, operand, s->eval, values);
+    return cqli_operand_eval(s->r, c->first, operand, s->eval, values);
 }
 
 /* Prefixes. */
@@ -219,7 +220,7 @@ struct prefixes {
 
 /* Replaces `prefixes` by their Cartesian product with the values of the EQ or IN restriction
  * `c`. */
-static int extend_prefixes(struct slicing *s, struct prefixes *prefixes,
+static int extend_prefixes(struct slice_builder *s, struct prefixes *prefixes,
                            const struct cqli_restriction *c)
 {
     struct cqli_alternatives alternatives;
@@ -227,7 +228,7 @@ static int extend_prefixes(struct slicing *s, struct prefixes *prefixes,
     if (rc != BASE_OK)
         return rc;
     if (alternatives.count && prefixes->count > RANGES_MAX / alternatives.count)
-        return refuse_too_many_ranges(s);
+        return too_many_ranges_error(s);
     size_t n = 0;
     struct prefix *items = base_arena_alloc(
         s->eval->arena, (prefixes->count * alternatives.count + 1) * sizeof *items);
@@ -251,13 +252,13 @@ static int extend_prefixes(struct slicing *s, struct prefixes *prefixes,
 
 /* Adds a range for all rows of each prefix. If `whole` is set, each prefix is a full clustering key
  * and selects one row, and a write is rejected if that key is too long to store. */
-static int ranges_of_prefixes(struct slicing *s, const struct prefixes *prefixes, bool whole)
+static int add_prefix_ranges(struct slice_builder *s, const struct prefixes *prefixes, bool whole)
 {
     int rc = BASE_OK;
     for (size_t i = 0; rc == BASE_OK && i < prefixes->count; i++) {
         struct base_slice lo, hi, key = prefixes->items[i].key;
         if (whole && s->r->use != CQLI_FOR_SELECT)
-            rc = base_key_check(prefixes->items[i].len, s->eval->err);
+            rc = base_key_check_length(prefixes->items[i].len, s->eval->err);
         if (rc == BASE_OK)
             rc = make_key(s, key, 0, 0, NULL, whole ? BASE_KEY_AT : BASE_KEY_BEFORE, &lo);
         hi = lo;
@@ -276,7 +277,7 @@ static int compare_ranges(const void *a, const void *b)
 }
 
 /* Sorts the ranges, drops duplicates, joins adjacent ones and stores the result in out->slices. */
-static void merge_ranges(struct slicing *s, struct cqli_target *out)
+static void merge_ranges(struct slice_builder *s, struct cqli_target *out)
 {
     size_t n = 0;
     if (s->count > 1)
@@ -294,17 +295,17 @@ static void merge_ranges(struct slicing *s, struct cqli_target *out)
     out->nothing = out->nothing || n == 0;
 }
 
-int cqli_restrictions_slices(const struct cqli_restrictions *r, struct cqli_eval *eval,
-                             struct cqli_target *out)
+int cqli_restrictions_eval_slices(const struct cqli_restrictions *r, struct cqli_eval *eval,
+                                  struct cqli_target *out)
 {
-    struct slicing s = {.r = r, .eval = eval};
+    struct slice_builder s = {.r = r, .eval = eval};
     struct prefix empty = {0};
     struct prefixes prefixes = {&empty, 1};
     uint32_t position = 0, i = 0;
     const struct cqli_restriction *c, *slice = NULL;
     int rc = BASE_OK;
     while (!slice && (c = cqli_clustering_next(r, &i))) {
-        if (cqli_clustering_filtered(r, c, position))
+        if (cqli_clustering_is_filter(r, c, position))
             continue;
         if (c->kind == CQLI_RESTRICTION_SLICE)
             slice = c;
@@ -322,15 +323,14 @@ int cqli_restrictions_slices(const struct cqli_restrictions *r, struct cqli_eval
         return BASE_OK;
     }
     if (!slice) {
-        rc = ranges_of_prefixes(&s, &prefixes, position == r->table->clustering_count);
+        rc = add_prefix_ranges(&s, &prefixes, position == r->table->clustering_count);
     } else {
         struct bound lo, hi;
-        rc = bound_values(&s, slice, &slice->lo, true, slice->lo_inclusive, &lo, &out->nothing);
+        rc = eval_bound(&s, slice, &slice->lo, true, slice->lo_inclusive, &lo, &out->nothing);
         if (rc == BASE_OK)
-            rc =
-                bound_values(&s, slice, &slice->hi, false, slice->hi_inclusive, &hi, &out->nothing);
+            rc = eval_bound(&s, slice, &slice->hi, false, slice->hi_inclusive, &hi, &out->nothing);
         for (size_t n = 0; rc == BASE_OK && n < prefixes.count; n++)
-            rc = slice_of_prefix(&s, prefixes.items[n].key, &lo, &hi);
+            rc = add_slice_ranges(&s, prefixes.items[n].key, &lo, &hi);
     }
     if (rc == BASE_OK)
         merge_ranges(&s, out);

@@ -20,7 +20,7 @@
 #define PAGING_VERSION 1
 #define PAGING_SEED 0x70616765
 
-static uint32_t sum_of(struct base_slice s)
+static uint32_t checksum_of(struct base_slice s)
 {
     return (uint32_t)base_checksum_seeded(s.data, s.len, PAGING_SEED);
 }
@@ -40,14 +40,14 @@ int cqli_paging_encode(const struct cqli_paging *paging, struct base_buf *out)
     if (rc == BASE_OK)
         rc = base_buf_put_bytes(out, paging->ckey);
     if (rc == BASE_OK)
-        rc = base_buf_put_le32(out, sum_of(base_slice(out->data + start, out->len - start)));
+        rc = base_buf_put_le32(out, checksum_of(base_slice(out->data + start, out->len - start)));
     if (rc != BASE_OK)
         out->len = start;
     return rc;
 }
 
 /* Returns true if `ckey` is a complete, valid clustering key of `table`. */
-static bool ckey_ok(struct base_slice ckey, const struct base_table *table)
+static bool is_valid_ckey(struct base_slice ckey, const struct base_table *table)
 {
     struct base_reader in = base_reader(ckey);
     uint8_t position = 0;
@@ -74,8 +74,8 @@ static bool decode_state(struct base_slice state, const struct base_table *table
 {
     uint64_t rows, partition_rows;
     uint8_t version;
-    if (state.len < 5 ||
-        base_get_le32(state.data + state.len - 4) != sum_of(base_slice(state.data, state.len - 4)))
+    if (state.len < 5 || base_get_le32(state.data + state.len - 4) !=
+                             checksum_of(base_slice(state.data, state.len - 4)))
         return false;
     struct base_reader in = base_reader(base_slice(state.data, state.len - 4));
     if (!base_get_u8(&in, &version) || version != PAGING_VERSION || !base_get_varint(&in, &rows) ||
@@ -86,7 +86,7 @@ static bool decode_state(struct base_slice state, const struct base_table *table
     out->partition_rows_left = partition_rows - 1;
     return out->rows_left > 0 && out->pkey.len <= BASE_PKEY_LEN_MAX && out->pkey.len >= 10 &&
            base_pkey_len(out->pkey) == out->pkey.len &&
-           (out->ckey.len == 0 || ckey_ok(out->ckey, table));
+           (out->ckey.len == 0 || is_valid_ckey(out->ckey, table));
 }
 
 int cqli_paging_decode(struct base_slice state, const struct base_table *table,

@@ -10,14 +10,14 @@
 #define READS_AHEAD 8
 #define CONSISTENCY_ANY 0 /* native protocol code */
 
-void cqli_position_init(struct cqli_select_position *position, struct base_arena *arena)
+void cqli_select_position_init(struct cqli_select_position *position, struct base_arena *arena)
 {
     base_buf_init_in_arena(&position->pkey, arena, BASE_PKEY_LEN_MAX);
     base_buf_init_in_arena(&position->ckey, arena, BASE_CKEY_LEN_MAX);
 }
 
-int cqli_position_set(struct cqli_select_position *position, struct base_slice pkey,
-                      struct base_slice ckey)
+int cqli_select_position_set(struct cqli_select_position *position, struct base_slice pkey,
+                             struct base_slice ckey)
 {
     int rc = BASE_OK;
     if (!base_slice_equal(base_buf_view(&position->pkey), pkey)) {
@@ -51,8 +51,8 @@ static int eval_limit(struct cqli_select_run *run, struct cqli_eval *eval, struc
 }
 
 /* Copies `ckey` and replaces its last byte, the position marker, with `position`. */
-static int copy_with(struct cqli_select_run *run, struct base_slice ckey, uint8_t position,
-                     struct base_slice *out)
+static int copy_with_position(struct cqli_select_run *run, struct base_slice ckey, uint8_t position,
+                              struct base_slice *out)
 {
     uint8_t *bytes = base_arena_alloc_aligned(run->exec->arena, ckey.len, 1);
     if (!bytes)
@@ -65,12 +65,12 @@ static int copy_with(struct cqli_select_run *run, struct base_slice ckey, uint8_
 
 /* Sets run->rest to the parts of the slices after the row `ckey`, or before it in a reversed
  * read. */
-static int cut_slices(struct cqli_select_run *run, struct base_slice ckey)
+static int trim_slices_for_resume(struct cqli_select_run *run, struct base_slice ckey)
 {
     const struct base_slices *all = &run->target.slices;
     bool reversed = run->select->reversed;
     struct base_slice cut = {0};
-    int rc = copy_with(run, ckey, reversed ? BASE_KEY_BEFORE : BASE_KEY_AFTER, &cut);
+    int rc = copy_with_position(run, ckey, reversed ? BASE_KEY_BEFORE : BASE_KEY_AFTER, &cut);
     struct base_range *ranges =
         base_arena_alloc(run->exec->arena, (all->count + 1) * sizeof *ranges);
     if (rc != BASE_OK || !ranges)
@@ -78,9 +78,9 @@ static int cut_slices(struct cqli_select_run *run, struct base_slice ckey)
     size_t n = 0;
     for (size_t i = 0; i < all->count; i++) {
         struct base_range range = all->ranges[i];
-        bool gone = reversed ? range.lo.len && base_slice_compare(range.lo, cut) >= 0
-                             : range.hi.len && base_slice_compare(range.hi, cut) <= 0;
-        if (gone)
+        bool is_consumed = reversed ? range.lo.len && base_slice_compare(range.lo, cut) >= 0
+                                    : range.hi.len && base_slice_compare(range.hi, cut) <= 0;
+        if (is_consumed)
             continue;
         if (!reversed && base_slice_compare(range.lo, cut) < 0)
             range.lo = cut;
@@ -92,7 +92,7 @@ static int cut_slices(struct cqli_select_run *run, struct base_slice ckey)
     return BASE_OK;
 }
 
-static int bad_state(struct cqli_select_run *run)
+static int paging_state_mismatch_error(struct cqli_select_run *run)
 {
     return base_err_set(&run->exec->err, BASE_E_INVALID,
                         "Invalid value for the paging state: it belongs to a different statement");
@@ -105,8 +105,9 @@ static int find_resume_partition(struct cqli_select_run *run)
     const struct cqli_target *target = &run->target;
     if (!target->pkeys) {
         int64_t token = base_token_get(run->from.pkey.data);
-        return token > target->token_after && token <= target->token_upto ? BASE_OK
-                                                                          : bad_state(run);
+        return token > target->token_after && token <= target->token_upto
+                   ? BASE_OK
+                   : paging_state_mismatch_error(run);
     }
     for (size_t i = 0; i < target->pkey_count; i++) {
         if (base_slice_equal(target->pkeys[i], run->from.pkey)) {
@@ -114,12 +115,12 @@ static int find_resume_partition(struct cqli_select_run *run)
             return BASE_OK;
         }
     }
-    return bad_state(run);
+    return paging_state_mismatch_error(run);
 }
 
 /* Applies the client's paging state. It restores the remaining limits and makes the first read
  * start after the last row returned. */
-static int resume(struct cqli_select_run *run)
+static int apply_paging_state(struct cqli_select_run *run)
 {
     int rc = cqli_paging_decode(run->exec->paging_state, run->select->table, &run->from,
                                 &run->exec->err);
@@ -132,7 +133,7 @@ static int resume(struct cqli_select_run *run)
     if (run->from.partition_rows_left > run->partition_limit)
         run->from.partition_rows_left = run->partition_limit;
     bool rest = run->from.ckey.len && run->from.partition_rows_left && !run->select->distinct;
-    if (rest && (rc = cut_slices(run, run->from.ckey)) != BASE_OK)
+    if (rest && (rc = trim_slices_for_resume(run, run->from.ckey)) != BASE_OK)
         return rc;
     run->resumes = rest && run->rest.count;
     run->partition_rows_left = run->from.partition_rows_left;
@@ -145,13 +146,14 @@ static int resume(struct cqli_select_run *run)
     if (!run->resumes)
         run->first_pkey++;
     if (rc == BASE_OK)
-        rc = cqli_position_set(&run->given, run->from.pkey, run->from.ckey);
-    return rc == BASE_OK ? cqli_position_set(&run->seen, run->from.pkey, run->from.ckey) : rc;
+        rc = cqli_select_position_set(&run->last_returned, run->from.pkey, run->from.ckey);
+    return rc == BASE_OK ? cqli_select_position_set(&run->last_read, run->from.pkey, run->from.ckey)
+                         : rc;
 }
 
 /* Returns the maximum number of rows that one partition can yield, or UINT64_MAX if it is unknown.
  * It is known if every slice is a single row or the table has no clustering columns. */
-static uint64_t most_rows_of_partition(const struct cqli_select_run *run)
+static uint64_t max_rows_per_partition(const struct cqli_select_run *run)
 {
     const struct base_slices *slices = &run->target.slices;
     if (run->is_range)
@@ -168,18 +170,18 @@ static uint64_t most_rows_of_partition(const struct cqli_select_run *run)
 
 /* Computes the number of steps (reads) and allocates a slot for each read that may be open at the
  * same time. */
-static int plan(struct cqli_select_run *run)
+static int plan_steps(struct cqli_select_run *run)
 {
     const struct cqli_target *target = &run->target;
     int rc = BASE_OK;
     run->is_range = !target->pkeys;
     run->rows_left = run->select->sorted ? UINT64_MAX : run->limit;
     run->partition_rows_left = run->partition_limit;
-    run->partition_rows_max = most_rows_of_partition(run);
+    run->partition_rows_max = max_rows_per_partition(run);
     if (target->nothing)
         return BASE_OK;
     if (run->exec->paging_state.len && !(run->select->aggregated && !run->select->grouped) &&
-        (rc = resume(run)) != BASE_OK)
+        (rc = apply_paging_state(run)) != BASE_OK)
         return rc;
     run->step_count =
         run->is_range ? 1 + (run->resumes ? 1 : 0) : target->pkey_count - run->first_pkey;
@@ -199,7 +201,7 @@ static int plan(struct cqli_select_run *run)
 }
 
 /* Adds Cassandra's client warning for an aggregation over several partitions. */
-static void warn(struct cqli_select_run *run)
+static void warn_about_aggregation(struct cqli_select_run *run)
 {
     const struct cqli_restrictions *r = run->select->restrictions;
     if (run->select->aggregated && r->pk_count == 0 && !r->token)
@@ -241,8 +243,8 @@ int cqli_select_plan(struct cqli_select_run *run)
     if (rc == BASE_OK)
         rc = check_sorting(run);
     if (rc == BASE_OK)
-        rc = plan(run);
+        rc = plan_steps(run);
     if (rc == BASE_OK)
-        warn(run);
+        warn_about_aggregation(run);
     return rc;
 }

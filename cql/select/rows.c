@@ -32,7 +32,7 @@ int cqli_output_init(struct cqli_output *o, const struct cqli_select *select, st
     if (rc == BASE_OK && select->aggregated)
         rc = cqli_aggregation_new(exec->arena, select->exprs, select->selector_count,
                                   &o->aggregation);
-    return rc == BASE_OK ? BASE_OK : base_err_set(&exec->err, rc, "%s", base_err_words(rc));
+    return rc == BASE_OK ? BASE_OK : base_err_set(&exec->err, rc, "%s", base_err_describe(rc));
 }
 
 void cqli_output_fini(struct cqli_output *o)
@@ -152,7 +152,7 @@ static int make_sort_key(struct cqli_output *o)
 }
 
 /* Records the row that was just appended at offset `at` of the result, for cqli_output_sort(). */
-static int note_sorted(struct cqli_output *o, size_t at)
+static int add_sort_entry(struct cqli_output *o, size_t at)
 {
     if (base_arena_array_reserve(o->exec->arena, (void **)&o->sorted, &o->sorted_cap,
                                  o->sorted_count + 1, sizeof *o->sorted) != BASE_OK)
@@ -163,7 +163,7 @@ static int note_sorted(struct cqli_output *o, size_t at)
     return BASE_OK;
 }
 
-int cqli_output_row(struct cqli_output *o)
+int cqli_output_append_row(struct cqli_output *o)
 {
     struct cql_result *result = &o->exec->result;
     size_t start = result->rows.len;
@@ -173,7 +173,7 @@ int cqli_output_row(struct cqli_output *o)
     if (rc == BASE_OK)
         rc = o->select->json ? put_json_row(o) : put_plain_row(o);
     if (rc == BASE_OK && o->select->sorted)
-        rc = note_sorted(o, start);
+        rc = add_sort_entry(o, start);
     if (o->row_arena.size_bytes)
         base_arena_reset(&o->row_arena);
     if (rc != BASE_OK)
@@ -225,7 +225,7 @@ int cqli_output_same_group(struct cqli_output *o, bool *same)
     return rc;
 }
 
-int cqli_output_add(struct cqli_output *o)
+int cqli_output_add_to_group(struct cqli_output *o)
 {
     int rc = BASE_OK;
     if (!o->in_group) {
@@ -243,9 +243,9 @@ int cqli_output_add(struct cqli_output *o)
     return rc;
 }
 
-int cqli_output_group(struct cqli_output *o)
+int cqli_output_append_group(struct cqli_output *o)
 {
-    int rc = cqli_output_row(o);
+    int rc = cqli_output_append_row(o);
     if (rc == BASE_OK)
         o->in_group = false;
     return rc;
@@ -273,7 +273,7 @@ int cqli_output_sort(struct cqli_output *o, uint64_t limit)
         rc = base_buf_put(&sorted, result->rows.data + o->sorted[i].at, o->sorted[i].len);
     if (rc != BASE_OK) {
         base_buf_fini(&sorted);
-        return base_err_set(&o->exec->err, rc, "%s", base_err_words(rc));
+        return base_err_set(&o->exec->err, rc, "%s", base_err_describe(rc));
     }
     base_buf_fini(&result->rows);
     result->rows = sorted;

@@ -32,7 +32,7 @@ static bool is_requested(const struct cqli_prepare *p, const struct cqli_select 
     return false;
 }
 
-static int distinct_rules(struct cqli_prepare *p, const struct cqli_select *select)
+static int check_distinct(struct cqli_prepare *p, const struct cqli_select *select)
 {
     const struct cqli_restrictions *r = select->restrictions;
     if (p->statement->select.per_partition_limit)
@@ -51,7 +51,7 @@ static int distinct_rules(struct cqli_prepare *p, const struct cqli_select *sele
                                 "and/or static columns (not %.*s)",
                                 BASE_SLICE_ARG(column->name));
     }
-    for (size_t i = 0; r->key_range && i < p->table->partition_key_count; i++) {
+    for (size_t i = 0; r->is_range_scan && i < p->table->partition_key_count; i++) {
         if (!select->fetch.wanted[i])
             return base_err_set(
                 p->err, BASE_E_INVALID,
@@ -71,7 +71,7 @@ struct group_columns {
     size_t count;
 };
 
-static void group_column(void *ctx, const struct base_column *column)
+static void count_group_column(void *ctx, const struct base_column *column)
 {
     struct group_columns *g = ctx;
     uint32_t i = (uint32_t)(column - g->table->columns);
@@ -81,14 +81,14 @@ static void group_column(void *ctx, const struct base_column *column)
 }
 
 /* Finds the index of the primary key column that a GROUP BY element refers to. */
-static int group_element(struct cqli_prepare *p, const struct cqli_select *select,
-                         const struct cql_term *term, uint32_t *out)
+static int resolve_group_element(struct cqli_prepare *p, const struct cqli_select *select,
+                                 const struct cql_term *term, uint32_t *out)
 {
     const struct base_column *column;
     if (term->kind == CQL_TERM_COLUMN) {
         column = base_table_column(p->table, term->text);
         if (!column)
-            return cqli_undefined_column(p->err, p->table, term->text);
+            return cqli_undefined_column_error(p->err, p->table, term->text);
         if (column->kind != BASE_COLUMN_PARTITION_KEY && column->kind != BASE_COLUMN_CLUSTERING)
             return base_err_set(
                 p->err, BASE_E_INVALID,
@@ -103,7 +103,7 @@ static int group_element(struct cqli_prepare *p, const struct cqli_select *selec
             p->err, BASE_E_INVALID,
             "Aggregate functions are not supported within the GROUP BY clause, got: %.*s",
             BASE_SLICE_ARG(term->name.name));
-    cqli_expr_columns(select->group_expr, group_column, &g);
+    cqli_expr_for_each_column(select->group_expr, count_group_column, &g);
     if (g.count == 0)
         return base_err_set(p->err, BASE_E_INVALID,
                             "GROUP BY functions must have one clustering column name as parameter");
@@ -120,7 +120,7 @@ static int group_element(struct cqli_prepare *p, const struct cqli_select *selec
     return BASE_OK;
 }
 
-static int out_of_order(struct cqli_prepare *p)
+static int group_order_error(struct cqli_prepare *p)
 {
     return base_err_set(p->err, BASE_E_INVALID,
                         "Group by currently only support groups of columns following their "
@@ -129,7 +129,7 @@ static int out_of_order(struct cqli_prepare *p)
 
 /* Checks that GROUP BY follows the primary key order, skipping only columns restricted by =, and
  * sets select->group_clustering. */
-static int group_rules(struct cqli_prepare *p, struct cqli_select *select)
+static int check_group_by(struct cqli_prepare *p, struct cqli_select *select)
 {
     const struct base_table *table = p->table;
     size_t key = table->partition_key_count, end = key + table->clustering_count, at = 0;
@@ -140,16 +140,16 @@ static int group_rules(struct cqli_prepare *p, struct cqli_select *select)
             return base_err_set(
                 p->err, BASE_E_INVALID,
                 "Functions are only supported on the last element of the GROUP BY clause");
-        int rc = group_element(p, select, term, &column);
+        int rc = resolve_group_element(p, select, term, &column);
         if (rc != BASE_OK)
             return rc;
         function = term->kind != CQL_TERM_COLUMN;
         while (at < end && at != column) {
-            if (!cqli_restricted_by_eq(select->restrictions, (uint32_t)at++))
-                return out_of_order(p);
+            if (!cqli_is_restricted_by_eq(select->restrictions, (uint32_t)at++))
+                return group_order_error(p);
         }
         if (at++ >= end)
-            return out_of_order(p);
+            return group_order_error(p);
     }
     if (at < key)
         return base_err_set(p->err, BASE_E_INVALID,
@@ -163,13 +163,13 @@ static int group_rules(struct cqli_prepare *p, struct cqli_select *select)
     return BASE_OK;
 }
 
-int cqli_select_rules(struct cqli_prepare *p, struct cqli_select *select)
+int cqli_select_validate(struct cqli_prepare *p, struct cqli_select *select)
 {
     int rc = BASE_OK;
     if (select->distinct)
-        rc = distinct_rules(p, select);
+        rc = check_distinct(p, select);
     if (rc == BASE_OK && select->grouped)
-        rc = group_rules(p, select);
+        rc = check_group_by(p, select);
     if (rc == BASE_OK && select->aggregated && !select->grouped &&
         p->statement->select.per_partition_limit)
         rc = base_err_set(p->err, BASE_E_INVALID,
@@ -181,13 +181,13 @@ int cqli_select_rules(struct cqli_prepare *p, struct cqli_select *select)
 
 /* Validates one ORDER BY column and appends it to select->order. *position is the next clustering
  * column expected. Only columns restricted by = may be skipped. */
-static int order_element(struct cqli_prepare *p, struct cqli_select *select,
-                         const struct cql_name_item *item, size_t *position)
+static int add_order_column(struct cqli_prepare *p, struct cqli_select *select,
+                            const struct cql_name_item *item, size_t *position)
 {
     const struct base_table *table = p->table;
     const struct base_column *column = base_table_column(table, item->name);
     if (!column)
-        return cqli_undefined_column(p->err, table, item->name);
+        return cqli_undefined_column_error(p->err, table, item->name);
     if (column->kind != BASE_COLUMN_CLUSTERING)
         return base_err_set(p->err, BASE_E_INVALID,
                             "Order by is currently only supported on the clustered columns of the "
@@ -195,8 +195,8 @@ static int order_element(struct cqli_prepare *p, struct cqli_select *select,
                             BASE_SLICE_ARG(column->name));
     while (*position != column->position) {
         if (*position >= table->clustering_count ||
-            !cqli_restricted_by_eq(select->restrictions,
-                                   (uint32_t)(table->partition_key_count + (*position)++)))
+            !cqli_is_restricted_by_eq(select->restrictions,
+                                      (uint32_t)(table->partition_key_count + (*position)++)))
             return base_err_set(p->err, BASE_E_INVALID,
                                 "Order by currently only supports the ordering of columns "
                                 "following their declared order in the "
@@ -214,8 +214,8 @@ static int order_element(struct cqli_prepare *p, struct cqli_select *select,
 
 /* Copies at most `capacity` distinct ORDER BY columns to `out` and returns their number. A repeated
  * column keeps its first position and takes its last direction. */
-static size_t gather_order(const struct cql_name_item *parsed, struct cql_name_item *out,
-                           size_t capacity)
+static size_t collect_order_columns(const struct cql_name_item *parsed, struct cql_name_item *out,
+                                    size_t capacity)
 {
     size_t count = 0;
     for (; parsed; parsed = parsed->next) {
@@ -230,7 +230,7 @@ static size_t gather_order(const struct cql_name_item *parsed, struct cql_name_i
     return count;
 }
 
-int cqli_select_order(struct cqli_prepare *p, struct cqli_select *select)
+int cqli_select_prepare_order_by(struct cqli_prepare *p, struct cqli_select *select)
 {
     const struct cql_select *parsed = &p->statement->select;
     const struct cqli_restrictions *r = select->restrictions;
@@ -245,7 +245,7 @@ int cqli_select_order(struct cqli_prepare *p, struct cqli_select *select)
         return base_err_set(
             p->err, BASE_E_INVALID,
             "ORDER BY with 2ndary indexes is not supported, except for ANN queries.");
-    if (r->key_range)
+    if (r->is_range_scan)
         return base_err_set(
             p->err, BASE_E_INVALID,
             "ORDER BY is only supported when the partition key is restricted by an EQ or an IN.");
@@ -254,9 +254,9 @@ int cqli_select_order(struct cqli_prepare *p, struct cqli_select *select)
     select->order = base_arena_zalloc(p->arena, capacity * sizeof *select->order);
     if (!select->order || !items)
         return cqli_prepare_no_memory(p);
-    size_t count = gather_order(parsed->order_by, items, capacity);
+    size_t count = collect_order_columns(parsed->order_by, items, capacity);
     for (size_t i = 0; i < count; i++) {
-        int rc = order_element(p, select, &items[i], &position);
+        int rc = add_order_column(p, select, &items[i], &position);
         if (rc != BASE_OK)
             return rc;
     }

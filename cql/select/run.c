@@ -21,11 +21,11 @@
 #include "cql/select/select_private.h"
 
 /* Gives the error `rc` a generic message unless it already has one. Returns `rc`. */
-static int fail(struct cqli_select_run *run, int rc)
+static int ensure_error_message(struct cqli_select_run *run, int rc)
 {
     struct cql_exec *exec = run->exec;
     if (exec->err.code != rc)
-        base_err_set(&exec->err, rc, "%s", base_err_words(rc));
+        base_err_set(&exec->err, rc, "%s", base_err_describe(rc));
     return rc;
 }
 
@@ -57,7 +57,7 @@ static uint64_t rows_wanted(const struct cqli_select_run *run)
 }
 
 /* Builds the read command of a step. */
-static void describe_step(struct cqli_select_run *run, size_t step, struct base_read *cmd)
+static void build_read_command(struct cqli_select_run *run, size_t step, struct base_read *cmd)
 {
     const struct cqli_select *select = run->select;
     bool resumed = run->resumes && step == 0;
@@ -113,7 +113,7 @@ static void open_step(struct cqli_select_run *run, size_t step)
 {
     struct cqli_select_slot *slot = slot_of(run, step);
     BASE_ASSERT(slot->state == CQLI_SLOT_CLOSED);
-    describe_step(run, step, &slot->cmd);
+    build_read_command(run, step, &slot->cmd);
     slot->run = run;
     slot->read.cmd = &slot->cmd;
     slot->read.table = run->select->table;
@@ -161,7 +161,7 @@ static int skip_partition(struct cqli_select_run *run)
     }
     struct base_buf start;
     base_buf_init_in_arena(&start, run->exec->arena, BASE_PKEY_LEN_MAX);
-    int rc = base_pkey_put_after(base_buf_view(&run->seen.pkey), &start);
+    int rc = base_pkey_put_after(base_buf_view(&run->last_read.pkey), &start);
     if (rc != BASE_OK)
         return rc;
     run->start_pkey = base_buf_view(&start);
@@ -172,12 +172,12 @@ static int skip_partition(struct cqli_select_run *run)
 
 /* Rows. */
 
-enum verdict { KEEP_READING, STOP, STOP_WITH_MORE };
+enum next_action { KEEP_READING, STOP, STOP_WITH_MORE };
 
 static bool page_is_full(const struct cqli_select_run *run)
 {
     return run->paged && (run->exec->result.row_count >= (uint32_t)run->exec->page_size ||
-                          (run->must_end && run->exec->result.row_count > 0));
+                          (run->must_end_page && run->exec->result.row_count > 0));
 }
 
 /* Returns true if no row can follow: LIMIT is reached, or this is the last named partition and it
@@ -193,12 +193,12 @@ static bool is_exhausted(const struct cqli_select_run *run, struct base_slice ck
 
 /* Handles a failure to append a row. If the result is full and the page already has rows, ends the
  * page before that row. */
-static int row_does_not_fit(struct cqli_select_run *run, int rc, enum verdict *verdict)
+static int handle_append_error(struct cqli_select_run *run, int rc, enum next_action *next_action)
 {
     if (rc != BASE_E_LIMIT)
         return rc;
     if (run->paged && run->exec->result.row_count > 0) {
-        *verdict = STOP_WITH_MORE;
+        *next_action = STOP_WITH_MORE;
         return BASE_OK;
     }
     return base_err_set(&run->exec->err, BASE_E_LIMIT, "The result is larger than %zu bytes%s",
@@ -214,70 +214,72 @@ static void count_returned_row(struct cqli_select_run *run)
 }
 
 /* Appends a row of a query without aggregation, and sets *verdict if the page ends. */
-static int take_plain(struct cqli_select_run *run, const struct base_live_row *row,
-                      enum verdict *verdict)
+static int append_plain_row(struct cqli_select_run *run, const struct base_live_row *row,
+                            enum next_action *next_action)
 {
     if (page_is_full(run)) {
-        *verdict = STOP_WITH_MORE;
+        *next_action = STOP_WITH_MORE;
         return BASE_OK;
     }
     if (run->paged && run->partition_limit != UINT64_MAX &&
-        !base_slice_equal(base_buf_view(&run->given.pkey), row->pkey))
+        !base_slice_equal(base_buf_view(&run->last_returned.pkey), row->pkey))
         run->partition_rows_left = run->partition_limit;
     int rc = cqli_row_load(&run->output.row, row, &run->exec->err);
-    if (rc == BASE_OK && (rc = cqli_output_row(&run->output)) != BASE_OK)
-        return row_does_not_fit(run, rc, verdict);
+    if (rc == BASE_OK && (rc = cqli_output_append_row(&run->output)) != BASE_OK)
+        return handle_append_error(run, rc, next_action);
     if (rc != BASE_OK)
         return rc;
     count_returned_row(run);
-    run->given.partition_rows_left = run->partition_rows_left;
+    run->last_returned.partition_rows_left = run->partition_rows_left;
     if (run->rows_left == 0 || page_is_full(run))
-        *verdict = is_exhausted(run, row->ckey) ? STOP : STOP_WITH_MORE;
-    return run->paged ? cqli_position_set(&run->given, row->pkey, row->ckey) : BASE_OK;
+        *next_action = is_exhausted(run, row->ckey) ? STOP : STOP_WITH_MORE;
+    return run->paged ? cqli_select_position_set(&run->last_returned, row->pkey, row->ckey)
+                      : BASE_OK;
 }
 
 /* Appends the row of the open group and counts it against the limits. */
-static int end_group(struct cqli_select_run *run, enum verdict *verdict)
+static int end_group(struct cqli_select_run *run, enum next_action *next_action)
 {
-    int rc = cqli_output_group(&run->output);
+    int rc = cqli_output_append_group(&run->output);
     if (rc != BASE_OK)
-        return row_does_not_fit(run, rc, verdict);
+        return handle_append_error(run, rc, next_action);
     count_returned_row(run);
-    run->given.partition_rows_left = run->partition_rows_left;
+    run->last_returned.partition_rows_left = run->partition_rows_left;
     if (run->rows_left == 0)
-        *verdict = STOP;
-    return run->paged ? cqli_position_set(&run->given, base_buf_view(&run->seen.pkey),
-                                          base_buf_view(&run->seen.ckey))
-                      : BASE_OK;
+        *next_action = STOP;
+    return run->paged
+               ? cqli_select_position_set(&run->last_returned, base_buf_view(&run->last_read.pkey),
+                                          base_buf_view(&run->last_read.ckey))
+               : BASE_OK;
 }
 
 /* Adds a row to its group. If the row starts a new group, the previous group is appended first,
  * which may end the page. */
-static int take_into_group(struct cqli_select_run *run, const struct base_live_row *row,
-                           enum verdict *verdict)
+static int add_row_to_group(struct cqli_select_run *run, const struct base_live_row *row,
+                            enum next_action *next_action)
 {
     struct cqli_output *o = &run->output;
-    bool same, same_partition = base_slice_equal(base_buf_view(&run->seen.pkey), row->pkey);
+    bool same, same_partition = base_slice_equal(base_buf_view(&run->last_read.pkey), row->pkey);
     int rc = cqli_row_load(&o->row, row, &run->exec->err);
     if (rc == BASE_OK)
         rc = cqli_output_same_group(o, &same);
     if (rc == BASE_OK && o->in_group && !same)
-        rc = end_group(run, verdict);
-    if (rc != BASE_OK || *verdict != KEEP_READING)
+        rc = end_group(run, next_action);
+    if (rc != BASE_OK || *next_action != KEEP_READING)
         return rc;
     if (!o->in_group) {
         if (same_partition && run->partition_rows_left == 0)
             return skip_partition(run);
         if (page_is_full(run)) {
-            *verdict = STOP_WITH_MORE;
+            *next_action = STOP_WITH_MORE;
             return BASE_OK;
         }
         if (!same_partition)
             run->partition_rows_left = run->partition_limit;
     }
     if (rc == BASE_OK && o->select->grouped)
-        rc = cqli_position_set(&run->seen, row->pkey, row->ckey);
-    return rc == BASE_OK ? cqli_output_add(o) : rc;
+        rc = cqli_select_position_set(&run->last_read, row->pkey, row->ckey);
+    return rc == BASE_OK ? cqli_output_add_to_group(o) : rc;
 }
 
 /* Completion. */
@@ -285,10 +287,10 @@ static int take_into_group(struct cqli_select_run *run, const struct base_live_r
 static int put_paging_state(struct cqli_select_run *run)
 {
     struct cql_result *result = &run->exec->result;
-    struct cqli_paging paging = {.pkey = base_buf_view(&run->given.pkey),
-                                 .ckey = base_buf_view(&run->given.ckey),
+    struct cqli_paging paging = {.pkey = base_buf_view(&run->last_returned.pkey),
+                                 .ckey = base_buf_view(&run->last_returned.ckey),
                                  .rows_left = run->rows_left,
-                                 .partition_rows_left = run->given.partition_rows_left};
+                                 .partition_rows_left = run->last_returned.partition_rows_left};
     BASE_ASSERT(result->row_count > 0);
     result->has_more = true;
     base_buf_reset(&result->paging_state);
@@ -297,17 +299,17 @@ static int put_paging_state(struct cqli_select_run *run)
 
 /* Emits the open group after the last row. An aggregate without GROUP BY yields its one row even if
  * there was no input. */
-static int end_rows(struct cqli_select_run *run, enum verdict *verdict)
+static int finish_last_group(struct cqli_select_run *run, enum next_action *next_action)
 {
     if (run->select->aggregated && (run->output.in_group || !run->select->grouped)) {
         if (!run->output.in_group)
             cqli_aggregation_reset(run->output.aggregation);
-        int rc = end_group(run, verdict);
+        int rc = end_group(run, next_action);
         if (rc != BASE_OK)
             return rc;
     }
-    if (run->select->grouped && *verdict == KEEP_READING && page_is_full(run))
-        *verdict = STOP_WITH_MORE;
+    if (run->select->grouped && *next_action == KEEP_READING && page_is_full(run))
+        *next_action = STOP_WITH_MORE;
     return BASE_OK;
 }
 
@@ -327,7 +329,7 @@ static void finish(struct cqli_select_run *run, int rc)
     close_all(run);
     exec->rc = rc;
     if (rc != BASE_OK) {
-        fail(run, rc);
+        ensure_error_message(run, rc);
         exec->result.row_count = 0;
         exec->result.has_more = false;
         base_buf_reset(&exec->result.rows);
@@ -338,7 +340,7 @@ static void finish(struct cqli_select_run *run, int rc)
  * query is not paged. */
 static int stop_result_growth(struct cqli_select_run *run)
 {
-    run->must_end = true;
+    run->must_end_page = true;
     if (run->paged)
         return BASE_OK;
     return base_err_set(&run->exec->err, BASE_E_OVERLOADED,
@@ -348,8 +350,8 @@ static int stop_result_growth(struct cqli_select_run *run)
 }
 
 /* Processes the outcome of one read_next call: a row, the end of the step or an error. */
-static int take_row(struct cqli_select_run *run, struct cqli_select_slot *slot,
-                    enum verdict *verdict)
+static int process_read_result(struct cqli_select_run *run, struct cqli_select_slot *slot,
+                               enum next_action *next_action)
 {
     struct cql_read *read = &slot->read;
     if (read->rc != BASE_OK) {
@@ -363,11 +365,11 @@ static int take_row(struct cqli_select_run *run, struct cqli_select_slot *slot,
         return BASE_OK;
     }
     size_t step = run->step;
-    int rc = run->select->aggregated ? take_into_group(run, &read->row, verdict)
-                                     : take_plain(run, &read->row, verdict);
+    int rc = run->select->aggregated ? add_row_to_group(run, &read->row, next_action)
+                                     : append_plain_row(run, &read->row, next_action);
     if (rc == BASE_OK && run->exec->may_grow && !run->exec->may_grow(run->exec))
         rc = stop_result_growth(run);
-    if (rc == BASE_OK && *verdict == KEEP_READING && run->step == step &&
+    if (rc == BASE_OK && *next_action == KEEP_READING && run->step == step &&
         ++run->step_rows >= run->partition_rows_max)
         next_step(run);
     return rc;
@@ -375,20 +377,20 @@ static int take_row(struct cqli_select_run *run, struct cqli_select_slot *slot,
 
 static enum cql_progress drive(struct cqli_select_run *run)
 {
-    enum verdict verdict = KEEP_READING;
+    enum next_action next_action = KEEP_READING;
     int rc = BASE_OK;
-    while (rc == BASE_OK && verdict == KEEP_READING && run->step < run->step_count) {
+    while (rc == BASE_OK && next_action == KEEP_READING && run->step < run->step_count) {
         open_ahead(run);
         struct cqli_select_slot *slot = slot_of(run, run->step);
         if (slot->state == CQLI_SLOT_IDLE)
             request_next_row(run, slot);
         if (slot->state == CQLI_SLOT_PENDING)
             return CQL_PENDING;
-        rc = take_row(run, slot, &verdict);
+        rc = process_read_result(run, slot, &next_action);
     }
-    if (rc == BASE_OK && verdict == KEEP_READING)
-        rc = end_rows(run, &verdict);
-    if (rc == BASE_OK && verdict == STOP_WITH_MORE)
+    if (rc == BASE_OK && next_action == KEEP_READING)
+        rc = finish_last_group(run, &next_action);
+    if (rc == BASE_OK && next_action == STOP_WITH_MORE)
         rc = put_paging_state(run);
     finish(run, rc);
     return CQL_DONE;
@@ -411,8 +413,8 @@ enum cql_progress cqli_select_start(struct cql_exec *exec)
     run->now_s = exec->now_s ? exec->now_s : now_us / 1000000;
     run->paged =
         exec->page_size > 0 && !(select->aggregated && !select->grouped) && !select->sorted;
-    cqli_position_init(&run->seen, exec->arena);
-    cqli_position_init(&run->given, exec->arena);
+    cqli_select_position_init(&run->last_read, exec->arena);
+    cqli_select_position_init(&run->last_returned, exec->arena);
     exec->result.kind = CQL_RESULT_ROWS;
     exec->result.columns = exec->prepared->columns;
     exec->result.column_count = exec->prepared->column_count;

@@ -17,10 +17,10 @@ static int find_column(struct cqli_prepare *p, struct base_slice name,
                        const struct base_column **out)
 {
     *out = base_table_column(p->table, name);
-    return *out ? BASE_OK : cqli_undefined_column(p->err, p->table, name);
+    return *out ? BASE_OK : cqli_undefined_column_error(p->err, p->table, name);
 }
 
-static void wants_column(void *ctx, const struct base_column *column)
+static void add_fetched_column(void *ctx, const struct base_column *column)
 {
     cqli_fetch_add(ctx, column);
 }
@@ -30,7 +30,7 @@ static int prepare_expr(struct cqli_prepare *p, struct cqli_select *select,
 {
     int rc = cqli_expr_prepare_selector(p, term, out);
     if (rc == BASE_OK)
-        cqli_expr_columns(*out, wants_column, &select->fetch);
+        cqli_expr_for_each_column(*out, add_fetched_column, &select->fetch);
     return rc;
 }
 
@@ -51,7 +51,7 @@ static int prepare_selector(struct cqli_prepare *p, struct cqli_select *select,
     } else {
         rc = prepare_expr(p, select, selector->term, &out->expr);
         if (rc == BASE_OK && !selector->alias.len)
-            rc = cqli_expr_name(p, selector->term, &spec->name);
+            rc = cqli_selector_column_name(p, selector->term, &spec->name);
         if (rc != BASE_OK)
             return rc;
         spec->type = cqli_expr_type(out->expr);
@@ -179,17 +179,17 @@ int cqli_select_prepare(struct cqli_prepare *p, struct cql_prepared *out)
                                      base_type_scalar(BASE_TYPE_TEXT)};
     int rc = prepare_selectors(p, select);
     if (rc == BASE_OK)
-        rc =
-            cqli_restrictions_of_select(p, p->statement->where, may_filter,
-                                        cqli_select_only_statics(p, select), &select->restrictions);
+        rc = cqli_restrictions_prepare_select(p, p->statement->where, may_filter,
+                                              cqli_select_only_statics(p, select),
+                                              &select->restrictions);
     if (rc == BASE_OK)
         rc = prepare_groups(p, select);
     if (rc == BASE_OK)
-        rc = cqli_select_rules(p, select);
+        rc = cqli_select_validate(p, select);
     if (rc == BASE_OK && select->aggregated)
         rc = prepare_aggregation(p, select);
     if (rc == BASE_OK)
-        rc = cqli_select_order(p, select);
+        rc = cqli_select_prepare_order_by(p, select);
     if (rc == BASE_OK)
         rc = cqli_restrictions_check_filtering(p, select->restrictions);
     if (rc == BASE_OK)
@@ -208,7 +208,7 @@ int cqli_select_prepare(struct cqli_prepare *p, struct cql_prepared *out)
 
 bool cqli_select_names_partitions(const struct cqli_select *select)
 {
-    return !select->restrictions->key_range;
+    return !select->restrictions->is_range_scan;
 }
 
 bool cqli_select_has_one_row(const struct cqli_select *select)
@@ -217,7 +217,7 @@ bool cqli_select_has_one_row(const struct cqli_select *select)
     if (select->aggregated && !select->grouped)
         return true;
     for (size_t i = 0; i < keys; i++)
-        if (!cqli_restricted_by_eq(select->restrictions, (uint32_t)i))
+        if (!cqli_is_restricted_by_eq(select->restrictions, (uint32_t)i))
             return false;
     return true;
 }

@@ -73,9 +73,9 @@ struct cqli_select {
 bool cqli_select_only_statics(const struct cqli_prepare *p, const struct cqli_select *select);
 /* Validates DISTINCT, GROUP BY and PER PARTITION LIMIT and sets select->group_clustering. Fails
  * with INVALID. */
-BASE_MUST int cqli_select_rules(struct cqli_prepare *p, struct cqli_select *select);
+BASE_MUST int cqli_select_validate(struct cqli_prepare *p, struct cqli_select *select);
 /* Validates ORDER BY and sets `order`, `reversed` and `sorted`. Fails with INVALID or NOMEM. */
-BASE_MUST int cqli_select_order(struct cqli_prepare *p, struct cqli_select *select);
+BASE_MUST int cqli_select_prepare_order_by(struct cqli_prepare *p, struct cqli_select *select);
 
 /* Execution. */
 
@@ -106,13 +106,13 @@ BASE_MUST int cqli_output_init(struct cqli_output *o, const struct cqli_select *
 void cqli_output_fini(struct cqli_output *o);
 /* Appends the current row to the result. Returns LIMIT, leaving result.rows unchanged, if the row
  * does not fit. */
-BASE_MUST int cqli_output_row(struct cqli_output *o);
+BASE_MUST int cqli_output_append_row(struct cqli_output *o);
 /* Sets *same if the current row, which must be loaded, belongs to the open group. */
 BASE_MUST int cqli_output_same_group(struct cqli_output *o, bool *same);
 /* Adds the current row to the open group, or opens a group with it. */
-BASE_MUST int cqli_output_add(struct cqli_output *o);
-/* Closes the group and appends its row. Returns LIMIT like cqli_output_row(). */
-BASE_MUST int cqli_output_group(struct cqli_output *o);
+BASE_MUST int cqli_output_add_to_group(struct cqli_output *o);
+/* Closes the group and appends its row. Returns LIMIT like cqli_output_append_row(). */
+BASE_MUST int cqli_output_append_group(struct cqli_output *o);
 /* Sorts the appended rows and keeps the first `limit`. */
 BASE_MUST int cqli_output_sort(struct cqli_output *o, uint64_t limit);
 
@@ -146,7 +146,7 @@ struct cqli_select_run {
     uint64_t limit, partition_limit;         /* UINT64_MAX if unlimited */
     uint64_t rows_left, partition_rows_left; /* remainders of the two limits */
     bool paged;
-    bool must_end; /* the memory budget allows no more rows in this page */
+    bool must_end_page; /* the memory budget allows no more rows in this page */
     /* The current step and the number of steps. */
     size_t step, step_count;
     size_t first_pkey; /* index in target.pkeys of the first step's partition */
@@ -163,13 +163,13 @@ struct cqli_select_run {
     uint64_t partition_rows_max, step_rows;
     int64_t now_s;
     /* The last row examined, and the last row added to the result. */
-    struct cqli_select_position seen, given;
+    struct cqli_select_position last_read, last_returned;
 };
 
-void cqli_position_init(struct cqli_select_position *position, struct base_arena *arena);
+void cqli_select_position_init(struct cqli_select_position *position, struct base_arena *arena);
 /* Copies both keys into `position`. */
-BASE_MUST int cqli_position_set(struct cqli_select_position *position, struct base_slice pkey,
-                                struct base_slice ckey);
+BASE_MUST int cqli_select_position_set(struct cqli_select_position *position,
+                                       struct base_slice pkey, struct base_slice ckey);
 /* Evaluates the restrictions, the limits and the paging state and computes the steps. run->output
  * must be initialized. Defined in plan.c. */
 BASE_MUST int cqli_select_plan(struct cqli_select_run *run);

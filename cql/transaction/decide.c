@@ -29,7 +29,7 @@ static int check_limit(const struct cqli_transaction_run *run, const struct cqli
 /* Charges the growth of the returning SELECT's result to the enclosing transaction. */
 static bool may_grow(struct cql_exec *exec)
 {
-    struct cql_exec *outer = BASE_CONTAINER(exec->ports, struct cqli_inner, ports)->exec;
+    struct cql_exec *outer = BASE_CONTAINER(exec->ports, struct cqli_inner_ports, ports)->exec;
     outer->result = exec->result;
     return outer->may_grow(outer);
 }
@@ -104,7 +104,7 @@ static int put_references(struct cqli_transaction_run *run, struct cqli_eval *ev
     result->row_count = 1;
     return rc == BASE_OK ? rc
                          : base_err_set(eval->err, rc, "build the transaction result: %s",
-                                        base_err_words(rc));
+                                        base_err_describe(rc));
 }
 
 static int make_result(struct cqli_transaction_run *run, struct cqli_eval *eval)
@@ -129,7 +129,7 @@ static int make_result(struct cqli_transaction_run *run, struct cqli_eval *eval)
 
 /* IF conditions. */
 
-static bool compare(enum cql_operator op, int c)
+static bool comparison_holds(enum cql_operator op, int c)
 {
     switch (op) {
     case CQL_OP_EQ:
@@ -149,8 +149,9 @@ static bool compare(enum cql_operator op, int c)
 
 /* Evaluates one condition into *holds. A comparison with null is false, but binding null or UNSET
  * as an operand is an error. */
-static int evaluate_test(struct cqli_transaction_run *run, const struct cqli_test *test,
-                         struct cqli_eval *eval, bool *holds)
+static int evaluate_condition(struct cqli_transaction_run *run,
+                              const struct cqli_transaction_condition *test, struct cqli_eval *eval,
+                              bool *holds)
 {
     struct cql_value left, right;
     if (test->row) {
@@ -169,7 +170,7 @@ static int evaluate_test(struct cqli_transaction_run *run, const struct cqli_tes
         return rc;
     const struct cqli_expr *sides[] = {test->left, test->right};
     for (size_t i = 0; i < BASE_COUNT(sides); i++) {
-        int bind = cqli_expr_bind(sides[i]);
+        int bind = cqli_expr_bind_number(sides[i]);
         if (bind >= 0 && (size_t)bind < run->exec->value_count &&
             (i ? &right : &left)->state != CQL_VALUE_SET)
             return base_err_set(
@@ -177,7 +178,7 @@ static int evaluate_test(struct cqli_transaction_run *run, const struct cqli_tes
                 "Invalid comparison with null for operator; use IS NULL or IS NOT NULL instead");
     }
     *holds = left.state == CQL_VALUE_SET && right.state == CQL_VALUE_SET &&
-             compare(test->op, base_value_compare(test->type, left.bytes, right.bytes));
+             comparison_holds(test->op, base_value_compare(test->type, left.bytes, right.bytes));
     return BASE_OK;
 }
 
@@ -190,7 +191,7 @@ static int make_mutations(struct cqli_transaction_run *run, struct base_err *err
     struct cql_exec exec =
         cqli_inner_exec(&run->inner, run->exec->prepared, run->values, statement->value_count);
     enum cql_progress progress = cqli_modify_run_in_transaction(
-        &exec, statement->changes, statement->change_count, run->places);
+        &exec, statement->changes, statement->change_count, run->saved_keys);
     BASE_ASSERT(progress == CQL_DONE);
     if (exec.rc != BASE_OK)
         base_err_copy(err, &exec.err);
@@ -219,7 +220,7 @@ int cqli_transaction_decide(struct base_transaction *t, struct base_err *err)
     if (rc == BASE_OK)
         rc = make_result(run, &eval);
     for (size_t i = 0; rc == BASE_OK && holds && i < statement->test_count; i++)
-        rc = evaluate_test(run, &statement->tests[i], &eval, &holds);
+        rc = evaluate_condition(run, &statement->tests[i], &eval, &holds);
     if (rc == BASE_OK && holds && statement->change_count)
         rc = make_mutations(run, err);
     t->mutations = run->inner.mutations;

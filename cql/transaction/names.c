@@ -12,17 +12,18 @@ const struct cqli_let *cqli_let_find(const struct cqli_transaction *t, struct ba
     return NULL;
 }
 
-const struct cqli_let *cqli_let_of(const struct cqli_transaction *t, const struct cql_term *term)
+const struct cqli_let *cqli_find_referenced_let(const struct cqli_transaction *t,
+                                                const struct cql_term *term)
 {
     const struct cqli_let *let =
         term->kind == CQL_TERM_COLUMN ? cqli_let_find(t, term->text) : NULL;
     for (const struct cql_term *item = term->items; !let && item; item = item->next)
-        let = cqli_let_of(t, item);
+        let = cqli_find_referenced_let(t, item);
     return let;
 }
 
 /* Resolves row.column to its index in the array of values (*number) and its type. */
-static int find_name(const struct cqli_names *names, struct cqli_prepare *p,
+static int find_name(const struct cqli_let_resolver *names, struct cqli_prepare *p,
                      const struct cql_term *term, uint32_t *number, const struct base_type **type)
 {
     const struct cqli_transaction *t = BASE_CONTAINER(names, struct cqli_transaction, names);

@@ -6,14 +6,15 @@
 #include "cql/exec.h"
 #include "cql/transaction/transaction_private.h"
 
-static struct cqli_inner *inner_of(struct cql_ports *ports)
+static struct cqli_inner_ports *inner_of(struct cql_ports *ports)
 {
-    return BASE_CONTAINER(ports, struct cqli_inner, ports);
+    return BASE_CONTAINER(ports, struct cqli_inner_ports, ports);
 }
 
 /* Reads. */
 
-static int note_read(struct cqli_inner *inner, const struct cql_read *read, struct base_err *err)
+static int record_read(struct cqli_inner_ports *inner, const struct cql_read *read,
+                       struct base_err *err)
 {
     size_t columns_size = read->cmd->column_count * sizeof *read->cmd->columns;
     struct base_read *cmd = base_arena_alloc(inner->arena, sizeof *cmd);
@@ -37,7 +38,7 @@ static int note_read(struct cqli_inner *inner, const struct cql_read *read, stru
 
 /* Attaches the next recorded read's rows to `read`. A statement issues its reads in the same order
  * in every pass, but may stop early. */
-static int take_rows(struct cqli_inner *inner, struct cql_read *read)
+static int attach_rows(struct cqli_inner_ports *inner, struct cql_read *read)
 {
     struct base_rows *rows = base_arena_zalloc(inner->arena, sizeof *rows);
     if (!rows)
@@ -55,13 +56,13 @@ static int take_rows(struct cqli_inner *inner, struct cql_read *read)
 
 static enum cql_progress read_next(struct cql_ports *ports, struct cql_read *read)
 {
-    struct cqli_inner *inner = inner_of(ports);
+    struct cqli_inner_ports *inner = inner_of(ports);
     read->row = (struct base_live_row){0};
     read->rc = BASE_OK;
     if (inner->is_first_pass)
-        read->rc = note_read(inner, read, &read->err);
+        read->rc = record_read(inner, read, &read->err);
     else if (!read->state)
-        read->rc = take_rows(inner, read);
+        read->rc = attach_rows(inner, read);
     if (read->rc == BASE_OK && read->state)
         read->rc = base_rows_next(read->state, &read->row, &read->err);
     return CQL_DONE;
@@ -77,9 +78,9 @@ static void read_close(struct cql_ports *ports, struct cql_read *read)
 
 /* The write. */
 
-static enum cql_progress keep_write(struct cql_ports *ports, struct cql_write *write)
+static enum cql_progress capture_write(struct cql_ports *ports, struct cql_write *write)
 {
-    struct cqli_inner *inner = inner_of(ports);
+    struct cqli_inner_ports *inner = inner_of(ports);
     write->rc = base_arena_copy(inner->arena, write->spec.mutations, &inner->mutations);
     if (write->rc != BASE_OK)
         write->rc = base_err_no_memory(&write->err, NULL);
@@ -113,14 +114,14 @@ static const struct cql_port_ops inner_ops = {.timestamp = timestamp,
                                               .random = random_bytes,
                                               .read_next = read_next,
                                               .read_close = read_close,
-                                              .write = keep_write};
+                                              .write = capture_write};
 
-void cqli_inner_init(struct cqli_inner *inner, struct cql_exec *exec)
+void cqli_inner_init(struct cqli_inner_ports *inner, struct cql_exec *exec)
 {
-    *inner = (struct cqli_inner){.ports = {&inner_ops, exec->ports->limits}, .exec = exec};
+    *inner = (struct cqli_inner_ports){.ports = {&inner_ops, exec->ports->limits}, .exec = exec};
 }
 
-struct cql_exec cqli_inner_exec(struct cqli_inner *inner, const struct cql_prepared *prepared,
+struct cql_exec cqli_inner_exec(struct cqli_inner_ports *inner, const struct cql_prepared *prepared,
                                 const struct cql_value *values, size_t value_count)
 {
     const struct cql_exec *outer = inner->exec;

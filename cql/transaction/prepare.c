@@ -16,21 +16,22 @@
 #include <stdio.h>
 
 /* Error messages give a statement's line and column, as in "at [2:3]". */
-#define PLACE_TEXT 32
-static const char *format_position(const struct cql_statement *statement, char text[PLACE_TEXT])
+#define POSITION_TEXT_SIZE 32
+static const char *format_position(const struct cql_statement *statement,
+                                   char text[POSITION_TEXT_SIZE])
 {
     unsigned line, column;
-    cqli_position(statement->text, statement->start, &line, &column);
-    snprintf(text, PLACE_TEXT, "at [%u:%u]", line, column + 1);
+    cqli_compute_position(statement->text, statement->start, &line, &column);
+    snprintf(text, POSITION_TEXT_SIZE, "at [%u:%u]", line, column + 1);
     return text;
 }
 
-static int refuse(struct cqli_prepare *p, const char *why)
+static int statement_error(struct cqli_prepare *p, const char *why)
 {
-    char place[PLACE_TEXT];
+    char position[POSITION_TEXT_SIZE];
     return base_err_set(p->err, BASE_E_INVALID, "%s; %s statement %s", why,
                         cqli_statement_name(p->statement->kind),
-                        format_position(p->statement, place));
+                        format_position(p->statement, position));
 }
 
 /* Initializes *to as a copy of *p for an inner statement and resolves its table. Rejects counter
@@ -47,18 +48,19 @@ static int begin_inner_statement(const struct cqli_prepare *p,
     *out =
         (struct cql_prepared){.kind = statement->kind, .statement = statement, .table = to->table};
     if (base_table_has_counters(to->table))
-        return refuse(to, "Counter columns cannot be accessed within a transaction");
+        return statement_error(to, "Counter columns cannot be accessed within a transaction");
     return to->table->options.transactional
                ? BASE_OK
-               : refuse(to, "Accord transactions are disabled on table (See transactional_mode in "
-                            "table options)");
+               : statement_error(
+                     to, "Accord transactions are disabled on table (See transactional_mode in "
+                         "table options)");
 }
 
 /* Reads. */
 
 /* Returns true if the statement has LIMIT 1 or LIMIT ?. In the second case it sets *marker, and the
  * bound value is checked at execution. */
-static bool is_limited(const struct cql_statement *statement, int *marker)
+static bool has_limit_one(const struct cql_statement *statement, int *marker)
 {
     const struct cql_term *limit = statement->select.limit;
     if (limit && limit->kind == CQL_TERM_BIND)
@@ -71,7 +73,7 @@ static int prepare_select(struct cqli_prepare *outer, const struct cql_statement
                           struct cqli_let *let)
 {
     struct cqli_prepare p;
-    char place[PLACE_TEXT];
+    char position[POSITION_TEXT_SIZE];
     let->name = statement->let;
     let->limit = -1;
     int rc = begin_inner_statement(outer, statement, &p, &let->select);
@@ -88,15 +90,15 @@ static int prepare_select(struct cqli_prepare *outer, const struct cql_statement
                   "%.*s %s"
                 : "SELECT must specify either all partition key elements. Partition key elements "
                   "must be always specified with equality operators; returning select%.*s %s",
-            BASE_SLICE_ARG(let->name), format_position(statement, place));
+            BASE_SLICE_ARG(let->name), format_position(statement, position));
     if (let->name.len && !cqli_select_has_one_row(let->select.select) &&
-        !is_limited(statement, &let->limit))
+        !has_limit_one(statement, &let->limit))
         return base_err_set(
             p.err, BASE_E_INVALID,
             "SELECT must specify either all primary key elements or all partition key elements and "
             "LIMIT 1. In both cases partition key elements must be always specified with equality "
             "operators; LET assignment %.*s %s",
-            BASE_SLICE_ARG(let->name), format_position(statement, place));
+            BASE_SLICE_ARG(let->name), format_position(statement, position));
     return BASE_OK;
 }
 
@@ -134,14 +136,14 @@ static int prepare_reference(struct cqli_prepare *p, const struct cql_selector *
     if (cqli_expr_has_aggregate(expr))
         return base_err_set(p->err, BASE_E_INVALID,
                             "An aggregate function in a transaction requires SELECT … FROM");
-    const struct cqli_let *let = cqli_let_of(t, parsed->term);
+    const struct cqli_let *let = cqli_find_referenced_let(t, parsed->term);
     *out = expr;
     *spec = (struct cql_column_spec){
         .keyspace = let ? let->select.table->keyspace : p->context->keyspace,
         .table = let ? let->select.table->name : (struct base_slice){0},
         .name = parsed->alias,
         .type = cqli_expr_type(expr)};
-    return parsed->alias.len ? BASE_OK : cqli_expr_name(p, parsed->term, &spec->name);
+    return parsed->alias.len ? BASE_OK : cqli_selector_column_name(p, parsed->term, &spec->name);
 }
 
 static int prepare_references(struct cqli_prepare *p, const struct cql_statement *statement,
@@ -182,7 +184,7 @@ static int prepare_result(struct cqli_prepare *p, const struct cql_statement *st
 
 /* IF conditions. */
 
-static int refuse_null(struct cqli_prepare *p)
+static int null_comparison_error(struct cqli_prepare *p)
 {
     return base_err_set(
         p->err, BASE_E_INVALID,
@@ -191,12 +193,13 @@ static int refuse_null(struct cqli_prepare *p)
 
 /* Prepares both operands of a comparison. `known` refers to a LET variable and determines the type
  * of `other`. */
-static int prepare_sides(struct cqli_prepare *p, const struct cql_term *known,
-                         const struct cql_term *other, struct cqli_test *out, bool swapped)
+static int prepare_comparison(struct cqli_prepare *p, const struct cql_term *known,
+                              const struct cql_term *other, struct cqli_transaction_condition *out,
+                              bool swapped)
 {
     struct cqli_expr *a, *b;
     if (other->kind == CQL_TERM_NULL)
-        return refuse_null(p);
+        return null_comparison_error(p);
     int rc = cqli_expr_prepare_selector(p, known, &a);
     if (rc == BASE_OK) {
         out->type = cqli_expr_type(a);
@@ -209,17 +212,18 @@ static int prepare_sides(struct cqli_prepare *p, const struct cql_term *known,
     return BASE_OK;
 }
 
-static int prepare_test(struct cqli_prepare *p, const struct cql_test *parsed,
-                        const struct cqli_transaction *t, struct cqli_test *out)
+static int prepare_condition(struct cqli_prepare *p, const struct cql_txn_condition *parsed,
+                             const struct cqli_transaction *t,
+                             struct cqli_transaction_condition *out)
 {
     struct cqli_expr *expr;
-    *out = (struct cqli_test){.op = parsed->op, .negated = parsed->negated};
+    *out = (struct cqli_transaction_condition){.op = parsed->op, .negated = parsed->negated};
     if (parsed->right) {
-        bool left = cqli_let_of(t, parsed->left);
-        if (!left && !cqli_let_of(t, parsed->right)) /* report the unknown name */
+        bool left = cqli_find_referenced_let(t, parsed->left);
+        if (!left && !cqli_find_referenced_let(t, parsed->right)) /* report the unknown name */
             left = parsed->left->kind == CQL_TERM_FIELD || parsed->right->kind != CQL_TERM_FIELD;
-        return left ? prepare_sides(p, parsed->left, parsed->right, out, false)
-                    : prepare_sides(p, parsed->right, parsed->left, out, true);
+        return left ? prepare_comparison(p, parsed->left, parsed->right, out, false)
+                    : prepare_comparison(p, parsed->right, parsed->left, out, true);
     }
     if (parsed->left->kind == CQL_TERM_COLUMN && (out->row = cqli_let_find(t, parsed->left->text)))
         return BASE_OK;
@@ -228,17 +232,18 @@ static int prepare_test(struct cqli_prepare *p, const struct cql_test *parsed,
     return rc;
 }
 
-static int prepare_tests(struct cqli_prepare *p, struct cqli_transaction *t)
+static int prepare_conditions(struct cqli_prepare *p, struct cqli_transaction *t)
 {
     size_t count = 0;
     int rc = BASE_OK;
-    for (const struct cql_test *s = p->statement->modify.tests; s; s = s->next)
+    for (const struct cql_txn_condition *s = p->statement->modify.tests; s; s = s->next)
         count++;
     t->tests = base_arena_alloc(p->arena, (count + 1) * sizeof *t->tests);
     if (!t->tests)
         return cqli_prepare_no_memory(p);
-    for (const struct cql_test *s = p->statement->modify.tests; rc == BASE_OK && s; s = s->next)
-        rc = prepare_test(p, s, t, &t->tests[t->test_count++]);
+    for (const struct cql_txn_condition *s = p->statement->modify.tests; rc == BASE_OK && s;
+         s = s->next)
+        rc = prepare_condition(p, s, t, &t->tests[t->test_count++]);
     return rc;
 }
 
@@ -251,17 +256,18 @@ static int prepare_change(struct cqli_prepare *outer, const struct cql_statement
     struct cqli_prepare p;
     int rc = begin_inner_statement(outer, statement, &p, out);
     if (rc == BASE_OK && (parsed->if_exists || parsed->if_not_exists || parsed->conditions))
-        rc = refuse(&p, "Updates within transactions may not specify their own conditions");
+        rc =
+            statement_error(&p, "Updates within transactions may not specify their own conditions");
     if (rc == BASE_OK && parsed->timestamp)
-        rc = refuse(&p, "Updates within transactions may not specify custom timestamps");
+        rc = statement_error(&p, "Updates within transactions may not specify custom timestamps");
     if (rc == BASE_OK && parsed->ttl)
-        rc = refuse(&p, "Updates within transactions may not specify custom ttls");
+        rc = statement_error(&p, "Updates within transactions may not specify custom ttls");
     return rc == BASE_OK ? cqli_modify_prepare(&p, out) : rc;
 }
 
 /* Exposes the first statement's partition key markers so that drivers can route the transaction,
  * unless it spans several tables. */
-static void take_pk_binds(const struct cqli_transaction *t, struct cql_prepared *out)
+static void inherit_pk_binds(const struct cqli_transaction *t, struct cql_prepared *out)
 {
     const struct cql_prepared *first = t->let_count ? &t->lets[0].select
                                        : t->result  ? &t->result->select
@@ -307,12 +313,12 @@ int cqli_transaction_prepare(struct cqli_prepare *p, struct cql_prepared *out)
         s = s->next;
     }
     if (rc == BASE_OK)
-        rc = prepare_tests(p, t);
+        rc = prepare_conditions(p, t);
     for (; rc == BASE_OK && s; s = s->next)
         rc = prepare_change(p, s, &changes[t->change_count++]);
     if (rc != BASE_OK)
         return rc;
-    take_pk_binds(t, out);
+    inherit_pk_binds(t, out);
     out->transaction = t;
     return BASE_OK;
 }

@@ -43,8 +43,8 @@ static int first_pass_changes(struct cqli_transaction_run *run)
 {
     struct cql_exec exec =
         cqli_inner_exec(&run->inner, run->exec->prepared, run->values, run->statement->value_count);
-    enum cql_progress progress = cqli_modify_first_pass(&exec, run->statement->changes,
-                                                        run->statement->change_count, &run->places);
+    enum cql_progress progress = cqli_modify_first_pass(
+        &exec, run->statement->changes, run->statement->change_count, &run->saved_keys);
     BASE_ASSERT(progress == CQL_DONE);
     if (exec.rc != BASE_OK)
         run->exec->err = exec.err;
@@ -91,7 +91,7 @@ static int gather_partitions(struct cqli_transaction_run *run)
         all[n++] = (struct base_transaction_partition){m.table_id, m.pkey};
     BASE_ASSERT(n == count); /* the mutations were encoded locally */
     spec->partitions = all;
-    spec->partition_count = base_transaction_unique(all, n);
+    spec->partition_count = base_transaction_sort_partitions(all, n);
     return spec->partition_count <= BASE_TRANSACTION_PARTITIONS_MAX
                ? BASE_OK
                : base_err_set(&run->exec->err, BASE_E_INVALID,

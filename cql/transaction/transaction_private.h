@@ -18,7 +18,7 @@ struct base_type;
 
 /* Prepared statements. */
 
-struct cqli_place;
+struct cqli_saved_keys;
 
 /* A prepared LET variable, which holds at most one row, or the SELECT that produces the result. */
 struct cqli_let {
@@ -30,7 +30,7 @@ struct cqli_let {
 };
 /* One IF condition: `left` op `right`, or IS [NOT] NULL on `left` or on a whole `row`. In the last
  * case `left` is NULL. */
-struct cqli_test {
+struct cqli_transaction_condition {
     const struct cqli_let *row;
     const struct cqli_expr *left, *right;
     const struct base_type *type; /* type of both operands */
@@ -38,14 +38,14 @@ struct cqli_test {
     bool negated; /* IS NOT NULL rather than IS NULL */
 };
 struct cqli_transaction {
-    struct cqli_names names; /* resolves row.column references */
+    struct cqli_let_resolver names; /* resolves row.column references */
     struct cqli_let *lets;
     size_t let_count;
     struct cqli_let *result; /* SELECT … FROM, or NULL */
     /* The selectors of SELECT row.column, ..., or NULL. */
     const struct cqli_expr **references;
     size_t reference_count;
-    struct cqli_test *tests;
+    struct cqli_transaction_condition *tests;
     size_t test_count;
     struct cql_prepared *changes; /* the INSERT, UPDATE and DELETE statements */
     size_t change_count;
@@ -57,7 +57,8 @@ void cqli_names_init(struct cqli_transaction *t);
 /* Returns the LET with the given name, or NULL. */
 const struct cqli_let *cqli_let_find(const struct cqli_transaction *t, struct base_slice name);
 /* Returns the first LET that `term` or one of its subterms refers to, or NULL. */
-const struct cqli_let *cqli_let_of(const struct cqli_transaction *t, const struct cql_term *term);
+const struct cqli_let *cqli_find_referenced_let(const struct cqli_transaction *t,
+                                                const struct cql_term *term);
 
 /* Execution. */
 
@@ -66,7 +67,7 @@ const struct cqli_let *cqli_let_of(const struct cqli_transaction *t, const struc
 /* The ports (storage and clock interfaces) for the statements inside a transaction. In the first
  * pass, each read is recorded and returns no rows. In later passes, it returns the rows that the
  * transaction read for it. */
-struct cqli_inner {
+struct cqli_inner_ports {
     struct cql_ports ports;
     struct cql_exec *exec; /* the enclosing transaction's execution */
     bool is_first_pass;
@@ -77,23 +78,23 @@ struct cqli_inner {
     struct base_slice mutations;
     size_t mutation_count;
 };
-void cqli_inner_init(struct cqli_inner *inner, struct cql_exec *exec);
+void cqli_inner_init(struct cqli_inner_ports *inner, struct cql_exec *exec);
 /* Returns an execution context that runs an inner statement on the ports of `inner`. */
-struct cql_exec cqli_inner_exec(struct cqli_inner *inner, const struct cql_prepared *prepared,
+struct cql_exec cqli_inner_exec(struct cqli_inner_ports *inner, const struct cql_prepared *prepared,
                                 const struct cql_value *values, size_t value_count);
 
 struct cqli_transaction_run {
     struct cql_exec *exec;
     const struct cqli_transaction *statement;
-    struct cqli_inner inner;
+    struct cqli_inner_ports inner;
     /* Index in inner.reads of the first read of each LET, then of the result's SELECT, then of the
      * modifications. */
     size_t *first_reads;
-    struct cqli_place *places;   /* evaluated keys of the modifications */
-    struct cql_value *values;    /* statement->value_count entries */
-    bool *has_row;               /* one per LET */
-    struct base_arena arena;     /* reset by each call of `decide` */
-    struct cql_transaction port; /* the request passed to the `transact` port */
+    struct cqli_saved_keys *saved_keys; /* evaluated keys of the modifications */
+    struct cql_value *values;           /* statement->value_count entries */
+    bool *has_row;                      /* one per LET */
+    struct base_arena arena;            /* reset by each call of `decide` */
+    struct cql_transaction port;        /* the request passed to the `transact` port */
 };
 /* Implements base_transaction.decide. t->ctx is the struct cqli_transaction_run. */
 BASE_MUST int cqli_transaction_decide(struct base_transaction *t, struct base_err *err);

@@ -14,7 +14,12 @@
 
 #include "base/compress.h"
 
-enum { SEGMENT_HEADER_MAX = 8, SEGMENT_TRAILER = 4, COMPRESS_OVER = 512, LEGACY_HEADER_LEN = 8 };
+enum {
+    SEGMENT_HEADER_MAX = 8,
+    SEGMENT_TRAILER = 4,
+    COMPRESS_THRESHOLD = 512,
+    LEGACY_HEADER_LEN = 8
+};
 #define SELF_CONTAINED_PLAIN (1u << 17)
 #define SELF_CONTAINED_LZ4 (UINT64_C(1) << 34)
 #define NONE SIZE_MAX
@@ -111,8 +116,8 @@ static int read_header(const struct cql_wire_in *in, const uint8_t *p, struct cq
 
 /* Reads the uncompressed length that a body declares, and advances `body` to the compressed
  * data. */
-static bool plain_length(enum cql_wire_compression compression, struct base_slice *body,
-                         uint64_t *len)
+static bool read_uncompressed_length(enum cql_wire_compression compression, struct base_slice *body,
+                                     uint64_t *len)
 {
     struct base_reader r = base_reader(*body);
     struct base_slice be;
@@ -133,7 +138,7 @@ static int decompress_body(struct cql_wire_in *in, struct cql_message *message,
     if (in->compression == CQL_WIRE_PLAIN)
         return base_err_set(err, BASE_E_INVALID,
                             "Message has a compressed body, but no compression was negotiated");
-    if (!plain_length(in->compression, &body, &len))
+    if (!read_uncompressed_length(in->compression, &body, &len))
         return base_err_set(err, BASE_E_INVALID, "Compressed body is truncated");
     if (len > in->frame_size_max)
         return base_err_set(err, BASE_E_LIMIT,
@@ -143,7 +148,7 @@ static int decompress_body(struct cql_wire_in *in, struct cql_message *message,
     base_buf_reset(&in->plain);
     int rc = base_buf_reserve(&in->plain, len ? len : 1);
     if (rc != BASE_OK)
-        return base_err_set(err, rc, "decompress: %s", base_err_words(rc));
+        return base_err_set(err, rc, "decompress: %s", base_err_describe(rc));
     if (base_decompress(in->compression == CQL_WIRE_LZ4 ? BASE_COMPRESS_LZ4 : BASE_COMPRESS_SNAPPY,
                         body, in->plain.data, len) != BASE_OK)
         return base_err_set(err, BASE_E_INVALID, "Compressed body is corrupt");
@@ -180,9 +185,9 @@ static bool is_legacy_protocol(const struct cql_wire_in *in, struct base_slice b
 }
 
 /* Decodes the envelope at the front of `bytes` on a connection without segments. */
-static enum cql_wire_step next_bare(struct cql_wire_in *in, struct base_slice bytes, size_t *used,
-                                    size_t *wanted, struct cql_message *message,
-                                    struct base_err *err)
+static enum cql_wire_step next_unsegmented(struct cql_wire_in *in, struct base_slice bytes,
+                                           size_t *used, size_t *wanted,
+                                           struct cql_message *message, struct base_err *err)
 {
     uint32_t len;
     size_t dropped = in->discard < bytes.len ? in->discard : bytes.len;
@@ -217,9 +222,9 @@ static enum cql_wire_step next_bare(struct cql_wire_in *in, struct base_slice by
 
 /* Decodes the envelope at the front of a self-contained segment's payload, which must hold all of
  * it. */
-static enum cql_wire_step next_inside(struct cql_wire_in *in, struct base_slice payload,
-                                      size_t *len_used, struct cql_message *message,
-                                      struct base_err *err)
+static enum cql_wire_step next_in_segment(struct cql_wire_in *in, struct base_slice payload,
+                                          size_t *len_used, struct cql_message *message,
+                                          struct base_err *err)
 {
     uint32_t len = 0;
     int rc = payload.len >= CQL_WIRE_HEADER_LEN ? read_header(in, payload.data, message, &len, err)
@@ -282,7 +287,7 @@ static int assemble(struct cql_wire_in *in, const struct segment *s, struct base
     size_t len = s->plain_len ? s->plain_len : s->payload.len;
     int rc = base_buf_reserve(&in->assembly, len);
     if (rc != BASE_OK)
-        return base_err_set(err, rc, "segment: %s", base_err_words(rc));
+        return base_err_set(err, rc, "segment: %s", base_err_describe(rc));
     uint8_t *to = in->assembly.data + in->assembly.len;
     if (!s->plain_len && len)
         memcpy(to, s->payload.data, len);
@@ -310,8 +315,8 @@ static enum cql_wire_step skip_segment(struct cql_wire_in *in, const struct segm
 
 /* Processes one segment of a multi-segment message. Returns CQL_WIRE_MORE until the message is
  * complete. */
-static enum cql_wire_step next_piece(struct cql_wire_in *in, const struct segment *s,
-                                     struct cql_message *message, struct base_err *err)
+static enum cql_wire_step next_multi_segment(struct cql_wire_in *in, const struct segment *s,
+                                             struct cql_message *message, struct base_err *err)
 {
     uint32_t len = 0;
     if (in->discard)
@@ -350,7 +355,7 @@ static enum cql_wire_step next_piece(struct cql_wire_in *in, const struct segmen
     return CQL_WIRE_MESSAGE;
 }
 
-/* Makes a self-contained segment available to next_inside(), and adds the bytes consumed to
+/* Makes a self-contained segment available to next_in_segment(), and adds the bytes consumed to
  * *used. */
 static int open_segment(struct cql_wire_in *in, const struct segment *s, size_t *used,
                         struct base_err *err)
@@ -386,7 +391,7 @@ static enum cql_wire_step next_segmented(struct cql_wire_in *in, struct base_sli
              * consumed. */
             BASE_ASSERT(rest.len >= in->segment_left + SEGMENT_TRAILER);
             enum cql_wire_step step =
-                next_inside(in, base_slice(rest.data, in->segment_left), &len, message, err);
+                next_in_segment(in, base_slice(rest.data, in->segment_left), &len, message, err);
             in->segment_left -= len;
             *used += len + (in->segment_left == 0 ? SEGMENT_TRAILER : 0);
             return step;
@@ -394,7 +399,7 @@ static enum cql_wire_step next_segmented(struct cql_wire_in *in, struct base_sli
         if (!in->partial && in->assembly_at < in->assembly.len) {
             struct base_slice payload =
                 base_slice(in->assembly.data + in->assembly_at, in->assembly.len - in->assembly_at);
-            enum cql_wire_step step = next_inside(in, payload, &len, message, err);
+            enum cql_wire_step step = next_in_segment(in, payload, &len, message, err);
             in->assembly_at += len;
             return step;
         }
@@ -407,7 +412,7 @@ static enum cql_wire_step next_segmented(struct cql_wire_in *in, struct base_sli
             continue;
         }
         *used += s.total;
-        step = next_piece(in, &s, message, err);
+        step = next_multi_segment(in, &s, message, err);
         if (step != CQL_WIRE_MORE)
             return step;
         *message = (struct cql_message){0};
@@ -422,7 +427,7 @@ enum cql_wire_step cql_wire_next(struct cql_wire_in *in, struct base_slice bytes
     *used = *wanted = 0;
     *message = (struct cql_message){0};
     return in->segments ? next_segmented(in, bytes, used, wanted, message, err)
-                        : next_bare(in, bytes, used, wanted, message, err);
+                        : next_unsegmented(in, bytes, used, wanted, message, err);
 }
 
 /* Returns the size that the envelope at the front of `bytes` declares, decompressed if that is
@@ -439,13 +444,13 @@ static size_t declared_size(const struct cql_wire_in *in, struct base_slice byte
         base_slice(bytes.data + CQL_WIRE_HEADER_LEN, bytes.len - CQL_WIRE_HEADER_LEN);
     bool compressed =
         !in->segments && in->compression != CQL_WIRE_PLAIN && (bytes.data[1] & CQL_FLAG_COMPRESSED);
-    if (compressed && plain_length(in->compression, &body, &plain) && plain > len &&
+    if (compressed && read_uncompressed_length(in->compression, &body, &plain) && plain > len &&
         plain <= in->frame_size_max)
         len = (size_t)plain;
     return CQL_WIRE_HEADER_LEN + len;
 }
 
-size_t cql_wire_incoming(const struct cql_wire_in *in, struct base_slice bytes)
+size_t cql_wire_next_message_size(const struct cql_wire_in *in, struct base_slice bytes)
 {
     if (in->discard)
         return 0;
@@ -582,7 +587,7 @@ static int close_segment(struct cql_wire_out *out, bool self_contained)
         return rc;
     if (out->compression == CQL_WIRE_LZ4) {
         base_buf_reset(&out->scratch);
-        if (len > COMPRESS_OVER)
+        if (len > COMPRESS_THRESHOLD)
             rc = base_compress(BASE_COMPRESS_LZ4, 0, base_slice(out->bytes.data + start, len),
                                &out->scratch);
         if (rc != BASE_OK)
@@ -636,11 +641,11 @@ static int spill(struct cql_wire_out *out)
         return rc;
     message = base_buf_view(&out->spill);
     size_t at = out->bytes.len;
-    bool one = message.len <= CQL_WIRE_SEGMENT_PAYLOAD_MAX;
+    bool fits_one_segment = message.len <= CQL_WIRE_SEGMENT_PAYLOAD_MAX;
     while (rc == BASE_OK && message.len) {
         size_t len =
             message.len < CQL_WIRE_SEGMENT_PAYLOAD_MAX ? message.len : CQL_WIRE_SEGMENT_PAYLOAD_MAX;
-        rc = put_segment(out, base_slice(message.data, len), !one, false);
+        rc = put_segment(out, base_slice(message.data, len), !fits_one_segment, false);
         message = base_slice(message.data + len, message.len - len);
     }
     if (rc != BASE_OK) {
@@ -657,7 +662,7 @@ int cql_wire_end(struct cql_wire_out *out)
     BASE_ASSERT(out->bytes.len >= body_at);
     int rc = out->bytes.len - body_at > INT32_MAX ? BASE_E_LIMIT : BASE_OK;
     if (rc == BASE_OK && !out->segments && out->compression != CQL_WIRE_PLAIN &&
-        out->bytes.len - body_at > COMPRESS_OVER)
+        out->bytes.len - body_at > COMPRESS_THRESHOLD)
         rc = compress_body(out, body_at);
     if (rc == BASE_OK) {
         base_put_be32(out->bytes.data + out->message_at + 5, (uint32_t)(out->bytes.len - body_at));

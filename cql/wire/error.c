@@ -23,7 +23,7 @@ static const char *const write_types[] = {"SIMPLE",    "BATCH", "UNLOGGED_BATCH"
 
 /* Chooses the code for a write with an unknown outcome. It is a failure if replica errors prevented
  * the consistency level from being met, and otherwise a timeout or CAS_WRITE_UNKNOWN. */
-static enum cql_error_number unknown_code(const struct cql_outcome *outcome)
+static enum cql_error_number unknown_outcome_code(const struct cql_outcome *outcome)
 {
     if (!outcome || outcome->write_type == WRITE_TYPE_CAS)
         return CQL_ERROR_CAS_WRITE_UNKNOWN;
@@ -68,7 +68,7 @@ enum cql_error_number cql_error_code(int rc, const struct cql_outcome *outcome)
     case BASE_E_TIMEOUT:
         return outcome && outcome->is_write ? CQL_ERROR_WRITE_TIMEOUT : CQL_ERROR_READ_TIMEOUT;
     case BASE_E_UNKNOWN:
-        return unknown_code(outcome);
+        return unknown_outcome_code(outcome);
     case BASE_E_VERSION:
         return CQL_ERROR_PROTOCOL;
     case BASE_E_IO:
@@ -95,8 +95,8 @@ void cql_error_make(int rc, const struct base_err *err, const struct cql_outcome
         out->outcome = *outcome;
 }
 
-void cql_error_name_function(const struct base_err *err,
-                             struct base_slice types[CQL_FAILED_TYPES_MAX], struct cql_error *out)
+void cql_error_set_function(const struct base_err *err,
+                            struct base_slice types[CQL_FAILED_TYPES_MAX], struct cql_error *out)
 {
     if (out->code != CQL_ERROR_FUNCTION_FAILURE || !err)
         return;
@@ -113,7 +113,7 @@ void cql_error_name_function(const struct base_err *err,
 }
 
 /* Returns `code`, or its substitute if protocol `version` does not have it. */
-static int32_t code_for(uint8_t version, int32_t code)
+static int32_t downgrade_code(uint8_t version, int32_t code)
 {
     if (version < 4 && code == CQL_ERROR_READ_FAILURE)
         return CQL_ERROR_READ_TIMEOUT;
@@ -204,7 +204,7 @@ static int put_details(struct base_buf *buf, uint8_t version, int32_t code,
 int cql_put_error(struct base_buf *buf, uint8_t version, const struct cql_error *error)
 {
     struct base_slice text = error->message;
-    int32_t code = code_for(version, error->code);
+    int32_t code = downgrade_code(version, error->code);
     if (text.len > UINT16_MAX)
         text.len = UINT16_MAX;
     int rc = cql_wire_put_int(buf, code);

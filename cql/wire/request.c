@@ -49,7 +49,8 @@ static int put_values(struct base_buf *buf, const struct cql_value *values,
 }
 
 /* Appends the optional fields that `flags` selects. `flags` may be those of a BATCH. */
-static int put_rest(struct base_buf *buf, const struct cql_query_options *o, uint32_t flags)
+static int put_optional_fields(struct base_buf *buf, const struct cql_query_options *o,
+                               uint32_t flags)
 {
     int rc = flags & HAS_VALUES ? put_values(buf, o->values, o->names, o->value_count) : BASE_OK;
     if (rc == BASE_OK && (flags & HAS_PAGE_SIZE))
@@ -75,7 +76,7 @@ static int put_options(struct base_buf *buf, uint8_t version, const struct cql_q
     if (rc == BASE_OK)
         rc = version >= 5 ? cql_wire_put_int(buf, (int32_t)flags)
                           : cql_wire_put_byte(buf, (uint8_t)flags);
-    return rc == BASE_OK ? put_rest(buf, o, flags) : rc;
+    return rc == BASE_OK ? put_optional_fields(buf, o, flags) : rc;
 }
 
 int cql_put_query(struct base_buf *buf, uint8_t version, const struct cql_query *query)
@@ -124,7 +125,7 @@ int cql_put_batch(struct base_buf *buf, uint8_t version, const struct cql_batch_
 
 /* Decoding. */
 
-static int cut_off(struct base_err *err, const char *what)
+static int malformed_error(struct base_err *err, const char *what)
 {
     return base_err_set(err, BASE_E_INVALID, "%s could not be decoded: truncated or malformed",
                         what);
@@ -135,7 +136,7 @@ static int get_values(struct base_reader *r, struct base_arena *arena, uint8_t v
 {
     uint16_t n;
     if (!cql_wire_get_short(r, &n) || n > base_reader_left(r) / VALUE_LEN_MIN)
-        return cut_off(err, "Values");
+        return malformed_error(err, "Values");
     struct cql_value *values = base_arena_alloc(arena, (n + 1u) * sizeof *values);
     struct base_slice *names = named ? base_arena_alloc(arena, (n + 1u) * sizeof *names) : NULL;
     if (!values || (named && !names))
@@ -143,7 +144,7 @@ static int get_values(struct base_reader *r, struct base_arena *arena, uint8_t v
     for (size_t i = 0; i < n; i++)
         if ((named && !cql_wire_get_string(r, &names[i])) ||
             !cql_wire_get_value(r, version, &values[i]))
-            return cut_off(err, "Values");
+            return malformed_error(err, "Values");
     o->values = values;
     o->names = names;
     o->value_count = n;
@@ -179,8 +180,8 @@ static int check_consistency(uint16_t code, struct base_err *err)
 }
 
 /* Decodes the optional fields that `flags` selects. */
-static int get_rest(struct base_reader *r, struct base_arena *arena, uint8_t version,
-                    uint32_t flags, struct cql_query_options *o, struct base_err *err)
+static int get_optional_fields(struct base_reader *r, struct base_arena *arena, uint8_t version,
+                               uint32_t flags, struct cql_query_options *o, struct base_err *err)
 {
     int rc =
         flags & HAS_VALUES ? get_values(r, arena, version, flags & HAS_NAMES, o, err) : BASE_OK;
@@ -199,7 +200,7 @@ static int get_rest(struct base_reader *r, struct base_arena *arena, uint8_t ver
               (!(flags & HAS_KEYSPACE) || get_present_string(r, &o->keyspace) || version < 5) &&
               (!o->has_now || cql_wire_get_int(r, &o->now_s));
     if (!ok)
-        return cut_off(err, "The request's options");
+        return malformed_error(err, "The request's options");
     if (o->has_timestamp && o->timestamp_us == INT64_MIN)
         return base_err_set(err, BASE_E_INVALID,
                             "Out of bound timestamp, must be in [%lld, %lld] (got %lld)",
@@ -211,16 +212,16 @@ static int get_rest(struct base_reader *r, struct base_arena *arena, uint8_t ver
 static int get_options(struct base_reader *r, struct base_arena *arena, uint8_t version,
                        uint32_t mask, struct cql_query_options *o, struct base_err *err)
 {
-    uint8_t narrow = 0;
-    int32_t wide = 0;
+    uint8_t flags_byte = 0;
+    int32_t flags_int = 0;
     *o = (struct cql_query_options){.serial_consistency = CQL_SERIAL_DEFAULT};
     bool ok = cql_wire_get_short(r, &o->consistency) &&
-              (version >= 5 ? cql_wire_get_int(r, &wide) : base_get_u8(r, &narrow));
+              (version >= 5 ? cql_wire_get_int(r, &flags_int) : base_get_u8(r, &flags_byte));
     if (!ok)
-        return cut_off(err, "The request's options");
+        return malformed_error(err, "The request's options");
     int rc = check_consistency(o->consistency, err);
-    uint32_t flags = version >= 5 ? (uint32_t)wide : narrow;
-    return rc == BASE_OK ? get_rest(r, arena, version, flags & mask, o, err) : rc;
+    uint32_t flags = version >= 5 ? (uint32_t)flags_int : flags_byte;
+    return rc == BASE_OK ? get_optional_fields(r, arena, version, flags & mask, o, err) : rc;
 }
 
 int cql_get_query(struct base_arena *arena, uint8_t version, struct base_slice body,
@@ -229,7 +230,7 @@ int cql_get_query(struct base_arena *arena, uint8_t version, struct base_slice b
     struct base_reader r = base_reader(body);
     memset(out, 0, sizeof *out);
     if (!cql_wire_get_long_string(&r, &out->text))
-        return cut_off(err, "A QUERY");
+        return malformed_error(err, "A QUERY");
     return get_options(&r, arena, version, UINT32_MAX, &out->options, err);
 }
 
@@ -241,9 +242,9 @@ int cql_get_prepare(uint8_t version, struct base_slice body, struct cql_prepare_
     memset(out, 0, sizeof *out);
     if (!cql_wire_get_long_string(&r, &out->text) ||
         (version >= 5 && !cql_wire_get_int(&r, &flags)))
-        return cut_off(err, "A PREPARE");
+        return malformed_error(err, "A PREPARE");
     if ((flags & PREPARE_HAS_KEYSPACE) && !get_present_string(&r, &out->keyspace))
-        return cut_off(err, "A PREPARE");
+        return malformed_error(err, "A PREPARE");
     return BASE_OK;
 }
 
@@ -254,7 +255,7 @@ int cql_get_execute(struct base_arena *arena, uint8_t version, struct base_slice
     memset(out, 0, sizeof *out);
     if (!cql_wire_get_short_bytes(&r, &out->id) ||
         (version >= 5 && !cql_wire_get_short_bytes(&r, &out->result_metadata_id)))
-        return cut_off(err, "An EXECUTE");
+        return malformed_error(err, "An EXECUTE");
     return get_options(&r, arena, version, UINT32_MAX, &out->options, err);
 }
 
@@ -265,14 +266,14 @@ static int get_statement(struct base_reader *r, struct base_arena *arena, uint8_
     uint8_t kind;
     memset(out, 0, sizeof *out);
     if (!base_get_u8(r, &kind))
-        return cut_off(err, "A BATCH");
+        return malformed_error(err, "A BATCH");
     if (kind > 1)
         return base_err_set(err, BASE_E_INVALID,
                             "Invalid query kind in BATCH messages. Must be 0 or 1 but got %u",
                             kind);
     if (kind == 0 ? !cql_wire_get_long_string(r, &out->text)
                   : !cql_wire_get_short_bytes(r, &out->id))
-        return cut_off(err, "A BATCH");
+        return malformed_error(err, "A BATCH");
     if (kind == 0 && !out->text.data)
         out->text = base_slice("", 0);
     int rc = get_values(r, arena, version, false, &values, err);
@@ -289,7 +290,7 @@ int cql_get_batch(struct base_arena *arena, uint8_t version, struct base_slice b
     uint16_t n;
     memset(out, 0, sizeof *out);
     if (!base_get_u8(&r, &kind) || !cql_wire_get_short(&r, &n) || n > base_reader_left(&r) / 3)
-        return cut_off(err, "A BATCH");
+        return malformed_error(err, "A BATCH");
     if (kind > CQL_BATCH_COUNTER)
         return base_err_set(err, BASE_E_INVALID, "Invalid BATCH message type %u", kind);
     out->kind = (enum cql_batch_kind)kind;

@@ -13,7 +13,7 @@ enum { GLOBAL_TABLE = 0x01, HAS_MORE = 0x02, NO_METADATA = 0x04, METADATA_CHANGE
 /* Encoding. */
 
 /* Returns true if there is at least one column and all belong to the same table. */
-static bool one_table(const struct cql_column_spec *columns, size_t count)
+static bool is_single_table(const struct cql_column_spec *columns, size_t count)
 {
     for (size_t i = 1; i < count; i++)
         if ((columns[i].keyspace.data != columns[0].keyspace.data &&
@@ -50,7 +50,7 @@ static int put_rows(struct base_buf *buf, uint8_t version, const struct cql_resu
                     const struct cql_rows_options *options)
 {
     bool skip = options->skip_metadata && !options->new_metadata_id.data;
-    bool global = !skip && one_table(result->columns, result->column_count);
+    bool global = !skip && is_single_table(result->columns, result->column_count);
     int32_t flags = (global ? GLOBAL_TABLE : 0) | (result->has_more ? HAS_MORE : 0) |
                     (skip ? NO_METADATA : 0) |
                     (options->new_metadata_id.data ? METADATA_CHANGED : 0);
@@ -109,8 +109,8 @@ int cql_put_result(struct base_buf *buf, uint8_t version, const struct cql_resul
 
 int cql_put_prepared(struct base_buf *buf, uint8_t version, const struct cql_prepared_info *info)
 {
-    bool global = one_table(info->binds, info->bind_count),
-         result_global = one_table(info->columns, info->column_count);
+    bool global = is_single_table(info->binds, info->bind_count),
+         result_global = is_single_table(info->columns, info->column_count);
     int rc = cql_wire_put_int(buf, CQL_RESULT_PREPARED);
     if (rc == BASE_OK)
         rc = cql_wire_put_short_bytes(buf, info->id);
@@ -151,7 +151,7 @@ int cql_metadata_id(const struct cql_column_spec *columns, size_t count,
 
 /* Decoding. */
 
-static int cut_off(struct base_err *err)
+static int malformed_error(struct base_err *err)
 {
     return base_err_set(err, BASE_E_INVALID, "Truncated or malformed RESULT message");
 }
@@ -162,9 +162,9 @@ static int get_columns(struct base_reader *r, struct base_arena *arena, int32_t 
     struct cql_column_spec global = {0};
     if ((flags & GLOBAL_TABLE) &&
         (!cql_wire_get_string(r, &global.keyspace) || !cql_wire_get_string(r, &global.table)))
-        return cut_off(err);
+        return malformed_error(err);
     if (count > base_reader_left(r) / 4)
-        return cut_off(err);
+        return malformed_error(err);
     struct cql_column_spec *columns = base_arena_alloc(arena, (count + 1) * sizeof *columns);
     if (!columns)
         return base_err_no_memory(err, "columns");
@@ -173,9 +173,9 @@ static int get_columns(struct base_reader *r, struct base_arena *arena, int32_t 
         *c = global;
         if (!(flags & GLOBAL_TABLE) &&
             (!cql_wire_get_string(r, &c->keyspace) || !cql_wire_get_string(r, &c->table)))
-            return cut_off(err);
+            return malformed_error(err);
         if (!cql_wire_get_string(r, &c->name))
-            return cut_off(err);
+            return malformed_error(err);
         int rc = cql_wire_get_type(r, arena, &c->type, err);
         if (rc != BASE_OK)
             return rc;
@@ -191,14 +191,14 @@ static int get_metadata(struct base_reader *r, struct base_arena *arena,
     int32_t flags, count;
     bool is_null;
     if (!cql_wire_get_int(r, &flags) || !cql_wire_get_int(r, &count) || count < 0)
-        return cut_off(err);
+        return malformed_error(err);
     out->has_more = flags & HAS_MORE;
     out->no_metadata = flags & NO_METADATA;
     out->column_count = (size_t)count;
     if (out->has_more && !cql_wire_get_bytes(r, &out->paging_state, &is_null))
-        return cut_off(err);
+        return malformed_error(err);
     if ((flags & METADATA_CHANGED) && !cql_wire_get_short_bytes(r, &out->new_metadata_id))
-        return cut_off(err);
+        return malformed_error(err);
     return out->no_metadata ? BASE_OK
                             : get_columns(r, arena, flags, out->column_count, &out->columns, err);
 }
@@ -211,11 +211,11 @@ static int get_rows(struct base_reader *r, struct base_arena *arena, struct cql_
     if (rc != BASE_OK)
         return rc;
     if (!cql_wire_get_int(r, &rows) || rows < 0)
-        return cut_off(err);
+        return malformed_error(err);
     out->row_count = (uint32_t)rows;
     const uint8_t *start = r->p;
     if (out->column_count && out->row_count > base_reader_left(r) / 4 / out->column_count)
-        return cut_off(err);
+        return malformed_error(err);
     for (size_t cells = (size_t)out->row_count * out->column_count; cells; cells--) {
         struct base_slice cell;
         bool is_null;
@@ -223,24 +223,24 @@ static int get_rows(struct base_reader *r, struct base_arena *arena, struct cql_
         if (BASE_LIKELY(left >= 4 && len <= left - 4))
             r->p += 4 + len;
         else if (!cql_wire_get_bytes(r, &cell, &is_null))
-            return cut_off(err);
+            return malformed_error(err);
     }
     out->rows = base_slice(start, (size_t)(r->p - start));
     return BASE_OK;
 }
 
-static int get_pk(struct base_reader *r, struct base_arena *arena, struct cql_prepared_info *out,
-                  struct base_err *err)
+static int get_pk_indexes(struct base_reader *r, struct base_arena *arena,
+                          struct cql_prepared_info *out, struct base_err *err)
 {
     int32_t n;
     if (!cql_wire_get_int(r, &n) || n < 0 || (size_t)n > base_reader_left(r) / 2)
-        return cut_off(err);
+        return malformed_error(err);
     uint16_t *indexes = base_arena_alloc(arena, ((size_t)n + 1) * sizeof *indexes);
     if (!indexes)
         return base_err_no_memory(err, "prepared");
     for (int32_t i = 0; i < n; i++)
         if (!cql_wire_get_short(r, &indexes[i]) || indexes[i] >= out->bind_count)
-            return cut_off(err);
+            return malformed_error(err);
     out->pk_indexes = indexes;
     out->pk_count = (size_t)n;
     return BASE_OK;
@@ -253,11 +253,11 @@ static int get_prepared(struct base_reader *r, struct base_arena *arena, uint8_t
     int32_t flags, count;
     if (!cql_wire_get_short_bytes(r, &out->id) ||
         (version >= 5 && !cql_wire_get_short_bytes(r, &out->result_metadata_id)))
-        return cut_off(err);
+        return malformed_error(err);
     if (!cql_wire_get_int(r, &flags) || !cql_wire_get_int(r, &count) || count < 0)
-        return cut_off(err);
+        return malformed_error(err);
     out->bind_count = (size_t)count;
-    int rc = version >= 4 ? get_pk(r, arena, out, err) : BASE_OK;
+    int rc = version >= 4 ? get_pk_indexes(r, arena, out, err) : BASE_OK;
     if (rc == BASE_OK && !(flags & NO_METADATA))
         rc = get_columns(r, arena, flags, out->bind_count, &out->binds, err);
     if (rc == BASE_OK)
@@ -284,7 +284,7 @@ int cql_get_result(struct base_arena *arena, uint8_t version, struct base_slice 
     int rc = BASE_OK;
     memset(out, 0, sizeof *out);
     if (!cql_wire_get_int(&r, &kind) || kind < CQL_RESULT_VOID || kind > CQL_RESULT_SCHEMA_CHANGE)
-        return cut_off(err);
+        return malformed_error(err);
     out->kind = (enum cql_result_kind)kind;
     switch (out->kind) {
     case CQL_RESULT_VOID:
@@ -293,7 +293,7 @@ int cql_get_result(struct base_arena *arena, uint8_t version, struct base_slice 
         rc = get_rows(&r, arena, out, err);
         break;
     case CQL_RESULT_SET_KEYSPACE:
-        rc = cql_wire_get_string(&r, &out->keyspace) ? BASE_OK : cut_off(err);
+        rc = cql_wire_get_string(&r, &out->keyspace) ? BASE_OK : malformed_error(err);
         break;
     case CQL_RESULT_PREPARED:
         rc = get_prepared(&r, arena, version, out, err);
@@ -301,7 +301,7 @@ int cql_get_result(struct base_arena *arena, uint8_t version, struct base_slice 
     case CQL_RESULT_SCHEMA_CHANGE:
         rc = get_schema_change(&r, &out->change, &out->target, &out->keyspace, &out->name)
                  ? BASE_OK
-                 : cut_off(err);
+                 : malformed_error(err);
         break;
     }
     if (rc != BASE_OK)

@@ -384,7 +384,7 @@ int cql_wire_put_type(struct base_buf *buf, uint8_t version, const struct base_t
     return rc;
 }
 
-static int bad_type(struct base_err *err)
+static int malformed_type_error(struct base_err *err)
 {
     return base_err_set(err, BASE_E_INVALID, "Truncated or malformed type description");
 }
@@ -394,17 +394,17 @@ static int get_type(struct base_reader *r, struct base_arena *arena, unsigned de
 
 /* Decodes the number of parameters of a compound type. For a UDT, also decodes its keyspace and
  * name and allocates the array of field names. */
-static int get_shape(struct base_reader *r, struct base_arena *arena, struct base_type *type,
-                     struct base_slice **names, struct base_err *err)
+static int get_type_header(struct base_reader *r, struct base_arena *arena, struct base_type *type,
+                           struct base_slice **names, struct base_err *err)
 {
     uint16_t n = type->kind == BASE_TYPE_MAP ? 2 : 1;
     bool counted = base_type_has_fields(type);
     *names = NULL;
     if (type->kind == BASE_TYPE_UDT &&
         (!cql_wire_get_string(r, &type->keyspace) || !cql_wire_get_string(r, &type->name)))
-        return bad_type(err);
+        return malformed_type_error(err);
     if ((counted && !cql_wire_get_short(r, &n)) || n > base_reader_left(r) / 2)
-        return bad_type(err);
+        return malformed_type_error(err);
     type->param_count = n;
     if (type->kind != BASE_TYPE_UDT)
         return BASE_OK;
@@ -423,7 +423,7 @@ static int get_compound(struct base_reader *r, struct base_arena *arena, unsigne
         return base_err_no_memory(err, "types");
     type->kind = kind;
     type->frozen = depth > 0 || kind == BASE_TYPE_TUPLE;
-    int rc = get_shape(r, arena, type, &names, err);
+    int rc = get_type_header(r, arena, type, &names, err);
     if (rc != BASE_OK)
         return rc;
     const struct base_type **params =
@@ -432,7 +432,7 @@ static int get_compound(struct base_reader *r, struct base_arena *arena, unsigne
         return base_err_no_memory(err, "types");
     for (uint32_t i = 0; i < type->param_count && rc == BASE_OK; i++) {
         if (names && !cql_wire_get_string(r, &names[i]))
-            return bad_type(err);
+            return malformed_type_error(err);
         rc = get_type(r, arena, depth + 1, &params[i], err);
     }
     type->params = params;
@@ -449,11 +449,11 @@ static int get_type(struct base_reader *r, struct base_arena *arena, unsigned de
         return base_err_set(err, BASE_E_INVALID, "Types cannot be nested more than %d levels deep",
                             BASE_TYPE_DEPTH_MAX);
     if (!cql_wire_get_short(r, &code))
-        return bad_type(err);
+        return malformed_type_error(err);
     switch (code) {
     case BASE_TYPE_CUSTOM:
         return cql_wire_get_string(r, &text) ? cqli_wire_parse_class(arena, text, depth, out, err)
-                                             : bad_type(err);
+                                             : malformed_type_error(err);
     case BASE_TYPE_LIST:
     case BASE_TYPE_SET:
     case BASE_TYPE_MAP:

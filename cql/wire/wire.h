@@ -118,7 +118,7 @@ enum cql_wire_step cql_wire_next(struct cql_wire_in *in, struct base_slice bytes
 /* Returns the memory in bytes that the next message will need, which is its decompressed size if
  * that is larger, or 0 if it is not yet known. `bytes` is the input that remains after
  * cql_wire_next(). */
-size_t cql_wire_incoming(const struct cql_wire_in *in, struct base_slice bytes);
+size_t cql_wire_next_message_size(const struct cql_wire_in *in, struct base_slice bytes);
 
 /* Encoding messages into a byte stream. */
 
@@ -386,8 +386,8 @@ void cql_error_make(int rc, const struct base_err *err, const struct cql_outcome
 #define CQL_FAILED_TYPES_MAX 2
 /* Adds the function's name and argument types to a FUNCTION_FAILURE, and leaves other errors
  * unchanged. *out borrows from `err` and uses `types` as storage for the argument types. */
-void cql_error_name_function(const struct base_err *err,
-                             struct base_slice types[CQL_FAILED_TYPES_MAX], struct cql_error *out);
+void cql_error_set_function(const struct base_err *err,
+                            struct base_slice types[CQL_FAILED_TYPES_MAX], struct cql_error *out);
 const char *cql_write_type_name(int write_type); /* for example "SIMPLE" */
 /* Appends the body of an ERROR. A code that `version` lacks is downgraded as in Cassandra; for
  * example, READ_FAILURE becomes READ_TIMEOUT in v3. */

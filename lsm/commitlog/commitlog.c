@@ -28,9 +28,9 @@
 #include <math.h>
 #include <stdio.h>
 
-enum { FREE_MAX = 2 };
+enum { FREE_SEGMENTS_MAX = 2 };
 #define BUF_KEEP_MAX ((size_t)1 << 20)
-#define FIRST_SIZE (UINT64_C(1) << 20)
+#define FIRST_SEGMENT_SIZE (UINT64_C(1) << 20)
 
 void lsmi_segment_path(const struct lsmi_log *log, uint64_t id, char path[LSMI_LOG_PATH_MAX])
 {
@@ -75,7 +75,7 @@ int lsmi_segment_decode_header(struct base_slice bytes, uint64_t id, uint64_t *s
     return BASE_OK;
 }
 
-void lsmi_segment_head(struct base_slice bytes, struct lsm_records_head *out)
+void lsmi_segment_inspect_header(struct base_slice bytes, struct lsm_records_head *out)
 {
     uint64_t id = base_get_le64(bytes.data + 16), salt = base_get_le64(bytes.data + 24);
     *out = (struct lsm_records_head){.kind = LSM_FILE_SEGMENT,
@@ -89,7 +89,7 @@ void lsmi_segment_head(struct base_slice bytes, struct lsm_records_head *out)
 }
 
 /* Makes all later writes fail. Only the first cause is kept. The caller holds the lock. */
-static void stop(struct lsmi_log *log, const struct base_err *cause)
+static void stop_writes(struct lsmi_log *log, const struct base_err *cause)
 {
     if (log->cause.code == BASE_OK)
         base_err_copy(&log->cause, cause);
@@ -100,11 +100,11 @@ static void stop(struct lsmi_log *log, const struct base_err *cause)
 void lsmi_log_stop(struct lsmi_log *log, const struct base_err *cause)
 {
     pthread_mutex_lock(&log->lock);
-    stop(log, cause);
+    stop_writes(log, cause);
     pthread_mutex_unlock(&log->lock);
 }
 
-static int refuse_stopped(struct lsmi_log *log, struct base_err *err)
+static int fail_stopped(struct lsmi_log *log, struct base_err *err)
 {
     return base_err_set(err, BASE_E_STOPPED, "writes are stopped: %s; fix the disk and restart",
                         log->cause.text);
@@ -113,7 +113,7 @@ static int refuse_stopped(struct lsmi_log *log, struct base_err *err)
 int lsmi_log_check_usable(struct lsmi_log *log, struct base_err *err)
 {
     pthread_mutex_lock(&log->lock);
-    int rc = log->cause.code ? refuse_stopped(log, err) : BASE_OK;
+    int rc = log->cause.code ? fail_stopped(log, err) : BASE_OK;
     pthread_mutex_unlock(&log->lock);
     return rc;
 }
@@ -208,7 +208,7 @@ static int buf_reserve(struct lsmi_log *log, uint64_t payload_len, struct base_e
     return rc == BASE_OK
                ? rc
                : base_err_set(err, rc, "commit log: buffer a write group of %llu bytes: %s",
-                              (unsigned long long)payload_len, base_err_words(rc));
+                              (unsigned long long)payload_len, base_err_describe(rc));
 }
 
 /* Writes a record at the write offset of the newest segment. The payload must already be in the
@@ -228,10 +228,11 @@ static int record_write(struct lsmi_log *log, uint32_t payload_len, uint32_t kin
     /* Pad the write to whole blocks (invariant 6). Prepend the block's earlier records if the page
      * cache may have evicted them, and append zeros if the last block has not been written yet. */
     size_t used = log->offset % LSMI_LOG_BLOCK, last = end % LSMI_LOG_BLOCK;
-    bool again = log->offset == LSMI_SEGMENT_START ||
-                 lsmi_position(segment->id, log->offset - used) < log->synced;
-    bool enters = used == 0 || used + size > LSMI_LOG_BLOCK;
-    size_t before = again ? used : 0, after = (again || enters) && last ? LSMI_LOG_BLOCK - last : 0;
+    bool may_be_evicted = log->offset == LSMI_SEGMENT_START ||
+                          lsmi_position(segment->id, log->offset - used) < log->synced;
+    bool starts_new_block = used == 0 || used + size > LSMI_LOG_BLOCK;
+    size_t before = may_be_evicted ? used : 0,
+           after = (may_be_evicted || starts_new_block) && last ? LSMI_LOG_BLOCK - last : 0;
     if (after > segment->size - end)
         after = segment->size - end;
     memcpy(record - before, log->tail, before);
@@ -246,7 +247,7 @@ static int record_write(struct lsmi_log *log, uint32_t payload_len, uint32_t kin
     }
     if (rc != BASE_OK) {
         base_err_wrap(err, rc, "commit log");
-        stop(log, err);
+        stop_writes(log, err);
         return rc;
     }
     size_t kept = last < size ? last : size; /* bytes of this record in the last block */
@@ -259,10 +260,10 @@ static int record_write(struct lsmi_log *log, uint32_t payload_len, uint32_t kin
 /* Returns the size of the next segment. The first segment after startup is small because a writer
  * waits for it. Sizes then grow gradually, so that each segment is ready before the previous one is
  * full. */
-static uint64_t next_size(const struct lsmi_log *log)
+static uint64_t choose_segment_size(const struct lsmi_log *log)
 {
     bool open = log->newest && log->newest->file;
-    uint64_t size = open ? 4 * log->newest->size : FIRST_SIZE;
+    uint64_t size = open ? 4 * log->newest->size : FIRST_SEGMENT_SIZE;
     return size < log->segment_size ? size : log->segment_size;
 }
 
@@ -276,7 +277,7 @@ static bool segment_has_space(const struct lsmi_log *log, uint64_t size)
 
 /* Ensures that the newest segment has space for a record of `size` bytes and an END record,
  * switching to a new segment if necessary. */
-static int segment_ensure(struct lsmi_log *log, uint64_t size, struct base_err *err)
+static int ensure_segment_space(struct lsmi_log *log, uint64_t size, struct base_err *err)
 {
     /* Recheck after each wait, since another writer may have switched segments. */
     for (;; pthread_cond_wait(&log->changed, &log->lock)) {
@@ -290,7 +291,7 @@ static int segment_ensure(struct lsmi_log *log, uint64_t size, struct base_err *
     if (want > UINT32_MAX)
         return base_err_set(err, BASE_E_LIMIT, "commit log: write group of %llu bytes is too large",
                             (unsigned long long)size);
-    uint64_t usual = next_size(log);
+    uint64_t usual = choose_segment_size(log);
     want = want < usual ? usual : (want + 4095) & ~(uint64_t)4095;
     if (log->spare &&
         /* The spare is too small for this group, and a larger segment needs its id. */
@@ -335,13 +336,13 @@ static int segment_ensure(struct lsmi_log *log, uint64_t size, struct base_err *
 
 /* Appends a record, switching segments if necessary, and sets *position to its start. The caller
  * holds the lock. */
-static int append(struct lsmi_log *log, struct base_slice payload, uint32_t kind, uint32_t count,
-                  uint64_t *position, struct base_err *err)
+static int append_record(struct lsmi_log *log, struct base_slice payload, uint32_t kind,
+                         uint32_t count, uint64_t *position, struct base_err *err)
 {
     BASE_ASSERT(log->replayed);
     if (log->cause.code)
-        return refuse_stopped(log, err);
-    int rc = segment_ensure(log, lsmi_record_size(payload.len), err);
+        return fail_stopped(log, err);
+    int rc = ensure_segment_space(log, lsmi_record_size(payload.len), err);
     if (rc == BASE_OK)
         rc = buf_reserve(log, payload.len, err);
     if (rc != BASE_OK)
@@ -370,7 +371,7 @@ int lsmi_log_append(struct lsmi_log *log, struct base_slice group, uint32_t coun
     *position = 0;
     BASE_ASSERT(group.len > 0);
     pthread_mutex_lock(&log->lock);
-    int rc = append(log, group, LSM_RECORD_GROUP, count, position, err);
+    int rc = append_record(log, group, LSM_RECORD_GROUP, count, position, err);
     pthread_mutex_unlock(&log->lock);
     return rc;
 }
@@ -391,7 +392,8 @@ int lsmi_log_cancel(struct lsmi_log *log, uint64_t position, struct base_err *er
     uint64_t at;
     base_put_le64(payload, position);
     pthread_mutex_lock(&log->lock);
-    int rc = append(log, base_slice(payload, sizeof payload), LSM_RECORD_CANCEL, 1, &at, err);
+    int rc =
+        append_record(log, base_slice(payload, sizeof payload), LSM_RECORD_CANCEL, 1, &at, err);
     pthread_mutex_unlock(&log->lock);
     return rc;
 }
@@ -419,7 +421,7 @@ static int sync_segments(struct lsmi_log *log, struct base_err *err)
     log->syncs++;
     if (rc != BASE_OK) {
         base_err_wrap(err, rc, "commit log");
-        stop(log, err);
+        stop_writes(log, err);
         return rc;
     }
     log->unsynced = last;
@@ -480,7 +482,7 @@ void lsmi_log_prepare_spare(struct lsmi_log *log)
         return;
     }
     log->preparing = true;
-    uint64_t id = log->next_id, size = next_size(log);
+    uint64_t id = log->next_id, size = choose_segment_size(log);
     struct lsmi_segment *recycled = free_list_take(log, size), *spare = NULL;
     pthread_mutex_unlock(&log->lock);
     /* A failure is ignored. The writer that needs the segment retries and reports the error. */
@@ -494,7 +496,7 @@ void lsmi_log_prepare_spare(struct lsmi_log *log)
 
 void lsmi_log_discard(struct lsmi_log *log, uint64_t low)
 {
-    struct lsmi_segment *gone = NULL;
+    struct lsmi_segment *to_delete = NULL;
     pthread_mutex_lock(&log->lock);
     while (log->oldest && log->oldest != log->newest && log->oldest->id < low >> 32) {
         struct lsmi_segment *segment = log->oldest;
@@ -506,18 +508,18 @@ void lsmi_log_discard(struct lsmi_log *log, uint64_t low)
         log->oldest = segment->next;
         log->segment_count--;
         atomic_fetch_sub_explicit(&log->size_bytes, segment->size, memory_order_relaxed);
-        bool keep =
-            segment->file && segment->size == log->segment_size && log->free_count < FREE_MAX;
-        segment->next = keep ? log->free_list : gone;
-        *(keep ? &log->free_list : &gone) = segment;
+        bool keep = segment->file && segment->size == log->segment_size &&
+                    log->free_count < FREE_SEGMENTS_MAX;
+        segment->next = keep ? log->free_list : to_delete;
+        *(keep ? &log->free_list : &to_delete) = segment;
         log->free_count += keep;
     }
     pthread_mutex_unlock(&log->lock);
-    for (struct lsmi_segment *next; gone; gone = next) {
+    for (struct lsmi_segment *next; to_delete; to_delete = next) {
         char path[LSMI_LOG_PATH_MAX];
-        next = gone->next;
-        lsmi_segment_path(log, gone->id, path);
-        segment_free(gone);
+        next = to_delete->next;
+        lsmi_segment_path(log, to_delete->id, path);
+        segment_free(to_delete);
         (void)!base_fs_remove(log->fs, path, NULL); /* on failure, the next open removes it */
     }
 }
@@ -544,7 +546,7 @@ void lsmi_log_get_stats(struct lsmi_log *log, struct lsmi_log_stats *stats)
 /* Closing. */
 
 /* Syncs the log, ends the newest segment with an END record and truncates it there. */
-static int log_close_newest(struct lsmi_log *log, struct base_err *err)
+static int seal_newest_segment(struct lsmi_log *log, struct base_err *err)
 {
     /* The last writes may not be durable, so the close must not report success. */
     if (log->cause.code)
@@ -576,7 +578,7 @@ int lsmi_log_close(struct lsmi_log *log, struct base_err *err)
     if (!log)
         return BASE_OK;
     BASE_ASSERT(!log->syncing && !log->preparing);
-    int rc = log_close_newest(log, err);
+    int rc = seal_newest_segment(log, err);
     /* Delete unused segments so that they take no disk space until the next start. */
     for (struct lsmi_segment *segment = log->free_list; segment; segment = segment->next) {
         char path[LSMI_LOG_PATH_MAX];

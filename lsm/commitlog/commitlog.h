@@ -56,7 +56,7 @@ BASE_MUST int lsmi_log_salvage(struct lsmi_log *log, const struct lsmi_log_sink 
                                uint64_t *end, struct base_err *err);
 /* Removes all segments. Call it once the manifest records that the log begins at the `end` returned
  * by lsmi_log_salvage(). A replay must follow. */
-BASE_MUST int lsmi_log_abandon(struct lsmi_log *log, uint64_t end, struct base_err *err);
+BASE_MUST int lsmi_log_remove_segments(struct lsmi_log *log, uint64_t end, struct base_err *err);
 
 /* Calls `apply` for the groups that another process has appended to a read-only log since the
  * replay or the previous call. Returns STALE if a group that was applied earlier has been
@@ -101,7 +101,7 @@ void lsmi_log_get_stats(struct lsmi_log *log, struct lsmi_log_stats *stats);
 uint64_t lsmi_log_size(struct lsmi_log *log);
 
 /* Decodes the 48-byte header of a segment without opening a log (see lsm/inspect.h). */
-void lsmi_segment_head(struct base_slice bytes, struct lsm_records_head *out);
+void lsmi_segment_inspect_header(struct base_slice bytes, struct lsm_records_head *out);
 
 /* Syncs the log, truncates the newest segment to its used length and frees the log. The log is
  * freed even if an error is returned. */

@@ -38,7 +38,7 @@ static int segment_open(struct replay *r, struct lsmi_segment *segment, struct b
     int rc = lsmi_record_file_open(&r->file, r->log->fs, path, err);
     struct base_slice bytes;
     if (rc == BASE_OK)
-        rc = lsmi_record_file_bytes(&r->file, 0, LSMI_SEGMENT_HEADER, &bytes, err);
+        rc = lsmi_record_file_read_bytes(&r->file, 0, LSMI_SEGMENT_HEADER, &bytes, err);
     if (rc != BASE_OK)
         return base_err_wrap(err, rc, "replay");
     segment->size = r->file.size;
@@ -60,7 +60,7 @@ static bool is_cancelled(const struct replay *r, uint64_t position)
 
 /* In the first pass, notes the record's synced position and any cancellation. In the second,
  * applies the record if it is a group that was not cancelled. */
-static int record_handle(struct replay *r, uint64_t position, const struct lsm_record *record,
+static int handle_record(struct replay *r, uint64_t position, const struct lsm_record *record,
                          struct base_err *err)
 {
     if (!r->sink) {
@@ -77,8 +77,8 @@ static int record_handle(struct replay *r, uint64_t position, const struct lsm_r
 
 /* Processes the records of a segment. Sets *ended if it found an END record, and *upto to the
  * offset at which it stopped. */
-static int segment_walk(struct replay *r, const struct lsmi_segment *segment, bool *ended,
-                        uint64_t *upto, struct base_err *err)
+static int read_segment_records(struct replay *r, const struct lsmi_segment *segment, bool *ended,
+                                uint64_t *upto, struct base_err *err)
 {
     struct lsmi_log *log = r->log;
     uint64_t offset = segment->id == log->low >> 32 ? (uint32_t)log->low : LSMI_SEGMENT_START;
@@ -89,11 +89,11 @@ static int segment_walk(struct replay *r, const struct lsmi_segment *segment, bo
         *upto = offset;
         if (r->sink && position >= r->end)
             return BASE_OK;
-        int rc = lsmi_record_file_get(&r->file, segment->seed, offset, &record, &size, err);
+        int rc = lsmi_record_file_read_record(&r->file, segment->seed, offset, &record, &size, err);
         if (rc == BASE_OK && size)
-            rc = lsmi_record_check(&record, err);
+            rc = lsmi_record_check_supported(&record, err);
         if (rc == BASE_OK && size)
-            rc = record_handle(r, position, &record, err);
+            rc = handle_record(r, position, &record, err);
         if (size && (record.kind == LSM_RECORD_GROUP || record.kind == LSM_RECORD_CANCEL))
             r->dirty = position + size;
         if (rc != BASE_OK) {
@@ -121,8 +121,8 @@ static bool is_header_unfinished(struct replay *r, const struct lsmi_segment *se
     struct base_slice bytes;
     if (segment != r->log->oldest)
         return r->torn;
-    if (lsmi_record_file_bytes(&r->file, LSMI_SEGMENT_START, LSMI_RECORD_HEADER, &bytes, NULL) !=
-        BASE_OK)
+    if (lsmi_record_file_read_bytes(&r->file, LSMI_SEGMENT_START, LSMI_RECORD_HEADER, &bytes,
+                                    NULL) != BASE_OK)
         return false;
     for (size_t i = 0; i < bytes.len; i++)
         if (bytes.data[i])
@@ -137,8 +137,8 @@ static bool has_tail_grown(struct replay *r)
     struct lsm_record record;
     uint64_t size = 0;
     return segment_open(r, r->end_segment, NULL) == BASE_OK &&
-           lsmi_record_file_get(&r->file, r->end_segment->seed, (uint32_t)r->end, &record, &size,
-                                NULL) == BASE_OK &&
+           lsmi_record_file_read_record(&r->file, r->end_segment->seed, (uint32_t)r->end, &record,
+                                        &size, NULL) == BASE_OK &&
            size > 0;
 }
 
@@ -188,14 +188,15 @@ static int verify_all(struct replay *r, struct base_err *err)
         rc = BASE_OK;
         if (!r->torn) {
             if (!blank)
-                rc = segment_walk(r, segment, &ended, &upto, err);
+                rc = read_segment_records(r, segment, &ended, &upto, err);
             segment->used = blank ? 0 : upto;
             r->end = lsmi_position(segment->id, upto);
             r->end_segment = segment;
             r->torn = !ended;
         }
         if (rc == BASE_OK && r->torn && !blank)
-            rc = lsmi_record_file_synced(&r->file, segment->seed, upto, &r->synced_max, err);
+            rc = lsmi_record_file_find_max_synced(&r->file, segment->seed, upto, &r->synced_max,
+                                                  err);
         if (rc != BASE_OK)
             return rc;
     }
@@ -225,9 +226,9 @@ static int segment_rewrite(struct replay *r, struct lsmi_segment *segment, uint6
     while (rc == BASE_OK && offset < segment->used) {
         struct base_slice bytes;
         uint64_t left = segment->used - offset;
-        rc = lsmi_record_file_bytes(&r->file, offset,
-                                    left < LSMI_RECORD_WINDOW ? (size_t)left : LSMI_RECORD_WINDOW,
-                                    &bytes, err);
+        rc = lsmi_record_file_read_bytes(
+            &r->file, offset, left < LSMI_RECORD_WINDOW ? (size_t)left : LSMI_RECORD_WINDOW, &bytes,
+            err);
         if (rc == BASE_OK && bytes.len == 0)
             rc = base_err_set(err, BASE_E_CORRUPT, "%s: unexpected end of file at offset %llu",
                               path, (unsigned long long)offset);
@@ -253,9 +254,9 @@ static int make_durable(struct replay *r, struct base_err *err)
     uint64_t first = r->synced_max >> 32;
     for (struct lsmi_segment *segment = r->log->oldest; segment && rc == BASE_OK;
          segment = segment->next) {
-        bool sound = segment->used > LSMI_SEGMENT_START && segment->id >= first;
+        bool has_records = segment->used > LSMI_SEGMENT_START && segment->id >= first;
         uint64_t from = segment->id == first ? (uint32_t)r->synced_max & ~(uint64_t)511 : 0;
-        if (sound && from < segment->used)
+        if (has_records && from < segment->used)
             rc = segment_rewrite(r, segment, from, err);
         if (segment == r->end_segment)
             break;
@@ -264,7 +265,7 @@ static int make_durable(struct replay *r, struct base_err *err)
 }
 
 /* Terminates the last segment with an END record and truncates the file after that record. */
-static int seal_end(struct replay *r, struct base_err *err)
+static int seal_last_segment(struct replay *r, struct base_err *err)
 {
     struct lsmi_segment *segment = r->end_segment;
     char path[LSMI_LOG_PATH_MAX];
@@ -291,7 +292,7 @@ static int seal_end(struct replay *r, struct base_err *err)
 
 /* Removes everything after the end of the log. The newest segment goes first, so that a crash in
  * between leaves a log that has no gap and ends at the same position. */
-static int cut_tail(struct replay *r, struct base_err *err)
+static int truncate_torn_tail(struct replay *r, struct base_err *err)
 {
     struct lsmi_log *log = r->log;
     lsmi_record_file_close(&r->file);
@@ -301,7 +302,7 @@ static int cut_tail(struct replay *r, struct base_err *err)
         while ((*last)->next)
             last = &(*last)->next;
         if (*last == r->end_segment && !blank)
-            return seal_end(r, err);
+            return seal_last_segment(r, err);
         char path[LSMI_LOG_PATH_MAX];
         lsmi_segment_path(log, (*last)->id, path);
         int rc = base_fs_remove(log->fs, path, err);
@@ -326,7 +327,7 @@ static int apply_all(struct replay *r, const struct lsmi_log_sink *sink, struct 
         uint64_t upto;
         int rc = segment_open(r, segment, err);
         if (rc == BASE_OK)
-            rc = segment_walk(r, segment, &ended, &upto, err);
+            rc = read_segment_records(r, segment, &ended, &upto, err);
         if (rc != BASE_OK)
             return rc;
     }
@@ -350,7 +351,7 @@ static void begin_writing(struct lsmi_log *log)
 
 /* Walks the records from log->low to the current end of the log, and stores that position in *end.
  * Segments are found by their ids, because the writer adds new ones. */
-static int walk_tail(struct replay *r, uint64_t *end, struct base_err *err)
+static int read_new_records(struct replay *r, uint64_t *end, struct base_err *err)
 {
     *end = r->log->low >> 32 ? r->log->low : lsmi_position(1, LSMI_SEGMENT_START);
     for (bool ended = true; ended;) {
@@ -362,7 +363,7 @@ static int walk_tail(struct replay *r, uint64_t *end, struct base_err *err)
             return BASE_OK;
         }
         if (rc == BASE_OK)
-            rc = segment_walk(r, &segment, &ended, &upto, err);
+            rc = read_segment_records(r, &segment, &ended, &upto, err);
         if (rc != BASE_OK)
             return rc;
         *end = ended ? lsmi_position(segment.id + 1, LSMI_SEGMENT_START)
@@ -377,13 +378,13 @@ int lsmi_log_catch_up(struct lsmi_log *log, const struct lsmi_log_sink *sink, st
     struct replay r = {.log = log};
     uint64_t applied_upto;
     base_buf_init(&r.cancelled, SIZE_MAX / 2);
-    int rc = walk_tail(&r, &r.end, err);
+    int rc = read_new_records(&r, &r.end, err);
     for (size_t i = 0; rc == BASE_OK && log->replayed && i < r.cancelled.len; i += 8)
         if (base_get_le64(r.cancelled.data + i) < log->low)
             rc = base_err_set(err, BASE_E_STALE, "commit log: a write was cancelled");
     if (rc == BASE_OK && r.dirty) {
         r.sink = sink;
-        rc = walk_tail(&r, &applied_upto, err);
+        rc = read_new_records(&r, &applied_upto, err);
         if (rc == BASE_OK && applied_upto != r.end)
             rc = base_err_set(err, BASE_E_STALE,
                               "commit log: a segment changed while it was being read");
@@ -419,7 +420,7 @@ int lsmi_log_replay(struct lsmi_log *log, const struct lsmi_log_sink *sink, stru
     int rc = verify_all(&r, err);
     if (rc == BASE_OK && (rc = make_durable(&r, err)) != BASE_OK)
         base_err_wrap(err, rc, "replay: sync the commit log");
-    if (rc == BASE_OK && r.torn && (rc = cut_tail(&r, err)) != BASE_OK)
+    if (rc == BASE_OK && r.torn && (rc = truncate_torn_tail(&r, err)) != BASE_OK)
         base_err_wrap(err, rc, "replay: truncate the torn tail");
     if (rc == BASE_OK)
         rc = apply_all(&r, sink, err);
@@ -456,7 +457,7 @@ struct listing {
 
 /* Inserts the file `name` into the log's list of segments in id order, unless it is not a
  * segment. */
-static int list_add(void *ctx, const char *name)
+static int add_listed_segment(void *ctx, const char *name)
 {
     struct listing *listing = ctx;
     struct lsmi_log *log = listing->log;
@@ -517,7 +518,7 @@ int lsmi_log_open(const struct lsmi_log_config *config, struct lsmi_log **out, s
     struct listing listing = {.log = log};
     int rc = log->read_only ? BASE_OK : base_fs_mkdir(log->fs, log->dir, err);
     if (rc == BASE_OK)
-        rc = base_fs_list(log->fs, log->dir, list_add, &listing, err);
+        rc = base_fs_list(log->fs, log->dir, add_listed_segment, &listing, err);
     if (rc == BASE_OK && listing.rc != BASE_OK)
         rc = base_err_set(err, listing.rc, "out of memory");
     if (rc == BASE_OK)
@@ -559,9 +560,9 @@ static int salvage_segments(struct replay *r, struct base_err *err)
         while (rc == BASE_OK && offset < segment->size) {
             struct lsm_record record;
             uint64_t size = 0;
-            rc = lsmi_record_file_get(&r->file, segment->seed, offset, &record, &size, err);
+            rc = lsmi_record_file_read_record(&r->file, segment->seed, offset, &record, &size, err);
             if (rc == BASE_OK && size)
-                rc = record_handle(r, lsmi_position(segment->id, offset), &record, err);
+                rc = handle_record(r, lsmi_position(segment->id, offset), &record, err);
             offset += size ? size : LSMI_RECORD_ALIGN;
         }
     }
@@ -587,7 +588,7 @@ int lsmi_log_salvage(struct lsmi_log *log, const struct lsmi_log_sink *sink, uin
     return rc;
 }
 
-int lsmi_log_abandon(struct lsmi_log *log, uint64_t end, struct base_err *err)
+int lsmi_log_remove_segments(struct lsmi_log *log, uint64_t end, struct base_err *err)
 {
     BASE_ASSERT(!log->replayed && !log->read_only);
     log->low = end;

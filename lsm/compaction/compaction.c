@@ -22,10 +22,10 @@ struct lsmi_compaction {
     size_t input_count;
     /* if not NULL, reads the intact blocks of a corrupt input instead of `sources` */
     const struct lsmi_walk *salvage;
-    struct base_read all;            /* the command that selects all data */
-    const struct lsm_tokens *tokens; /* ranges not yet passed; NULL keeps all */
+    struct base_read all;                 /* the command that selects all data */
+    const struct lsm_token_range *tokens; /* ranges not yet passed; NULL keeps all */
     size_t token_count;
-    struct lsmi_sink *beside;     /* also receives the output (an index build); may be NULL */
+    struct lsmi_sink *extra_sink; /* also receives the output (an index build); may be NULL */
     bool in_partition, ended;     /* ended: only the sink and the writer remain to be finished */
     uint64_t size_bytes;          /* total size of the inputs' data sections */
     struct lsm_sstable_info info; /* statistics of the finished output */
@@ -35,7 +35,7 @@ struct lsmi_compaction {
 
 static int fail(int rc, struct base_err *err)
 {
-    return base_err_set(err, rc, "compaction: %s", base_err_words(rc));
+    return base_err_set(err, rc, "compaction: %s", base_err_describe(rc));
 }
 
 /* Returns true if the partition is in a range to keep. Partitions must be passed in token order. */
@@ -52,7 +52,8 @@ static bool is_in_kept_range(struct lsmi_compaction *c, struct base_slice pkey)
 }
 
 /* Starts the next partition, or sets *end if there is none. */
-static int take_partition(struct lsmi_compaction *c, size_t *moved, bool *end, struct base_err *err)
+static int copy_partition_header(struct lsmi_compaction *c, size_t *copied_bytes, bool *end,
+                                 struct base_err *err)
 {
     struct base_partition p;
     int rc = c->merge->ops->partition(c->merge, &p, err);
@@ -61,26 +62,26 @@ static int take_partition(struct lsmi_compaction *c, size_t *moved, bool *end, s
     *end = p.pkey.len == 0;
     if (*end || !is_in_kept_range(c, p.pkey))
         return BASE_OK;
-    *moved += p.pkey.len + p.static_row.len;
+    *copied_bytes += p.pkey.len + p.static_row.len;
     c->in_partition = true;
-    if (c->beside && (rc = c->beside->partition(c->beside, &p, err)))
+    if (c->extra_sink && (rc = c->extra_sink->partition(c->extra_sink, &p, err)))
         return rc;
     return lsmi_sst_writer_partition(c->writer, &p, err);
 }
 
 /* Copies the next row or range tombstone marker to the output, and adds its size to *moved. */
-static int take_item(struct lsmi_compaction *c, size_t *moved, struct base_err *err)
+static int copy_item(struct lsmi_compaction *c, size_t *copied_bytes, struct base_err *err)
 {
     struct base_item item;
     int rc = c->merge->ops->next(c->merge, &item, err);
     if (rc)
         return rc;
-    *moved += item.ckey.len + item.row.len;
+    *copied_bytes += item.ckey.len + item.row.len;
     if (item.kind == BASE_ITEM_END) {
         c->in_partition = false;
         return BASE_OK;
     }
-    if (c->beside && (rc = c->beside->item(c->beside, &item, err)))
+    if (c->extra_sink && (rc = c->extra_sink->item(c->extra_sink, &item, err)))
         return rc;
     return lsmi_sst_writer_item(c->writer, &item, err);
 }
@@ -103,18 +104,18 @@ int lsmi_compaction_step(struct lsmi_compaction *c, size_t step_bytes, bool *don
                          struct lsm_sstable_info *info, struct base_err *err)
 {
     BASE_ASSERT(c->writer);
-    size_t moved = 0;
+    size_t copied_bytes = 0;
     int rc = BASE_OK;
     *done = false;
     if (!c->ended) {
-        while (!rc && !c->ended && moved <= step_bytes)
-            rc = c->in_partition ? take_item(c, &moved, err)
-                                 : take_partition(c, &moved, &c->ended, err);
-        if (rc || !c->ended || c->beside) /* the sink is finished in separate steps */
+        while (!rc && !c->ended && copied_bytes <= step_bytes)
+            rc = c->in_partition ? copy_item(c, &copied_bytes, err)
+                                 : copy_partition_header(c, &copied_bytes, &c->ended, err);
+        if (rc || !c->ended || c->extra_sink) /* the sink is finished in separate steps */
             return rc;
     } else {
         bool finished;
-        if ((rc = c->beside->finish(c->beside, step_bytes, &finished, err)) || !finished)
+        if ((rc = c->extra_sink->finish(c->extra_sink, step_bytes, &finished, err)) || !finished)
             return rc;
     }
     if ((rc = finish(c, err)))
@@ -151,8 +152,8 @@ static int open_merge(struct lsmi_compaction *c, const struct lsmi_compaction_co
             .purge = {.now_s = config->now_s,
                       .gc_before_s = config->gc_before_s,
                       .purgeable_ts = INT64_MAX,
-                      .gone = config->gone,
-                      .gone_count = config->gone_count,
+                      .drop_filters = config->drop_filters,
+                      .drop_filter_count = config->drop_filter_count,
                       .keep_newer = true},
             .keep_tombstones = true,
             .purgeable_ts = config->overlap_ts,
@@ -190,7 +191,7 @@ int lsmi_compaction_open(const struct lsmi_compaction_config *config, struct lsm
     c->input_count = config->input_count;
     c->tokens = config->tokens;
     c->token_count = config->token_count;
-    c->beside = config->beside;
+    c->extra_sink = config->extra_sink;
     c->salvage = config->salvage;
     c->sources = calloc(config->input_count + 1, sizeof *c->sources);
     int rc = c->sources ? BASE_OK : fail(BASE_E_NOMEM, err);
@@ -208,19 +209,19 @@ int lsmi_compaction_open(const struct lsmi_compaction_config *config, struct lsm
     return BASE_OK;
 }
 
-uint64_t lsmi_compaction_bytes_moved(const struct lsmi_compaction *c)
+uint64_t lsmi_compaction_get_bytes_read(const struct lsmi_compaction *c)
 {
-    uint64_t moved = c->salvage ? c->salvage->offset : 0;
+    uint64_t copied_bytes = c->salvage ? c->salvage->offset : 0;
     for (size_t i = 0; i < c->input_count; i++)
-        moved += lsmi_sst_source_position(&c->sources[i]);
-    return moved;
+        copied_bytes += lsmi_sst_source_position(&c->sources[i]);
+    return copied_bytes;
 }
 
-double lsmi_compaction_fraction(const struct lsmi_compaction *c)
+double lsmi_compaction_get_progress(const struct lsmi_compaction *c)
 {
     if (!c->writer || c->size_bytes == 0)
         return 1;
-    return (double)lsmi_compaction_bytes_moved(c) / (double)c->size_bytes;
+    return (double)lsmi_compaction_get_bytes_read(c) / (double)c->size_bytes;
 }
 
 void lsmi_compaction_close(struct lsmi_compaction *c)

@@ -5,14 +5,14 @@
 #include "lsm/core/table_desc.h"
 #include "lsm/sstable/sstable.h"
 
-struct base_gone_column;
+struct base_drop_filter;
 struct lsm_sstable;
 struct lsmi_sink;
 struct lsmi_walk;
 
 struct base_err;
 struct lsm_sstable_info;
-struct lsm_tokens;
+struct lsm_token_range;
 struct lsmi_compaction;
 struct lsmi_compaction_config;
 
@@ -28,14 +28,14 @@ struct lsmi_compaction_config {
     /* See lsmi_compaction_open. It is called with `ctx`. */
     int64_t (*overlap_ts)(void *ctx, struct base_slice pkey);
     void *ctx;
-    const struct base_gone_column *gone; /* dropped columns; borrowed until close */
-    size_t gone_count;
+    const struct base_drop_filter *drop_filters; /* dropped columns; borrowed until close */
+    size_t drop_filter_count;
     /* Only partitions in these token ranges are kept; NULL keeps all. Borrowed until close. */
-    const struct lsm_tokens *tokens;
+    const struct lsm_token_range *tokens;
     size_t token_count;
     /* A second consumer of the output, such as an index build. It receives everything that is
      * written, and is finished before the output file. Borrowed until close. May be NULL. */
-    struct lsmi_sink *beside;
+    struct lsmi_sink *extra_sink;
 };
 
 /* Starts merging `inputs`, which belong to one table, into a new SSTable at config->out.path.
@@ -51,9 +51,9 @@ BASE_MUST int lsmi_compaction_open(const struct lsmi_compaction_config *config,
 BASE_MUST int lsmi_compaction_step(struct lsmi_compaction *c, size_t step_bytes, bool *done,
                                    struct lsm_sstable_info *info, struct base_err *err);
 /* Returns the progress, from 0 to 1. */
-double lsmi_compaction_fraction(const struct lsmi_compaction *c);
+double lsmi_compaction_get_progress(const struct lsmi_compaction *c);
 /* Returns the number of bytes of the inputs' data sections consumed so far. */
-uint64_t lsmi_compaction_bytes_moved(const struct lsmi_compaction *c);
+uint64_t lsmi_compaction_get_bytes_read(const struct lsmi_compaction *c);
 void lsmi_compaction_close(struct lsmi_compaction *c); /* aborts if not done */
 
 /* A compaction strategy, which selects the SSTables to merge next. strategies.c lists them. */
@@ -61,7 +61,7 @@ struct lsmi_strategy {
     const char *name; /* class name in CQL, without the package */
     struct {
         const char *name;
-        double otherwise; /* default value */
+        double default_value; /* default value */
     } options[LSM_COMPACTION_OPTIONS_MAX];
     /* Fills `chosen` with indexes into the `n` infos and returns their number, or 0 if there is
      * nothing to compact. `options` is in the order declared above. */

@@ -11,14 +11,14 @@
 
 enum { MIN_THRESHOLD, MAX_THRESHOLD, BUCKET_LOW, BUCKET_HIGH, MIN_SSTABLE_SIZE };
 
-struct sized {
+struct sstable_size {
     uint64_t size;
     size_t index; /* into infos */
 };
 
-static int by_size(const void *a, const void *b)
+static int compare_sizes(const void *a, const void *b)
 {
-    const struct sized *x = a, *y = b;
+    const struct sstable_size *x = a, *y = b;
     return x->size != y->size ? (x->size > y->size) - (x->size < y->size)
                               : (x->index > y->index) - (x->index < y->index);
 }
@@ -36,14 +36,14 @@ static size_t pick(const struct lsm_sstable_info *infos, size_t n, const double 
 {
     size_t min_threshold = (size_t)options[MIN_THRESHOLD],
            max_threshold = (size_t)options[MAX_THRESHOLD];
-    struct sized *sorted = malloc((n + 1) * sizeof *sorted);
+    struct sstable_size *sorted = malloc((n + 1) * sizeof *sorted);
     if (!sorted || min_threshold == 0) {
         free(sorted);
         return 0; /* out of memory: try again later */
     }
     for (size_t i = 0; i < n; i++)
-        sorted[i] = (struct sized){infos[i].file_size, i};
-    qsort(sorted, n, sizeof *sorted, by_size);
+        sorted[i] = (struct sstable_size){infos[i].file_size, i};
+    qsort(sorted, n, sizeof *sorted, compare_sizes);
     /* In size order, an SSTable can only join the most recent bucket, so buckets are contiguous
      * ranges. Their means ascend, so the first eligible bucket has the smallest mean. */
     size_t begin = 0, picked = 0;

@@ -10,7 +10,7 @@ static const struct lsmi_strategy *const strategies[] = {
     &lsmi_size_tiered,
 };
 
-double *lsm_compaction_option(struct lsm_compaction *compaction, const char *name)
+double *lsm_compaction_find_option(struct lsm_compaction *compaction, const char *name)
 {
     const struct lsmi_strategy *strategy = compaction->strategy;
     for (size_t i = 0; i < LSM_COMPACTION_OPTIONS_MAX && strategy->options[i].name; i++)
@@ -21,7 +21,7 @@ double *lsm_compaction_option(struct lsm_compaction *compaction, const char *nam
 
 /* Parses an option value that the CQL layer has validated. Leaves *out unchanged if it is not a
  * number. */
-static void set_number(struct base_slice text, double *out)
+static void parse_number(struct base_slice text, double *out)
 {
     struct base_buf bytes;
     base_buf_init(&bytes, 64);
@@ -33,7 +33,7 @@ static void set_number(struct base_slice text, double *out)
     base_buf_fini(&bytes);
 }
 
-void lsm_compaction_from(const struct base_options *options, struct lsm_compaction *out)
+void lsm_compaction_parse_options(const struct base_options *options, struct lsm_compaction *out)
 {
     struct base_slice class = base_options_get(options, "class");
     *out = (struct lsm_compaction){.strategy = strategies[0]};
@@ -42,8 +42,8 @@ void lsm_compaction_from(const struct base_options *options, struct lsm_compacti
             out->strategy = strategies[i];
     for (size_t i = 0; i < LSM_COMPACTION_OPTIONS_MAX && out->strategy->options[i].name; i++) {
         struct base_slice text = base_options_get(options, out->strategy->options[i].name);
-        out->options[i] = out->strategy->options[i].otherwise;
+        out->options[i] = out->strategy->options[i].default_value;
         if (text.data)
-            set_number(text, &out->options[i]);
+            parse_number(text, &out->options[i]);
     }
 }

@@ -32,8 +32,8 @@ uint64_t lsmi_record_probe(const uint8_t bytes[8], uint64_t file_seed, uint64_t 
     return lsmi_record_size(length);
 }
 
-uint64_t lsmi_record_open(struct base_slice bytes, uint64_t file_seed, uint64_t offset,
-                          struct lsm_record *out)
+uint64_t lsmi_record_decode(struct base_slice bytes, uint64_t file_seed, uint64_t offset,
+                            struct lsm_record *out)
 {
     *out = (struct lsm_record){0};
     if (bytes.len < LSMI_RECORD_HEADER)
@@ -65,11 +65,11 @@ int lsmi_fail_unsupported_feature(struct base_slice names, struct base_err *err)
                         len ? text : "an unnamed feature");
 }
 
-int lsmi_record_check(const struct lsm_record *record, struct base_err *err)
+int lsmi_record_check_supported(const struct lsm_record *record, struct base_err *err)
 {
     struct base_reader in = base_reader(record->payload);
     struct base_slice name = {0};
-    if (record->kind < LSM_RECORD_NEEDS)
+    if (record->kind < LSM_RECORD_REQUIRES_FEATURE)
         return BASE_OK;
     if (!base_get_bytes(&in, &name))
         name.len = 0;

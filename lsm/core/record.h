@@ -25,9 +25,9 @@ enum lsm_record_kind {
     LSM_RECORD_CANCEL = 4, /* cancels the rejected group whose position is in the payload */
     LSM_RECORD_EDIT = 5,   /* manifest edit */
     /* Readers skip unknown kinds below this value. From this value on, the payload begins with the
-     * name (`bytes`) of a feature that the reader must support, and lsmi_record_check() rejects the
+     * name (`bytes`) of a feature that the reader must support, and lsmi_record_check_supported() rejects the
      * record with that name. */
-    LSM_RECORD_NEEDS = 128,
+    LSM_RECORD_REQUIRES_FEATURE = 128,
 };
 
 struct lsm_record {
@@ -53,11 +53,11 @@ void lsmi_record_seal(uint8_t *out, uint32_t payload_len, uint32_t kind, uint32_
                       uint64_t synced, uint64_t file_seed, uint64_t offset);
 /* Verifies and decodes the record in `bytes`, which were read at file offset `offset`. Returns its
  * total size, or 0 if there is no valid record. The payload borrows from `bytes`. */
-uint64_t lsmi_record_open(struct base_slice bytes, uint64_t file_seed, uint64_t offset,
-                          struct lsm_record *out);
+uint64_t lsmi_record_decode(struct base_slice bytes, uint64_t file_seed, uint64_t offset,
+                            struct lsm_record *out);
 /* Returns BASE_OK if the record may be read or skipped, and otherwise the VERSION error of
  * lsmi_fail_unsupported_feature(). */
-BASE_MUST int lsmi_record_check(const struct lsm_record *record, struct base_err *err);
+BASE_MUST int lsmi_record_check_supported(const struct lsm_record *record, struct base_err *err);
 /* Returns VERSION with the message "written by a later version of Ringlet: it needs <names>;
  * upgrade this node". `names` comes from disk and is sanitized. */
 int lsmi_fail_unsupported_feature(struct base_slice names, struct base_err *err);

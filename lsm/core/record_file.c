@@ -27,8 +27,8 @@ void lsmi_record_file_fini(struct lsmi_record_file *f)
     *f = (struct lsmi_record_file){0};
 }
 
-int lsmi_record_file_bytes(struct lsmi_record_file *f, uint64_t offset, size_t want,
-                           struct base_slice *out, struct base_err *err)
+int lsmi_record_file_read_bytes(struct lsmi_record_file *f, uint64_t offset, size_t want,
+                                struct base_slice *out, struct base_err *err)
 {
     *out = (struct base_slice){0};
     if (offset >= f->size)
@@ -57,30 +57,30 @@ int lsmi_record_file_bytes(struct lsmi_record_file *f, uint64_t offset, size_t w
     return BASE_OK;
 }
 
-int lsmi_record_file_get(struct lsmi_record_file *f, uint64_t seed, uint64_t offset,
-                         struct lsm_record *record, uint64_t *size, struct base_err *err)
+int lsmi_record_file_read_record(struct lsmi_record_file *f, uint64_t seed, uint64_t offset,
+                                 struct lsm_record *record, uint64_t *size, struct base_err *err)
 {
     struct base_slice bytes;
     *size = 0;
-    int rc = lsmi_record_file_bytes(f, offset, LSMI_RECORD_HEADER, &bytes, err);
+    int rc = lsmi_record_file_read_bytes(f, offset, LSMI_RECORD_HEADER, &bytes, err);
     if (rc != BASE_OK || bytes.len < LSMI_RECORD_HEADER)
         return rc;
     uint64_t want = lsmi_record_probe(bytes.data, seed, offset);
     if (want == 0 || want > f->size - offset)
         return BASE_OK;
-    rc = lsmi_record_file_bytes(f, offset, want, &bytes, err);
+    rc = lsmi_record_file_read_bytes(f, offset, want, &bytes, err);
     if (rc == BASE_OK)
-        *size = lsmi_record_open(bytes, seed, offset, record);
+        *size = lsmi_record_decode(bytes, seed, offset, record);
     return rc;
 }
 
-int lsmi_record_file_synced(struct lsmi_record_file *f, uint64_t seed, uint64_t offset,
-                            uint64_t *max, struct base_err *err)
+int lsmi_record_file_find_max_synced(struct lsmi_record_file *f, uint64_t seed, uint64_t offset,
+                                     uint64_t *max, struct base_err *err)
 {
     while (offset + LSMI_RECORD_HEADER <= f->size) {
         struct lsm_record record;
         uint64_t size;
-        int rc = lsmi_record_file_get(f, seed, offset, &record, &size, err);
+        int rc = lsmi_record_file_read_record(f, seed, offset, &record, &size, err);
         if (rc != BASE_OK)
             return rc;
         if (size && record.synced > *max)
@@ -92,8 +92,8 @@ int lsmi_record_file_synced(struct lsmi_record_file *f, uint64_t seed, uint64_t 
 
 /* Advances *offset, at which there is no record, to the next valid record or the end of the
  * file. */
-static int next_record(struct lsmi_record_file *f, uint64_t seed, uint64_t *offset,
-                       struct base_err *err)
+static int skip_to_next_record(struct lsmi_record_file *f, uint64_t seed, uint64_t *offset,
+                               struct base_err *err)
 {
     struct lsm_record record;
     uint64_t size = 0;
@@ -104,7 +104,7 @@ static int next_record(struct lsmi_record_file *f, uint64_t seed, uint64_t *offs
             *offset = f->size;
             break;
         }
-        rc = lsmi_record_file_get(f, seed, *offset, &record, &size, err);
+        rc = lsmi_record_file_read_record(f, seed, *offset, &record, &size, err);
     }
     return rc;
 }
@@ -119,7 +119,7 @@ int lsmi_record_file_visit(struct lsmi_record_file *f, uint64_t seed, uint64_t o
     while (rc == BASE_OK && offset < f->size) {
         struct lsm_record record;
         uint64_t size, begin = offset;
-        rc = lsmi_record_file_get(f, seed, offset, &record, &size, err);
+        rc = lsmi_record_file_read_record(f, seed, offset, &record, &size, err);
         if (rc == BASE_OK && size) {
             rc = visitor->record(visitor->ctx, offset, &record);
             offset += size;
@@ -129,10 +129,10 @@ int lsmi_record_file_visit(struct lsmi_record_file *f, uint64_t seed, uint64_t o
             offset = f->size; /* the rest is left from an earlier use of the file */
         } else if (rc == BASE_OK) {
             if (!scanned)
-                rc = lsmi_record_file_synced(f, seed, offset, &synced, err);
+                rc = lsmi_record_file_find_max_synced(f, seed, offset, &synced, err);
             scanned = true;
             if (rc == BASE_OK)
-                rc = next_record(f, seed, &offset, err);
+                rc = skip_to_next_record(f, seed, &offset, err);
         }
         if (rc == BASE_OK && begin < offset)
             rc = visitor->gap(visitor->ctx, begin, offset - begin, synced > base + begin);

@@ -27,15 +27,17 @@ void lsmi_record_file_close(struct lsmi_record_file *f); /* keeps the buffer */
 void lsmi_record_file_fini(struct lsmi_record_file *f);
 /* Returns `want` bytes at `offset`, or fewer at the end of the file. They are valid until the next
  * call. */
-BASE_MUST int lsmi_record_file_bytes(struct lsmi_record_file *f, uint64_t offset, size_t want,
-                                     struct base_slice *out, struct base_err *err);
+BASE_MUST int lsmi_record_file_read_bytes(struct lsmi_record_file *f, uint64_t offset, size_t want,
+                                          struct base_slice *out, struct base_err *err);
 /* Reads the record at `offset`. Sets *size to its size, or to 0 if there is no valid record. */
-BASE_MUST int lsmi_record_file_get(struct lsmi_record_file *f, uint64_t seed, uint64_t offset,
-                                   struct lsm_record *record, uint64_t *size, struct base_err *err);
+BASE_MUST int lsmi_record_file_read_record(struct lsmi_record_file *f, uint64_t seed,
+                                           uint64_t offset, struct lsm_record *record,
+                                           uint64_t *size, struct base_err *err);
 /* Raises *max to the greatest `synced` of all valid records at or after `offset`, including those
  * that follow a gap. */
-BASE_MUST int lsmi_record_file_synced(struct lsmi_record_file *f, uint64_t seed, uint64_t offset,
-                                      uint64_t *max, struct base_err *err);
+BASE_MUST int lsmi_record_file_find_max_synced(struct lsmi_record_file *f, uint64_t seed,
+                                               uint64_t offset, uint64_t *max,
+                                               struct base_err *err);
 /* Passes every record from `offset` on, and the gaps between records, to `visitor` (lsm/inspect.h).
  * `base` is the position of the file's first byte on the scale that `synced` uses. */
 BASE_MUST int lsmi_record_file_visit(struct lsmi_record_file *f, uint64_t seed, uint64_t offset,

@@ -4,17 +4,17 @@
 
 #include "base/bytes.h"
 
-struct base_gone_column;
+struct base_drop_filter;
 struct base_indexer;
 struct lsmi_strategy;
 
 /* The token range (after, upto]. */
-struct lsm_tokens {
+struct lsm_token_range {
     int64_t after, upto;
 };
 
 /* A table's compaction strategy and options, built from the CQL options by
- * lsm_compaction_from(). */
+ * lsm_compaction_parse_options(). */
 enum { LSM_COMPACTION_OPTIONS_MAX = 8 };
 struct lsm_compaction {
     const struct lsmi_strategy *strategy;
@@ -36,8 +36,8 @@ struct lsm_table_desc {
     int compressor, compression_level; /* enum base_compressor */
     bool compaction_enabled;
     struct lsm_compaction compaction;
-    const struct base_gone_column *gone; /* dropped columns, by id; copied */
-    size_t gone_count;
+    const struct base_drop_filter *drop_filters; /* dropped columns, by id; copied */
+    size_t drop_filter_count;
     /* Indexer for the table's secondary indexes, or NULL. The store takes its own references. */
     struct base_indexer *indexer;
 };

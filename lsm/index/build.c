@@ -30,12 +30,12 @@ struct record {
 };
 /* An element of the sort array. `prefix` holds the key's first 8 bytes, which decide most
  * comparisons. */
-struct sorted {
+struct sort_entry {
     uint64_t prefix;
     const struct record *record;
 };
 /* Build state of one index. */
-struct part {
+struct index_state {
     bool wanted; /* this build includes the index */
     uint32_t id;
     const struct record **records; /* the keys buffered since the last run was spilled */
@@ -43,14 +43,14 @@ struct part {
     unsigned run_count;
     struct lsmi_compaction *merge; /* merge of the runs, while in progress */
     struct lsm_sstable **runs;     /* the `run_count` spilled runs, opened for the merge */
-    bool in_place;                 /* the file has its final name */
+    bool has_final_name;           /* the file has its final name */
 };
 struct lsmi_index_build {
     struct lsmi_sink sink;
     struct lsmi_index_config config;
     char *dir, *name; /* copies of the directory and of the table's name */
-    struct part *parts;
-    size_t part_count;
+    struct index_state *indexes;
+    size_t index_count;
     struct base_arena arena; /* holds the records */
     struct base_buf scratch, key, pkey;
     bool key_terms_due; /* the partition key's terms have yet to be added */
@@ -62,7 +62,7 @@ struct lsmi_index_build {
 
 /* Collecting keys. */
 
-struct adding {
+struct row_context {
     struct lsmi_index_build *build;
     struct base_slice ckey;
 };
@@ -71,10 +71,10 @@ struct adding {
  * indexer. */
 static int add_key(void *ctx, size_t index, struct base_slice term)
 {
-    struct adding *a = ctx;
+    struct row_context *a = ctx;
     struct lsmi_index_build *b = a->build;
-    struct part *part = &b->parts[index];
-    if (!part->wanted)
+    struct index_state *index_state = &b->indexes[index];
+    if (!index_state->wanted)
         return BASE_OK;
     base_buf_reset(&b->key);
     int rc = lsmi_index_put_term(term, &b->key);
@@ -83,8 +83,8 @@ static int add_key(void *ctx, size_t index, struct base_slice term)
         rc = lsmi_index_put_row_key(base_buf_view(&b->pkey), a->ckey, &b->key);
     if (rc != BASE_OK)
         return rc;
-    rc = base_array_reserve((void **)&part->records, &part->cap, part->count + 1,
-                            sizeof *part->records);
+    rc = base_array_reserve((void **)&index_state->records, &index_state->cap,
+                            index_state->count + 1, sizeof *index_state->records);
     if (rc != BASE_OK)
         return rc;
     struct record *record = base_arena_alloc(&b->arena, sizeof *record + b->key.len);
@@ -92,25 +92,25 @@ static int add_key(void *ctx, size_t index, struct base_slice term)
         return BASE_E_NOMEM;
     *record = (struct record){(uint32_t)term_len, (uint32_t)b->key.len};
     memcpy(record->key, b->key.data, b->key.len);
-    part->records[part->count++] = record;
+    index_state->records[index_state->count++] = record;
     return BASE_OK;
 }
 
-static int add_failed(int rc, struct base_err *err)
+static int wrap_error(int rc, struct base_err *err)
 {
-    return rc == BASE_OK ? rc : base_err_set(err, rc, "index build: %s", base_err_words(rc));
+    return rc == BASE_OK ? rc : base_err_set(err, rc, "index build: %s", base_err_describe(rc));
 }
 
 static size_t memory_used(const struct lsmi_index_build *b)
 {
     size_t used = b->arena.size_bytes;
-    for (size_t i = 0; i < b->part_count; i++)
-        used += b->parts[i].count * sizeof(struct sorted);
+    for (size_t i = 0; i < b->index_count; i++)
+        used += b->indexes[i].count * sizeof(struct sort_entry);
     return used;
 }
 
 /* Spills the buffered keys of every index as one sorted run each, and frees their memory. */
-static int flush_runs(struct lsmi_index_build *b, struct base_err *err);
+static int spill_runs(struct lsmi_index_build *b, struct base_err *err);
 
 /* Adds the terms of the partition key, once the partition is known to contain data. */
 static int add_key_terms(struct lsmi_index_build *b, const struct base_index_emit *emit)
@@ -118,14 +118,14 @@ static int add_key_terms(struct lsmi_index_build *b, const struct base_index_emi
     if (!b->key_terms_due)
         return BASE_OK;
     b->key_terms_due = false;
-    return base_indexer_key_terms(b->config.indexer, base_buf_view(&b->pkey), emit);
+    return base_indexer_emit_key_terms(b->config.indexer, base_buf_view(&b->pkey), emit);
 }
 
 int lsmi_index_build_partition(struct lsmi_index_build *b, const struct base_partition *p,
                                struct base_err *err)
 {
-    struct adding adding = {.build = b};
-    struct base_index_emit emit = {add_key, &adding, &b->scratch};
+    struct row_context row_context = {.build = b};
+    struct base_index_emit emit = {add_key, &row_context, &b->scratch};
     BASE_ASSERT(!b->finishing);
     base_buf_reset(&b->pkey);
     b->key_terms_due = base_indexer_has_key_terms(b->config.indexer);
@@ -133,55 +133,56 @@ int lsmi_index_build_partition(struct lsmi_index_build *b, const struct base_par
     if (rc == BASE_OK && p->static_row.len) {
         rc = add_key_terms(b, &emit);
         if (rc == BASE_OK)
-            rc = base_indexer_static_terms(b->config.indexer, p->static_row, &emit);
+            rc = base_indexer_emit_static_terms(b->config.indexer, p->static_row, &emit);
     }
     if (rc == BASE_OK && memory_used(b) > b->config.memory_max)
-        return flush_runs(b, err);
-    return add_failed(rc, err);
+        return spill_runs(b, err);
+    return wrap_error(rc, err);
 }
 
 int lsmi_index_build_item(struct lsmi_index_build *b, const struct base_item *item,
                           struct base_err *err)
 {
-    struct adding adding = {.build = b};
-    struct base_index_emit emit = {add_key, &adding, &b->scratch};
+    struct row_context row_context = {.build = b};
+    struct base_index_emit emit = {add_key, &row_context, &b->scratch};
     if (item->kind != BASE_ITEM_ROW)
         return BASE_OK;
     int rc = add_key_terms(b, &emit);
-    adding.ckey = item->ckey;
+    row_context.ckey = item->ckey;
     if (rc == BASE_OK)
-        rc = base_indexer_row_terms(b->config.indexer, item->ckey, item->row, &emit);
+        rc = base_indexer_emit_row_terms(b->config.indexer, item->ckey, item->row, &emit);
     if (rc == BASE_OK && memory_used(b) > b->config.memory_max)
-        return flush_runs(b, err);
-    return add_failed(rc, err);
+        return spill_runs(b, err);
+    return wrap_error(rc, err);
 }
 
 /* Writing files. */
 
-static void run_path(const struct lsmi_index_build *b, const struct part *part, unsigned run,
-                     char path[PATH_MAX_])
+static void get_run_path(const struct lsmi_index_build *b, const struct index_state *index_state,
+                         unsigned run, char path[PATH_MAX_])
 {
     snprintf(path, PATH_MAX_, "%s/%010llu.%u.run%u", b->dir, (unsigned long long)b->config.sst.id,
-             part->id, run);
+             index_state->id, run);
 }
 
 /* Returns the temporary name under which a component is written. */
-static void new_path(const struct lsmi_index_build *b, const struct part *part,
-                     char path[PATH_MAX_])
+static void get_temporary_path(const struct lsmi_index_build *b,
+                               const struct index_state *index_state, char path[PATH_MAX_])
 {
     snprintf(path, PATH_MAX_, "%s/%010llu.%u.new", b->dir, (unsigned long long)b->config.sst.id,
-             part->id);
+             index_state->id);
 }
 
 /* Returns the parameters for writing a run or a component. The `level` field stores the index
  * id. */
-static struct lsmi_sst_params params_of(const struct lsmi_index_build *b, const struct part *part,
-                                        const char *path, uint64_t terms)
+static struct lsmi_sst_params make_sstable_params(const struct lsmi_index_build *b,
+                                                  const struct index_state *index_state,
+                                                  const char *path, uint64_t terms)
 {
     struct lsmi_sst_params params = b->config.sst;
     params.path = path;
     params.table_name = b->name;
-    params.level = part->id;
+    params.level = index_state->id;
     params.partition_count_hint = terms;
     params.commitlog_from = params.commitlog_upto = 0;
     params.direct = false;
@@ -190,7 +191,7 @@ static struct lsmi_sst_params params_of(const struct lsmi_index_build *b, const 
 
 static int compare_records(const void *a, const void *b)
 {
-    const struct sorted *x = a, *y = b;
+    const struct sort_entry *x = a, *y = b;
     if (x->prefix != y->prefix)
         return x->prefix < y->prefix ? -1 : 1;
     return base_slice_compare(base_slice(x->record->key, x->record->key_len),
@@ -206,7 +207,7 @@ static int write_row_key(struct lsmi_sst_writer *w, struct base_slice row_key, s
 }
 
 /* Writes sorted keys without duplicates: each term as a partition, and its row keys as rows. */
-static int write_sorted(struct lsmi_sst_writer *w, const struct sorted *items, size_t count,
+static int write_sorted(struct lsmi_sst_writer *w, const struct sort_entry *items, size_t count,
                         struct base_err *err)
 {
     int rc = BASE_OK;
@@ -228,46 +229,47 @@ static int write_sorted(struct lsmi_sst_writer *w, const struct sorted *items, s
 }
 
 /* Sorts the buffered keys of one index, writes them to `path` and empties the buffer. */
-static int write_part(struct lsmi_index_build *b, struct part *part, const char *path,
-                      struct base_err *err)
+static int write_buffered_keys(struct lsmi_index_build *b, struct index_state *index_state,
+                               const char *path, struct base_err *err)
 {
-    struct sorted *items = malloc((part->count + 1) * sizeof *items);
+    struct sort_entry *items = malloc((index_state->count + 1) * sizeof *items);
     if (!items)
         return base_err_no_memory(err, "index build");
-    for (size_t i = 0; i < part->count; i++)
-        items[i] = (struct sorted){base_get_be64(part->records[i]->key), part->records[i]};
-    if (part->count)
-        qsort(items, part->count, sizeof *items, compare_records);
-    struct lsmi_sst_params params = params_of(b, part, path, part->count);
+    for (size_t i = 0; i < index_state->count; i++)
+        items[i] = (struct sort_entry){base_get_be64(index_state->records[i]->key),
+                                       index_state->records[i]};
+    if (index_state->count)
+        qsort(items, index_state->count, sizeof *items, compare_records);
+    struct lsmi_sst_params params = make_sstable_params(b, index_state, path, index_state->count);
     struct lsmi_sst_writer *w;
     struct lsm_sstable_info info;
     int rc = lsmi_sst_writer_open(&params, &w, err);
     if (rc == BASE_OK) {
-        rc = write_sorted(w, items, part->count, err);
+        rc = write_sorted(w, items, index_state->count, err);
         if (rc == BASE_OK)
             rc = lsmi_sst_writer_finish(w, &info, err);
         if (rc != BASE_OK)
             lsmi_sst_writer_abort(w);
     }
     free(items);
-    part->count = 0;
+    index_state->count = 0;
     return rc;
 }
 
-static int flush_runs(struct lsmi_index_build *b, struct base_err *err)
+static int spill_runs(struct lsmi_index_build *b, struct base_err *err)
 {
     int rc = BASE_OK;
-    for (size_t i = 0; i < b->part_count && rc == BASE_OK; i++) {
-        struct part *part = &b->parts[i];
-        if (part->count == 0)
+    for (size_t i = 0; i < b->index_count && rc == BASE_OK; i++) {
+        struct index_state *index_state = &b->indexes[i];
+        if (index_state->count == 0)
             continue;
-        if (part->run_count == RUNS_MAX)
+        if (index_state->run_count == RUNS_MAX)
             return base_err_set(err, BASE_E_LIMIT, "index build: too many sorted runs (limit %d)",
                                 RUNS_MAX);
         char path[PATH_MAX_];
-        run_path(b, part, part->run_count, path);
-        rc = write_part(b, part, path, err);
-        part->run_count += rc == BASE_OK;
+        get_run_path(b, index_state, index_state->run_count, path);
+        rc = write_buffered_keys(b, index_state, path, err);
+        index_state->run_count += rc == BASE_OK;
     }
     base_arena_fini(&b->arena);
     return rc;
@@ -276,78 +278,80 @@ static int flush_runs(struct lsmi_index_build *b, struct base_err *err)
 /* Finishing. */
 
 /* Closes the merge and its runs, and deletes the run files. */
-static void remove_runs(struct lsmi_index_build *b, struct part *part)
+static void remove_runs(struct lsmi_index_build *b, struct index_state *index_state)
 {
     char path[PATH_MAX_];
-    if (part->merge)
-        lsmi_compaction_close(part->merge);
-    part->merge = NULL;
-    for (unsigned i = 0; i < part->run_count; i++) {
-        if (part->runs)
-            lsmi_sst_release(part->runs[i]);
-        run_path(b, part, i, path);
+    if (index_state->merge)
+        lsmi_compaction_close(index_state->merge);
+    index_state->merge = NULL;
+    for (unsigned i = 0; i < index_state->run_count; i++) {
+        if (index_state->runs)
+            lsmi_sst_release(index_state->runs[i]);
+        get_run_path(b, index_state, i, path);
         /* On failure, the file is deleted when the store is next opened. */
         (void)!base_fs_remove(b->config.sst.fs, path, NULL);
     }
-    part->run_count = 0;
-    free(part->runs);
-    part->runs = NULL;
+    index_state->run_count = 0;
+    free(index_state->runs);
+    index_state->runs = NULL;
 }
 
 /* Opens the index's runs and starts the compaction that merges them into the component. */
-static int merge_open(struct lsmi_index_build *b, struct part *part, struct base_err *err)
+static int merge_open(struct lsmi_index_build *b, struct index_state *index_state,
+                      struct base_err *err)
 {
     char path[PATH_MAX_];
-    part->runs = calloc(part->run_count, sizeof(struct lsm_sstable *));
-    int rc = part->runs ? BASE_OK : base_err_no_memory(err, "index build");
-    for (unsigned i = 0; i < part->run_count && rc == BASE_OK; i++) {
-        run_path(b, part, i, path);
-        rc = lsmi_sst_open(b->config.sst.fs, path, NULL, &part->runs[i], err);
+    index_state->runs = calloc(index_state->run_count, sizeof(struct lsm_sstable *));
+    int rc = index_state->runs ? BASE_OK : base_err_no_memory(err, "index build");
+    for (unsigned i = 0; i < index_state->run_count && rc == BASE_OK; i++) {
+        get_run_path(b, index_state, i, path);
+        rc = lsmi_sst_open(b->config.sst.fs, path, NULL, &index_state->runs[i], err);
     }
     if (rc != BASE_OK)
         return rc;
-    new_path(b, part, path);
+    get_temporary_path(b, index_state, path);
     struct lsmi_compaction_config config = {
-        .out = params_of(b, part, path, 0),
-        .inputs = part->runs,
-        .input_count = part->run_count,
+        .out = make_sstable_params(b, index_state, path, 0),
+        .inputs = index_state->runs,
+        .input_count = index_state->run_count,
         .now_s = INT64_MIN,
         .gc_before_s = INT64_MIN,
     };
-    return lsmi_compaction_open(&config, &part->merge, err);
+    return lsmi_compaction_open(&config, &index_state->merge, err);
 }
 
 /* Performs one step of finishing an index. Sets *written when its file is complete under its
  * temporary name. */
-static int finish_part(struct lsmi_index_build *b, struct part *part, size_t step_bytes,
-                       bool *written, struct base_err *err)
+static int finish_index(struct lsmi_index_build *b, struct index_state *index_state,
+                        size_t step_bytes, bool *written, struct base_err *err)
 {
     char path[PATH_MAX_];
     *written = false;
-    if (part->run_count == 0) {
-        new_path(b, part, path);
+    if (index_state->run_count == 0) {
+        get_temporary_path(b, index_state, path);
         *written = true;
-        return write_part(b, part, path, err);
+        return write_buffered_keys(b, index_state, path, err);
     }
-    if (!part->merge) {
-        int rc = merge_open(b, part, err);
+    if (!index_state->merge) {
+        int rc = merge_open(b, index_state, err);
         if (rc != BASE_OK)
             return rc;
     }
     struct lsm_sstable_info info;
-    int rc = lsmi_compaction_step(part->merge, step_bytes, written, &info, err);
+    int rc = lsmi_compaction_step(index_state->merge, step_bytes, written, &info, err);
     if (rc == BASE_OK && *written)
-        remove_runs(b, part);
+        remove_runs(b, index_state);
     return rc;
 }
 
-static int rename_to_final(struct lsmi_index_build *b, struct part *part, struct base_err *err)
+static int rename_to_final(struct lsmi_index_build *b, struct index_state *index_state,
+                           struct base_err *err)
 {
     char from[PATH_MAX_], to[PATH_MAX_];
-    new_path(b, part, from);
-    lsmi_index_path(b->dir, b->config.sst.id, part->id, to, sizeof to);
+    get_temporary_path(b, index_state, from);
+    lsmi_index_path(b->dir, b->config.sst.id, index_state->id, to, sizeof to);
     int rc = base_fs_rename(b->config.sst.fs, from, to, err);
-    part->in_place = rc == BASE_OK;
+    index_state->has_final_name = rc == BASE_OK;
     return rc;
 }
 
@@ -358,19 +362,19 @@ int lsmi_index_build_finish(struct lsmi_index_build *b, size_t step_bytes, bool 
     *done = false;
     if (!b->finishing) {
         bool runs = false;
-        for (size_t i = 0; i < b->part_count; i++)
-            runs |= b->parts[i].run_count > 0;
-        if (runs && (rc = flush_runs(b, err)) != BASE_OK)
+        for (size_t i = 0; i < b->index_count; i++)
+            runs |= b->indexes[i].run_count > 0;
+        if (runs && (rc = spill_runs(b, err)) != BASE_OK)
             return rc;
         b->finishing = true;
     }
-    while (b->at < b->part_count && !b->parts[b->at].wanted)
+    while (b->at < b->index_count && !b->indexes[b->at].wanted)
         b->at++;
-    if (b->at < b->part_count) {
+    if (b->at < b->index_count) {
         bool written;
-        rc = finish_part(b, &b->parts[b->at], step_bytes, &written, err);
+        rc = finish_index(b, &b->indexes[b->at], step_bytes, &written, err);
         if (rc == BASE_OK && written)
-            rc = rename_to_final(b, &b->parts[b->at], err);
+            rc = rename_to_final(b, &b->indexes[b->at], err);
         b->at += rc == BASE_OK && written;
         return rc;
     }
@@ -420,16 +424,16 @@ int lsmi_index_build_open(const struct lsmi_index_config *config, struct lsmi_in
     base_buf_init(&b->pkey, (size_t)1 << 20);
     b->dir = strdup(config->dir);
     b->name = strdup(config->sst.table_name ? config->sst.table_name : "");
-    b->parts = calloc(base_indexer_count(config->indexer), sizeof *b->parts);
-    if (!b->dir || !b->name || !b->parts) {
+    b->indexes = calloc(base_indexer_count(config->indexer), sizeof *b->indexes);
+    if (!b->dir || !b->name || !b->indexes) {
         lsmi_index_build_close(b);
         return base_err_no_memory(err, "index build");
     }
-    b->part_count = base_indexer_count(config->indexer);
-    for (size_t i = 0; i < b->part_count; i++) {
+    b->index_count = base_indexer_count(config->indexer);
+    for (size_t i = 0; i < b->index_count; i++) {
         uint32_t id = base_indexer_id(config->indexer, i);
-        b->parts[i] =
-            (struct part){.id = id, .wanted = !config->wanted || config->wanted(config->ctx, id)};
+        b->indexes[i] = (struct index_state){
+            .id = id, .wanted = !config->wanted || config->wanted(config->ctx, id)};
     }
     *out = b;
     return BASE_OK;
@@ -440,15 +444,15 @@ int lsmi_index_build_attach(struct lsmi_index_build *b, struct lsm_sstable *sst,
 {
     int rc = BASE_OK;
     BASE_ASSERT(b->done && lsmi_sst_info(sst)->id == b->config.sst.id);
-    for (size_t i = 0; i < b->part_count && rc == BASE_OK; i++) {
+    for (size_t i = 0; i < b->index_count && rc == BASE_OK; i++) {
         char path[PATH_MAX_];
         struct lsm_sstable *component;
-        if (!b->parts[i].wanted)
+        if (!b->indexes[i].wanted)
             continue;
-        lsmi_index_path(b->dir, b->config.sst.id, b->parts[i].id, path, sizeof path);
+        lsmi_index_path(b->dir, b->config.sst.id, b->indexes[i].id, path, sizeof path);
         rc = lsmi_sst_open(b->config.sst.fs, path, cache, &component, err);
         if (rc == BASE_OK)
-            rc = lsmi_component_attach(sst, b->parts[i].id, component, err);
+            rc = lsmi_component_attach(sst, b->indexes[i].id, component, err);
     }
     return rc;
 }
@@ -460,16 +464,16 @@ void lsmi_index_build_keep(struct lsmi_index_build *b)
 }
 
 /* Deletes the index's runs and, unless the build is kept, its component file. */
-static void remove_files(struct lsmi_index_build *b, struct part *part)
+static void remove_files(struct lsmi_index_build *b, struct index_state *index_state)
 {
     char path[PATH_MAX_];
-    remove_runs(b, part);
-    if (!part->wanted || b->keep)
+    remove_runs(b, index_state);
+    if (!index_state->wanted || b->keep)
         return;
-    new_path(b, part, path);
-    if (part->in_place)
-        lsmi_index_path(b->dir, b->config.sst.id, part->id, path, sizeof path);
-    if (part->in_place || b->finishing)
+    get_temporary_path(b, index_state, path);
+    if (index_state->has_final_name)
+        lsmi_index_path(b->dir, b->config.sst.id, index_state->id, path, sizeof path);
+    if (index_state->has_final_name || b->finishing)
         (void)!base_fs_remove(b->config.sst.fs, path, NULL);
 }
 
@@ -477,16 +481,16 @@ void lsmi_index_build_close(struct lsmi_index_build *b)
 {
     if (!b)
         return;
-    for (size_t i = 0; i < b->part_count; i++) {
-        remove_files(b, &b->parts[i]);
-        free(b->parts[i].records);
+    for (size_t i = 0; i < b->index_count; i++) {
+        remove_files(b, &b->indexes[i]);
+        free(b->indexes[i].records);
     }
     base_indexer_release(b->config.indexer);
     base_arena_fini(&b->arena);
     base_buf_fini(&b->scratch);
     base_buf_fini(&b->key);
     base_buf_fini(&b->pkey);
-    free(b->parts);
+    free(b->indexes);
     free(b->dir);
     free(b->name);
     free(b);

@@ -14,7 +14,7 @@
 #include "base/type/key.h"
 #include "lsm/core/index_key.h"
 
-enum { PAGE = 64, COUNT_MAX = 256 };
+enum { PAGE_KEYS = 64, EXACT_COUNT_MAX = 256 };
 
 struct input {
     struct base_slice row_key; /* current key; empty at the end */
@@ -22,7 +22,7 @@ struct input {
     struct lsmi_memtable *mt;
     size_t index;
     unsigned shard;
-    struct base_slice page[PAGE];
+    struct base_slice page[PAGE_KEYS];
     size_t page_at, page_count;
     /* Used if the input is a component. */
     struct lsm_sstable *sst, *component;
@@ -30,7 +30,7 @@ struct input {
     bool source_open;
     struct lsmi_index_scan *scan; /* set if the input is scanned without an index */
 };
-struct by_term {
+struct term_lookup {
     struct lsmi_row_keys row_keys;
     struct lsmi_term_config config;
     struct base_buf term; /* the term key */
@@ -49,7 +49,7 @@ static bool has_prefix(struct base_slice bytes, struct base_slice prefix)
 }
 
 /* Returns true if the row key is past the command's range. The key must not be below `lo`. */
-static bool is_past_range(const struct by_term *c, struct base_slice row_key)
+static bool is_past_range(const struct term_lookup *c, struct base_slice row_key)
 {
     return row_key.len < 8 || memcmp(row_key.data, c->hi, 8) > 0;
 }
@@ -58,7 +58,7 @@ static bool is_past_range(const struct by_term *c, struct base_slice row_key)
 
 /* Loads the next page of a memtable input. Starts at the lower bound in the current shard if
  * `first` is true, and otherwise after the last key. */
-static int page_next(struct by_term *c, struct input *in, bool first, struct base_err *err)
+static int load_page(struct term_lookup *c, struct input *in, bool first, struct base_err *err)
 {
     struct base_buf from;
     base_buf_init(&from, (size_t)1 << 20);
@@ -71,15 +71,15 @@ static int page_next(struct by_term *c, struct input *in, bool first, struct bas
         key = base_buf_view(&from);
     }
     in->page_at = 0;
-    in->page_count = rc == BASE_OK ? lsmi_mt_index_page(in->mt, in->shard, in->index, key, !first,
-                                                        in->page, PAGE)
+    in->page_count = rc == BASE_OK ? lsmi_mt_index_read_page(in->mt, in->shard, in->index, key,
+                                                             !first, in->page, PAGE_KEYS)
                                    : 0;
     base_buf_fini(&from);
     return rc == BASE_OK ? rc : base_err_no_memory(err, "read by index");
 }
 
 /* Advances an indexed memtable to the term's next row key, moving on to later shards as needed. */
-static int memtable_next(struct by_term *c, struct input *in, struct base_err *err)
+static int memtable_next(struct term_lookup *c, struct input *in, struct base_err *err)
 {
     in->row_key = (struct base_slice){0};
     while (in->shard < in->mt->shard_count) {
@@ -92,8 +92,8 @@ static int memtable_next(struct by_term *c, struct input *in, struct base_err *e
                 return BASE_OK;
             }
             in->page_count = 0; /* this shard has no more keys for the term */
-        } else if (in->page_count == PAGE) {
-            int rc = page_next(c, in, false, err);
+        } else if (in->page_count == PAGE_KEYS) {
+            int rc = load_page(c, in, false, err);
             if (rc != BASE_OK)
                 return rc;
             if (in->page_count)
@@ -101,7 +101,7 @@ static int memtable_next(struct by_term *c, struct input *in, struct base_err *e
         }
         in->page_at = in->page_count = 0;
         if (++in->shard < in->mt->shard_count) {
-            int rc = page_next(c, in, true, err);
+            int rc = load_page(c, in, true, err);
             if (rc != BASE_OK)
                 return rc;
         }
@@ -109,14 +109,14 @@ static int memtable_next(struct by_term *c, struct input *in, struct base_err *e
     return BASE_OK;
 }
 
-static int memtable_open(struct by_term *c, struct input *in, struct base_err *err)
+static int memtable_open(struct term_lookup *c, struct input *in, struct base_err *err)
 {
     in->shard = in->mt->shard_count == 1 || c->lo.len == 0 ? 0 : c->lo.data[0] >> 5;
-    int rc = page_next(c, in, true, err);
+    int rc = load_page(c, in, true, err);
     return rc == BASE_OK ? memtable_next(c, in, err) : rc;
 }
 
-static int scan_next(struct by_term *c, struct input *in, struct base_err *err)
+static int scan_next(struct term_lookup *c, struct input *in, struct base_err *err)
 {
     int rc = lsmi_index_scan_next(in->scan, &in->row_key, err);
     if (rc == BASE_OK && in->row_key.len && is_past_range(c, in->row_key))
@@ -126,7 +126,7 @@ static int scan_next(struct by_term *c, struct input *in, struct base_err *err)
 
 /* Makes `in` a scan of a memtable or SSTable that lacks the index, positioned after the last row
  * key returned. */
-static int scan_open(struct by_term *c, struct input *in, struct lsmi_memtable *mt,
+static int scan_open(struct term_lookup *c, struct input *in, struct lsmi_memtable *mt,
                      const uint64_t *seq, struct lsm_sstable *sst, struct base_err *err)
 {
     struct lsmi_index_scan_config config = {
@@ -150,7 +150,8 @@ static int scan_open(struct by_term *c, struct input *in, struct lsmi_memtable *
 
 /* Handles the error `rc` from reading a component. A corrupt one is reported, so that it is rebuilt
  * in the background, and this read continues by scanning the SSTable. Other errors are returned. */
-static int component_failed(struct by_term *c, struct input *in, int rc, struct base_err *err)
+static int handle_component_error(struct term_lookup *c, struct input *in, int rc,
+                                  struct base_err *err)
 {
     if (rc != BASE_E_CORRUPT)
         return rc;
@@ -160,34 +161,34 @@ static int component_failed(struct by_term *c, struct input *in, int rc, struct 
     return c->config.built_only ? BASE_OK : scan_open(c, in, NULL, NULL, in->sst, err);
 }
 
-static int component_next(struct by_term *c, struct input *in, struct base_err *err)
+static int component_next(struct term_lookup *c, struct input *in, struct base_err *err)
 {
     struct base_item item;
     in->row_key = (struct base_slice){0};
     int rc = in->source.source.ops->next(&in->source.source, &item, err);
     if (rc != BASE_OK)
-        return component_failed(c, in, rc, err);
+        return handle_component_error(c, in, rc, err);
     if (item.kind == BASE_ITEM_ROW && !is_past_range(c, item.ckey))
         in->row_key = item.ckey;
     return BASE_OK;
 }
 
-static int component_open(struct by_term *c, struct input *in, struct base_err *err)
+static int component_open(struct term_lookup *c, struct input *in, struct base_err *err)
 {
     struct base_partition partition;
     if (!lsmi_sst_may_contain(in->component, c->cmd.pkey))
         return BASE_OK;
     int rc = lsmi_sst_source_init(&in->source, in->component, &c->cmd, err);
     if (rc != BASE_OK)
-        return component_failed(c, in, rc, err);
+        return handle_component_error(c, in, rc, err);
     in->source_open = true;
     rc = in->source.source.ops->partition(&in->source.source, &partition, err);
     if (rc != BASE_OK)
-        return component_failed(c, in, rc, err);
+        return handle_component_error(c, in, rc, err);
     return partition.pkey.len ? component_next(c, in, err) : BASE_OK;
 }
 
-static int input_next(struct by_term *c, struct input *in, struct base_err *err)
+static int input_next(struct term_lookup *c, struct input *in, struct base_err *err)
 {
     if (in->scan)
         return scan_next(c, in, err);
@@ -197,7 +198,7 @@ static int input_next(struct by_term *c, struct input *in, struct base_err *err)
 /* Merging the inputs. */
 
 /* Computes the lower bound of the command's row keys and the greatest token. */
-static int set_bounds(struct by_term *c)
+static int set_bounds(struct term_lookup *c)
 {
     const struct base_read *cmd = c->config.cmd;
     uint8_t token[8];
@@ -217,7 +218,7 @@ static int set_bounds(struct by_term *c)
 }
 
 /* Adds a memtable as an input: its index tree if it has the index, and otherwise a scan. */
-static int add_memtable(struct by_term *c, struct lsmi_memtable *mt, const uint64_t *seq,
+static int add_memtable(struct term_lookup *c, struct lsmi_memtable *mt, const uint64_t *seq,
                         struct base_err *err)
 {
     uint32_t id = base_indexer_id(c->config.indexer, c->config.index);
@@ -235,7 +236,7 @@ static int add_memtable(struct by_term *c, struct lsmi_memtable *mt, const uint6
 }
 
 /* Adds an SSTable as an input: its component if it has one, and otherwise a scan. */
-static int add_sstable(struct by_term *c, struct lsm_sstable *sst, struct base_err *err)
+static int add_sstable(struct term_lookup *c, struct lsm_sstable *sst, struct base_err *err)
 {
     uint32_t id = base_indexer_id(c->config.indexer, c->config.index);
     struct lsm_sstable *component = lsmi_component_find(sst, id);
@@ -248,7 +249,7 @@ static int add_sstable(struct by_term *c, struct lsm_sstable *sst, struct base_e
     return component_open(c, in, err);
 }
 
-static int add_inputs(struct by_term *c, struct base_err *err)
+static int add_inputs(struct term_lookup *c, struct base_err *err)
 {
     const struct lsmi_term_config *config = &c->config;
     int rc = BASE_OK;
@@ -263,7 +264,7 @@ static int add_inputs(struct by_term *c, struct base_err *err)
 static int next(struct lsmi_row_keys *row_keys, struct lsm_row_key *out, bool *end,
                 struct base_err *err)
 {
-    struct by_term *c = BASE_CONTAINER(row_keys, struct by_term, row_keys);
+    struct term_lookup *c = BASE_CONTAINER(row_keys, struct term_lookup, row_keys);
     *end = false;
     *out = (struct lsm_row_key){0};
     for (;;) {
@@ -277,7 +278,7 @@ static int next(struct lsmi_row_keys *row_keys, struct lsm_row_key *out, bool *e
             return BASE_OK;
         }
         /* Skip a key that another input has already supplied. */
-        bool again = base_slice_equal(least->row_key, base_buf_view(&c->last));
+        bool is_duplicate = base_slice_equal(least->row_key, base_buf_view(&c->last));
         base_buf_reset(&c->last);
         int rc = base_buf_put_slice(&c->last, least->row_key);
         if (rc != BASE_OK)
@@ -285,7 +286,7 @@ static int next(struct lsmi_row_keys *row_keys, struct lsm_row_key *out, bool *e
         rc = input_next(c, least, err);
         if (rc != BASE_OK)
             return rc;
-        if (again)
+        if (is_duplicate)
             continue;
         if (!lsm_index_get_row_key(base_buf_view(&c->last), out))
             return base_err_set(err, BASE_E_CORRUPT, "read by index: corrupt row key (%zu bytes)",
@@ -296,7 +297,7 @@ static int next(struct lsmi_row_keys *row_keys, struct lsm_row_key *out, bool *e
 
 static void close_row_keys(struct lsmi_row_keys *row_keys)
 {
-    struct by_term *c = BASE_CONTAINER(row_keys, struct by_term, row_keys);
+    struct term_lookup *c = BASE_CONTAINER(row_keys, struct term_lookup, row_keys);
     for (size_t i = 0; i < c->count; i++) {
         struct input *in = &c->inputs[i];
         if (in->source_open)
@@ -316,7 +317,7 @@ int lsmi_row_keys_by_term(const struct lsmi_term_config *config, struct lsmi_row
                           struct base_err *err)
 {
     *out = NULL;
-    struct by_term *c = calloc(1, sizeof *c);
+    struct term_lookup *c = calloc(1, sizeof *c);
     if (!c)
         return base_err_no_memory(err, "read by index");
     c->row_keys = (struct lsmi_row_keys){next, close_row_keys};
@@ -370,7 +371,7 @@ int lsmi_row_keys_estimate(const struct lsmi_term_config *config, uint64_t *coun
         rc = row_keys->next(row_keys, &row_key, &end, err);
         if (rc != BASE_OK || end)
             break;
-        if (++*count == COUNT_MAX) {
+        if (++*count == EXACT_COUNT_MAX) {
             *count = extrapolate(config->cmd, *count, row_key.token);
             break;
         }

@@ -28,17 +28,17 @@ void lsmi_index_path(const char *dir, uint64_t sstable_id, uint32_t index_id, ch
 
 bool lsmi_index_name_parse(const char *name, uint64_t *sstable_id, uint32_t *index_id)
 {
-    char again[LSMI_INDEX_SUFFIX_MAX];
+    char canonical[LSMI_INDEX_SUFFIX_MAX];
     char *end;
     unsigned long long id = strtoull(name, &end, 10);
     unsigned long index = *end == '.' ? strtoul(end + 1, NULL, 10) : 0;
     *sstable_id = id;
     *index_id = (uint32_t)index;
-    snprintf(again, sizeof again, "%010llu.%lu.idx", id, index);
-    return index > 0 && index <= UINT32_MAX && strcmp(again, name) == 0;
+    snprintf(canonical, sizeof canonical, "%010llu.%lu.idx", id, index);
+    return index > 0 && index <= UINT32_MAX && strcmp(canonical, name) == 0;
 }
 
-bool lsmi_indexer_has(const struct base_indexer *indexer, uint32_t index_id)
+bool lsmi_indexer_has_index(const struct base_indexer *indexer, uint32_t index_id)
 {
     for (size_t i = 0; indexer && i < base_indexer_count(indexer); i++)
         if (base_indexer_id(indexer, i) == index_id)
@@ -48,8 +48,8 @@ bool lsmi_indexer_has(const struct base_indexer *indexer, uint32_t index_id)
 
 /* Returns whether the component was built for this SSTable and index. Its `level` field stores the
  * index id. */
-static bool belongs_to(const struct lsm_sstable *component, const struct lsm_sstable *sst,
-                       uint32_t index_id)
+static bool is_component_of(const struct lsm_sstable *component, const struct lsm_sstable *sst,
+                            uint32_t index_id)
 {
     const struct lsm_sstable_info *a = lsmi_sst_info(component), *b = lsmi_sst_info(sst);
     return a->id == b->id && a->level == index_id && base_uuid_equal(a->table_id, b->table_id) &&
@@ -58,9 +58,9 @@ static bool belongs_to(const struct lsm_sstable *component, const struct lsm_sst
 
 /* Opens and attaches the component at `path` if it exists. An unusable file is removed, to be
  * rebuilt later. */
-static int open_one(struct base_fs *fs, const char *path, struct base_log *log,
-                    struct lsmi_cache *cache, struct lsm_sstable *sst, uint32_t index_id,
-                    struct base_err *err)
+static int open_component(struct base_fs *fs, const char *path, struct base_log *log,
+                          struct lsmi_cache *cache, struct lsm_sstable *sst, uint32_t index_id,
+                          struct base_err *err)
 {
     struct lsm_sstable *component;
     int rc = lsmi_sst_open(fs, path, cache, &component, err);
@@ -68,7 +68,7 @@ static int open_one(struct base_fs *fs, const char *path, struct base_log *log,
         base_err_clear(err);
         return BASE_OK;
     }
-    if (rc == BASE_OK && !belongs_to(component, sst, index_id)) {
+    if (rc == BASE_OK && !is_component_of(component, sst, index_id)) {
         lsmi_sst_release(component);
         rc = base_err_set(err, BASE_E_CORRUPT, "%s belongs to another SSTable or index", path);
     }
@@ -93,7 +93,7 @@ int lsmi_components_open(struct base_fs *fs, const char *dir, struct base_log *l
         char path[4096];
         uint32_t id = base_indexer_id(indexer, i);
         lsmi_index_path(dir, lsmi_sst_info(sst)->id, id, path, sizeof path);
-        rc = open_one(fs, path, log, cache, sst, id, err);
+        rc = open_component(fs, path, log, cache, sst, id, err);
     }
     return rc;
 }
@@ -120,14 +120,14 @@ struct lsm_sstable *lsmi_component_find(struct lsm_sstable *sst, uint32_t index_
 bool lsmi_component_exists(struct lsm_sstable *sst, uint32_t index_id)
 {
     pthread_mutex_lock(&sst->components_lock);
-    bool there = find_component(sst, index_id) != NULL;
+    bool exists = find_component(sst, index_id) != NULL;
     pthread_mutex_unlock(&sst->components_lock);
-    return there;
+    return exists;
 }
 
 /* Removes a component from the list and returns its reference to the caller, which must hold
  * `components_lock`. */
-static struct lsm_sstable *detach(struct lsm_sstable *sst, size_t at)
+static struct lsm_sstable *detach_component(struct lsm_sstable *sst, size_t at)
 {
     struct lsm_sstable *file = sst->components[at].file;
     sst->components[at] = sst->components[--sst->component_count];
@@ -139,7 +139,7 @@ static struct lsm_sstable *detach(struct lsm_sstable *sst, size_t at)
 static void free_components(struct lsm_sstable *sst, bool removed)
 {
     while (sst->component_count) {
-        struct lsm_sstable *file = detach(sst, 0);
+        struct lsm_sstable *file = detach_component(sst, 0);
         if (removed)
             lsmi_sst_mark_removed(file);
         lsmi_sst_release(file);
@@ -153,9 +153,9 @@ int lsmi_component_attach(struct lsm_sstable *sst, uint32_t index_id, struct lsm
 {
     int rc = BASE_OK;
     pthread_mutex_lock(&sst->components_lock);
-    bool there = find_component(sst, index_id) != NULL;
+    bool exists = find_component(sst, index_id) != NULL;
     struct lsmi_component *larger = NULL;
-    if (!there &&
+    if (!exists &&
         (larger = realloc(sst->components, (sst->component_count + 1) * sizeof *larger))) {
         sst->components = larger;
         sst->components_free = free_components;
@@ -165,7 +165,7 @@ int lsmi_component_attach(struct lsm_sstable *sst, uint32_t index_id, struct lsm
     if (larger)
         return rc;
     lsmi_sst_release(file);
-    return there ? BASE_OK : base_err_no_memory(err, "attach an index file");
+    return exists ? BASE_OK : base_err_no_memory(err, "attach an index file");
 }
 
 void lsmi_components_prune(struct lsm_sstable *sst, const struct base_indexer *indexer)
@@ -174,8 +174,8 @@ void lsmi_components_prune(struct lsm_sstable *sst, const struct base_indexer *i
         struct lsm_sstable *file = NULL;
         pthread_mutex_lock(&sst->components_lock);
         for (size_t i = 0; i < sst->component_count && !file; i++)
-            if (!lsmi_indexer_has(indexer, sst->components[i].index_id))
-                file = detach(sst, i);
+            if (!lsmi_indexer_has_index(indexer, sst->components[i].index_id))
+                file = detach_component(sst, i);
         pthread_mutex_unlock(&sst->components_lock);
         if (!file)
             return;
@@ -190,7 +190,7 @@ void lsmi_component_drop(struct lsm_sstable *sst, const struct lsm_sstable *comp
     pthread_mutex_lock(&sst->components_lock);
     for (size_t i = 0; i < sst->component_count && !file; i++)
         if (sst->components[i].file == component)
-            file = detach(sst, i);
+            file = detach_component(sst, i);
     pthread_mutex_unlock(&sst->components_lock);
     /* Do not mark the file as removed. The rebuilt component gets the same path, and a reader that
      * finishes late must not delete it. */

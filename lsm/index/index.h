@@ -59,7 +59,7 @@ void lsmi_components_prune(struct lsm_sstable *sst, const struct base_indexer *i
 /* Detaches a corrupt component. Its file remains until a rebuilt component replaces it. */
 void lsmi_component_drop(struct lsm_sstable *sst, const struct lsm_sstable *component);
 /* Returns true if `indexer`, which may be NULL, has an index with this id. */
-bool lsmi_indexer_has(const struct base_indexer *indexer, uint32_t index_id);
+bool lsmi_indexer_has_index(const struct base_indexer *indexer, uint32_t index_id);
 
 /* Building (build.c). */
 

@@ -37,17 +37,17 @@ static int match_term(void *ctx, size_t index, struct base_slice term)
 }
 
 /* Returns the callback through which the indexer passes terms to match_term(). */
-static struct base_index_emit emit_of(struct lsmi_index_scan *s)
+static struct base_index_emit make_term_callback(struct lsmi_index_scan *s)
 {
     return (struct base_index_emit){match_term, s, &s->scratch};
 }
 
-static int terms_failed(const struct lsmi_index_scan *s, int rc, struct base_err *err)
+static int wrap_indexer_error(const struct lsmi_index_scan *s, int rc, struct base_err *err)
 {
     if (rc == BASE_OK)
         return rc;
     return base_err_set(err, rc, "read by index: scan %s: %s",
-                        s->config.sst ? "an SSTable" : "a memtable", base_err_words(rc));
+                        s->config.sst ? "an SSTable" : "a memtable", base_err_describe(rc));
 }
 
 /* Sets *row_key to the key of the row `ckey` in the current partition, or of the whole partition if
@@ -68,17 +68,17 @@ static int emit_row_key(struct lsmi_index_scan *s, struct base_slice ckey,
 /* Checks the terms of the partition key, once the partition is known to contain data. */
 static int match_partition_key(struct lsmi_index_scan *s)
 {
-    struct base_index_emit emit = emit_of(s);
+    struct base_index_emit emit = make_term_callback(s);
     if (!s->key_terms_due)
         return BASE_OK;
     s->key_terms_due = false;
-    return base_indexer_key_terms(s->config.indexer, base_buf_view(&s->pkey), &emit);
+    return base_indexer_emit_key_terms(s->config.indexer, base_buf_view(&s->pkey), &emit);
 }
 
 /* Starts a partition and checks the terms of its static row, if it has one. */
 static int match_partition(struct lsmi_index_scan *s, const struct base_partition *p)
 {
-    struct base_index_emit emit = emit_of(s);
+    struct base_index_emit emit = make_term_callback(s);
     s->in_partition = true;
     s->key_terms_due = base_indexer_has_key_terms(s->config.indexer);
     base_buf_reset(&s->pkey);
@@ -86,15 +86,16 @@ static int match_partition(struct lsmi_index_scan *s, const struct base_partitio
     if (rc != BASE_OK || !p->static_row.len)
         return rc;
     rc = match_partition_key(s);
-    return rc == BASE_OK ? base_indexer_static_terms(s->config.indexer, p->static_row, &emit) : rc;
+    return rc == BASE_OK ? base_indexer_emit_static_terms(s->config.indexer, p->static_row, &emit)
+                         : rc;
 }
 
 static int match_row(struct lsmi_index_scan *s, const struct base_item *item)
 {
-    struct base_index_emit emit = emit_of(s);
+    struct base_index_emit emit = make_term_callback(s);
     int rc = match_partition_key(s);
     if (rc == BASE_OK && !s->hit)
-        rc = base_indexer_row_terms(s->config.indexer, item->ckey, item->row, &emit);
+        rc = base_indexer_emit_row_terms(s->config.indexer, item->ckey, item->row, &emit);
     s->misses += !s->hit;
     return rc;
 }
@@ -102,7 +103,7 @@ static int match_row(struct lsmi_index_scan *s, const struct base_item *item)
 int lsmi_index_scan_next(struct lsmi_index_scan *s, struct base_slice *row_key,
                          struct base_err *err)
 {
-    bool of_partition = base_indexer_of_partition(s->config.indexer, s->config.index);
+    bool of_partition = base_indexer_is_partition_level(s->config.indexer, s->config.index);
     *row_key = (struct base_slice){0};
     for (;;) {
         struct base_item item = {.kind = BASE_ITEM_END};
@@ -124,7 +125,7 @@ int lsmi_index_scan_next(struct lsmi_index_scan *s, struct base_slice *row_key,
                 rc = match_row(s, &item);
         }
         if (rc != BASE_OK)
-            return terms_failed(s, rc, err);
+            return wrap_indexer_error(s, rc, err);
         if (of_partition && (s->hit || !s->key_terms_due))
             s->in_partition = false; /* the remaining rows cannot change the result */
         bool at_miss_limit =
@@ -167,8 +168,9 @@ int lsmi_index_scan_open(const struct lsmi_index_scan_config *config, struct lsm
     s->cmd.token_after = cmd->token_after;
     s->cmd.token_upto = cmd->token_upto;
     s->cmd.start_pkey = cmd->start_pkey;
-    s->cmd.slices =
-        base_indexer_of_partition(config->indexer, config->index) ? base_slices_all : cmd->slices;
+    s->cmd.slices = base_indexer_is_partition_level(config->indexer, config->index)
+                        ? base_slices_all
+                        : cmd->slices;
     base_buf_init(&s->scratch, (size_t)1 << 30);
     base_buf_init(&s->pkey, (size_t)1 << 20);
     base_buf_init(&s->row_key, (size_t)1 << 20);

@@ -95,8 +95,8 @@ static inline const struct lsmi_btree_node *node_prefetch(const struct lsmi_btre
 }
 
 /* Returns the index of the child of an inner node that covers `key`. */
-static unsigned inner_child(const struct lsmi_btree_node *node, uint64_t prefix,
-                            struct base_slice key)
+static unsigned find_child(const struct lsmi_btree_node *node, uint64_t prefix,
+                           struct base_slice key)
 {
     bool exact;
     unsigned at = node_lower_bound(node, 1, prefix, key, &exact);
@@ -106,11 +106,11 @@ static unsigned inner_child(const struct lsmi_btree_node *node, uint64_t prefix,
 struct lsmi_btree_item *lsmi_btree_find(const struct lsmi_btree *tree, struct base_slice key)
 {
     struct lsmi_btree_cursor cursor;
-    return lsmi_btree_seek(tree, key, &cursor) ? lsmi_btree_at(&cursor) : NULL;
+    return lsmi_btree_seek(tree, key, &cursor) ? lsmi_btree_get_current(&cursor) : NULL;
 }
 
 struct lsmi_btree_item *lsmi_btree_locate(const struct lsmi_btree *tree, struct base_slice key,
-                                          struct lsmi_btree_spot *spot)
+                                          struct lsmi_btree_insertion_point *spot)
 {
     uint64_t prefix = key_prefix(key);
     spot->prefix = prefix;
@@ -126,7 +126,7 @@ struct lsmi_btree_item *lsmi_btree_locate(const struct lsmi_btree *tree, struct 
     struct lsmi_btree_node *node = tree->root;
     unsigned level = 0;
     for (; !node->leaf; level++) {
-        unsigned at = inner_child(node, prefix, key);
+        unsigned at = find_child(node, prefix, key);
         spot->node[level] = node;
         spot->at[level] = (uint16_t)at;
         node = node_children(node)[at];
@@ -184,8 +184,9 @@ static void node_move_tail(struct lsmi_btree_node *node, unsigned at, struct lsm
 /* Inserts without splitting a node. A small tree grows from no item to one item, and then to a leaf
  * with capacity 4, 8, ... 64. Returns false if a split is needed. Sets *ok to false if out of
  * memory. */
-static bool insert_small(struct lsmi_btree *tree, struct base_arena *arena,
-                         const struct lsmi_btree_spot *spot, struct lsmi_btree_item *item, bool *ok)
+static bool insert_without_split(struct lsmi_btree *tree, struct base_arena *arena,
+                                 const struct lsmi_btree_insertion_point *spot,
+                                 struct lsmi_btree_item *item, bool *ok)
 {
     *ok = true;
     if (tree->height == 0 && !tree->root) {
@@ -240,10 +241,10 @@ static void node_split_put(struct lsmi_btree_node *node, unsigned at, uint64_t p
 }
 
 bool lsmi_btree_insert(struct lsmi_btree *tree, struct base_arena *arena,
-                       const struct lsmi_btree_spot *spot, struct lsmi_btree_item *item)
+                       const struct lsmi_btree_insertion_point *spot, struct lsmi_btree_item *item)
 {
     bool ok;
-    if (insert_small(tree, arena, spot, item, &ok)) {
+    if (insert_without_split(tree, arena, spot, item, &ok)) {
         tree->count += ok;
         return ok;
     }
@@ -301,7 +302,7 @@ bool lsmi_btree_seek(const struct lsmi_btree *tree, struct base_slice key,
     uint64_t prefix = key_prefix(key);
     const struct lsmi_btree_node *node = tree->root;
     while (!node->leaf)
-        node = node_prefetch(node_children(node)[inner_child(node, prefix, key)]);
+        node = node_prefetch(node_children(node)[find_child(node, prefix, key)]);
     bool exact;
     cursor->at = node_lower_bound(node, 0, prefix, key, &exact);
     cursor->leaf = node;
@@ -327,7 +328,7 @@ void lsmi_btree_seek_end(const struct lsmi_btree *tree, struct lsmi_btree_cursor
     cursor->at = node->count;
 }
 
-struct lsmi_btree_item *lsmi_btree_at(const struct lsmi_btree_cursor *cursor)
+struct lsmi_btree_item *lsmi_btree_get_current(const struct lsmi_btree_cursor *cursor)
 {
     if (!cursor->leaf)
         return cursor->at == 0 ? cursor->single : NULL;

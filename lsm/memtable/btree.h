@@ -35,7 +35,7 @@ struct lsmi_btree {
 
 /* Insertion point for a key. lsmi_btree_locate() fills it in, and the next insert invalidates
  * it. */
-struct lsmi_btree_spot {
+struct lsmi_btree_insertion_point {
     uint64_t prefix;    /* the key's first 8 bytes */
     bool before_single; /* at height 0: the new item sorts before the existing one */
     struct lsmi_btree_node *node[LSMI_BTREE_HEIGHT_MAX]; /* path from the root to the leaf */
@@ -47,11 +47,11 @@ struct lsmi_btree_item *lsmi_btree_find(const struct lsmi_btree *tree, struct ba
 /* Returns the item with this key. If there is none, returns NULL and sets *spot to the insertion
  * point. */
 struct lsmi_btree_item *lsmi_btree_locate(const struct lsmi_btree *tree, struct base_slice key,
-                                          struct lsmi_btree_spot *spot);
+                                          struct lsmi_btree_insertion_point *spot);
 /* Inserts `item` at the spot where lsmi_btree_locate() found no item. Returns false if out of
  * memory, leaving the tree unchanged. */
 bool lsmi_btree_insert(struct lsmi_btree *tree, struct base_arena *arena,
-                       const struct lsmi_btree_spot *spot, struct lsmi_btree_item *item);
+                       const struct lsmi_btree_insertion_point *spot, struct lsmi_btree_item *item);
 
 /* Iterator positioned on an item or past the last one. Any insert invalidates it. */
 struct lsmi_btree_cursor {
@@ -66,7 +66,7 @@ bool lsmi_btree_seek(const struct lsmi_btree *tree, struct base_slice key,
 /* Positions the cursor past the last item. */
 void lsmi_btree_seek_end(const struct lsmi_btree *tree, struct lsmi_btree_cursor *cursor);
 /* Returns the current item, or NULL if the cursor is past the last one. */
-struct lsmi_btree_item *lsmi_btree_at(const struct lsmi_btree_cursor *cursor);
+struct lsmi_btree_item *lsmi_btree_get_current(const struct lsmi_btree_cursor *cursor);
 void lsmi_btree_next(struct lsmi_btree_cursor *cursor);
 /* Moves to the previous item. Returns false if there is none. */
 bool lsmi_btree_prev(struct lsmi_btree_cursor *cursor);

@@ -48,7 +48,7 @@ void lsmi_mt_indexes_free(struct lsmi_memtable *mt)
 
 /* Adding keys. */
 
-struct adding {
+struct row_context {
     struct lsmi_mt_shard *shard;
     struct base_slice pkey, ckey; /* an empty `ckey` stands for the whole partition */
 };
@@ -57,10 +57,10 @@ struct adding {
  * present. */
 static int add_key(void *ctx, size_t index, struct base_slice term)
 {
-    struct adding *a = ctx;
+    struct row_context *a = ctx;
     struct lsmi_mt_indexes *indexes = a->shard->indexes;
     struct lsmi_btree *tree = &indexes->trees[index];
-    struct lsmi_btree_spot spot;
+    struct lsmi_btree_insertion_point spot;
     base_buf_reset(&indexes->key);
     int rc = lsmi_index_put_term(term, &indexes->key);
     if (rc == BASE_OK)
@@ -78,27 +78,28 @@ static int add_key(void *ctx, size_t index, struct base_slice term)
 int lsmi_mt_index_apply(struct lsmi_memtable *mt, struct lsmi_mt_shard *shard,
                         const struct base_mutation *m)
 {
-    struct adding adding = {.shard = shard, .pkey = m->pkey};
-    struct base_index_emit emit = {add_key, &adding, &shard->indexes->scratch};
+    struct row_context row_context = {.shard = shard, .pkey = m->pkey};
+    struct base_index_emit emit = {add_key, &row_context, &shard->indexes->scratch};
     int rc = BASE_OK;
     if (m->static_row.len || m->row_count)
-        rc = base_indexer_key_terms(mt->indexer, m->pkey, &emit);
+        rc = base_indexer_emit_key_terms(mt->indexer, m->pkey, &emit);
     if (rc == BASE_OK)
-        rc = base_indexer_static_terms(mt->indexer, m->static_row, &emit);
+        rc = base_indexer_emit_static_terms(mt->indexer, m->static_row, &emit);
     struct base_reader rows = m->rows;
     for (uint64_t i = 0; i < m->row_count && rc == BASE_OK; i++) {
         struct base_slice row;
-        if (!base_mutation_row(&rows, &adding.ckey, &row))
+        if (!base_mutation_next_row(&rows, &row_context.ckey, &row))
             return BASE_E_CORRUPT;
-        rc = base_indexer_row_terms(mt->indexer, adding.ckey, row, &emit);
+        rc = base_indexer_emit_row_terms(mt->indexer, row_context.ckey, row, &emit);
     }
     return rc;
 }
 
 /* Reading. */
 
-size_t lsmi_mt_index_page(struct lsmi_memtable *mt, unsigned number, size_t index,
-                          struct base_slice from, bool after, struct base_slice *out, size_t max)
+size_t lsmi_mt_index_read_page(struct lsmi_memtable *mt, unsigned number, size_t index,
+                               struct base_slice from, bool after, struct base_slice *out,
+                               size_t max)
 {
     BASE_ASSERT(number < mt->shard_count);
     struct lsmi_mt_shard *shard = &mt->shards[number];
@@ -108,7 +109,7 @@ size_t lsmi_mt_index_page(struct lsmi_memtable *mt, unsigned number, size_t inde
     bool equal = lsmi_btree_seek(&shard->indexes->trees[index], from, &cursor);
     if (equal && after)
         lsmi_btree_next(&cursor);
-    for (struct lsmi_btree_item *item; n < max && (item = lsmi_btree_at(&cursor));
+    for (struct lsmi_btree_item *item; n < max && (item = lsmi_btree_get_current(&cursor));
          lsmi_btree_next(&cursor))
         out[n++] = lsmi_btree_key(item);
     pthread_rwlock_unlock(&shard->lock);

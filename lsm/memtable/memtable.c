@@ -82,7 +82,7 @@ void lsmi_memtable_release(struct lsmi_memtable *mt)
     free(mt);
 }
 
-static struct lsmi_mt_shard *shard_of(struct lsmi_memtable *mt, struct base_slice pkey)
+static struct lsmi_mt_shard *get_shard(struct lsmi_memtable *mt, struct base_slice pkey)
 {
     return &mt->shards[mt->shard_count == 1 ? 0 : pkey.data[0] >> 5];
 }
@@ -90,9 +90,10 @@ static struct lsmi_mt_shard *shard_of(struct lsmi_memtable *mt, struct base_slic
 /* Applying the parts of a mutation. The caller holds the shard's write lock. */
 
 /* Returns the partition, inserting it if it is absent, or NULL if memory runs out. */
-static struct lsmi_mt_partition *partition_get(struct lsmi_mt_shard *shard, struct base_slice pkey)
+static struct lsmi_mt_partition *find_or_add_partition(struct lsmi_mt_shard *shard,
+                                                       struct base_slice pkey)
 {
-    struct lsmi_btree_spot spot;
+    struct lsmi_btree_insertion_point spot;
     struct lsmi_btree_item *found = lsmi_btree_locate(&shard->partitions, pkey, &spot);
     if (found)
         return (struct lsmi_mt_partition *)(void *)found;
@@ -105,10 +106,10 @@ static struct lsmi_mt_partition *partition_get(struct lsmi_mt_shard *shard, stru
 }
 
 /* Returns the row, inserting it without a version if it is absent, or NULL if memory runs out. */
-static struct lsmi_mt_row *row_get(struct lsmi_mt_shard *shard, struct lsmi_mt_partition *part,
-                                   struct base_slice ckey)
+static struct lsmi_mt_row *find_or_add_row(struct lsmi_mt_shard *shard,
+                                           struct lsmi_mt_partition *part, struct base_slice ckey)
 {
-    struct lsmi_btree_spot spot;
+    struct lsmi_btree_insertion_point spot;
     struct lsmi_btree_item *found = lsmi_btree_locate(&part->rows, ckey, &spot);
     if (found)
         return (struct lsmi_mt_row *)(void *)found;
@@ -147,8 +148,8 @@ static int version_push(struct lsmi_memtable *mt, struct lsmi_mt_shard *shard, u
 }
 
 /* Merges `row` with the newest version at *slot and pushes the result as a new version. */
-static int row_push(struct lsmi_memtable *mt, struct lsmi_mt_shard *shard, uint64_t seq,
-                    struct lsmi_row_version **slot, struct base_slice row)
+static int merge_row_version(struct lsmi_memtable *mt, struct lsmi_mt_shard *shard, uint64_t seq,
+                             struct lsmi_row_version **slot, struct base_slice row)
 {
     if (!*slot)
         return version_push(mt, shard, seq, slot, row.data, row.len);
@@ -161,8 +162,8 @@ static int row_push(struct lsmi_memtable *mt, struct lsmi_mt_shard *shard, uint6
 }
 
 /* Applies the mutation's partition tombstone, static row and range tombstones. */
-static int extra_apply(struct lsmi_memtable *mt, struct lsmi_mt_shard *shard, uint64_t seq,
-                       struct lsmi_mt_partition *part, const struct base_mutation *m)
+static int apply_partition_data(struct lsmi_memtable *mt, struct lsmi_mt_shard *shard, uint64_t seq,
+                                struct lsmi_mt_partition *part, const struct base_mutation *m)
 {
     if (!part->extra) {
         part->extra = base_arena_zalloc(&shard->arena, sizeof *part->extra);
@@ -181,7 +182,7 @@ static int extra_apply(struct lsmi_memtable *mt, struct lsmi_mt_shard *shard, ui
         rc = version_push(mt, shard, seq, &extra->deletion, &deletion, sizeof deletion);
     }
     if (rc == BASE_OK && m->static_row.len)
-        rc = row_push(mt, shard, seq, &extra->static_row, m->static_row);
+        rc = merge_row_version(mt, shard, seq, &extra->static_row, m->static_row);
     if (rc != BASE_OK || m->range_count == 0)
         return rc;
     const struct lsmi_mt_run *list = NULL;
@@ -190,7 +191,7 @@ static int extra_apply(struct lsmi_memtable *mt, struct lsmi_mt_shard *shard, ui
     struct base_reader ranges = m->ranges;
     for (uint64_t i = 0; i < m->range_count; i++) {
         struct base_range_deletion range;
-        if (!base_mutation_range(&ranges, &range))
+        if (!base_mutation_next_range(&ranges, &range))
             return BASE_E_CORRUPT;
         if (!(list = lsmi_mt_run_push(&shard->arena, list, &range)))
             return BASE_E_NOMEM;
@@ -199,7 +200,8 @@ static int extra_apply(struct lsmi_memtable *mt, struct lsmi_mt_shard *shard, ui
 }
 
 /* Removes the versions added by a mutation that failed partway. */
-static void unapply(struct lsmi_mt_shard *shard, uint64_t seq, const struct base_mutation *m)
+static void undo_partial_mutation(struct lsmi_mt_shard *shard, uint64_t seq,
+                                  const struct base_mutation *m)
 {
     for (; shard->undo && (*shard->undo->slot)->seq == seq; shard->undo = shard->undo->prev)
         *shard->undo->slot = (*shard->undo->slot)->prev;
@@ -215,7 +217,7 @@ static void unapply(struct lsmi_mt_shard *shard, uint64_t seq, const struct base
     }
     struct base_reader rows = m->rows;
     struct base_slice ckey, bytes;
-    for (uint64_t i = 0; i < m->row_count && base_mutation_row(&rows, &ckey, &bytes); i++) {
+    for (uint64_t i = 0; i < m->row_count && base_mutation_next_row(&rows, &ckey, &bytes); i++) {
         struct lsmi_mt_row *row = (void *)lsmi_btree_find(&part->rows, ckey);
         while (row && row->head && row->head->seq == seq)
             row->head = row->head->prev;
@@ -226,27 +228,27 @@ static void unapply(struct lsmi_mt_shard *shard, uint64_t seq, const struct base
 static int shard_apply(struct lsmi_memtable *mt, struct lsmi_mt_shard *shard, uint64_t seq,
                        const struct base_mutation *m)
 {
-    struct lsmi_mt_partition *part = partition_get(shard, m->pkey);
+    struct lsmi_mt_partition *part = find_or_add_partition(shard, m->pkey);
     if (!part)
         return BASE_E_NOMEM;
     int rc = shard->indexes ? lsmi_mt_index_apply(mt, shard, m) : BASE_OK;
     if (rc == BASE_OK &&
         (!base_deletion_is_none(m->deletion) || m->static_row.len || m->range_count))
-        rc = extra_apply(mt, shard, seq, part, m);
+        rc = apply_partition_data(mt, shard, seq, part, m);
     struct base_reader rows = m->rows;
     for (uint64_t i = 0; i < m->row_count && rc == BASE_OK; i++) {
         struct base_slice ckey, bytes;
-        if (!base_mutation_row(&rows, &ckey, &bytes))
+        if (!base_mutation_next_row(&rows, &ckey, &bytes))
             return BASE_E_CORRUPT;
-        struct lsmi_mt_row *row = row_get(shard, part, ckey);
-        rc = row ? row_push(mt, shard, seq, &row->head, bytes) : BASE_E_NOMEM;
+        struct lsmi_mt_row *row = find_or_add_row(shard, part, ckey);
+        rc = row ? merge_row_version(mt, shard, seq, &row->head, bytes) : BASE_E_NOMEM;
     }
     return rc;
 }
 
 struct lsmi_mt_batch lsmi_mt_batch_begin(struct lsmi_memtable *mt, struct base_slice pkey)
 {
-    struct lsmi_mt_shard *shard = shard_of(mt, pkey);
+    struct lsmi_mt_shard *shard = get_shard(mt, pkey);
     if (mt->shard_count > 1)
         pthread_rwlock_wrlock(&shard->lock);
     return (struct lsmi_mt_batch){.mt = mt,
@@ -266,11 +268,11 @@ int lsmi_mt_batch_add(struct lsmi_mt_batch *batch, const struct base_mutation *m
 {
     if (m->pkey.len <= 8)
         return reject_key(m, err);
-    BASE_ASSERT(shard_of(batch->mt, m->pkey) == batch->shard);
+    BASE_ASSERT(get_shard(batch->mt, m->pkey) == batch->shard);
     int rc = shard_apply(batch->mt, batch->shard, batch->seq + 1, m);
     if (rc != BASE_OK) {
-        unapply(batch->shard, batch->seq + 1, m);
-        return base_err_set(err, rc, "memtable: %s", base_err_words(rc));
+        undo_partial_mutation(batch->shard, batch->seq + 1, m);
+        return base_err_set(err, rc, "memtable: %s", base_err_describe(rc));
     }
     batch->seq++;
     return BASE_OK;
@@ -345,10 +347,10 @@ void lsmi_memtable_check(struct lsmi_memtable *mt)
         lsmi_btree_check(&shard->partitions);
         uint64_t rows = 0;
         struct lsmi_btree_cursor at;
-        for (lsmi_btree_seek(&shard->partitions, (struct base_slice){0}, &at); lsmi_btree_at(&at);
-             lsmi_btree_next(&at)) {
-            struct lsmi_mt_partition *part = (void *)lsmi_btree_at(&at);
-            BASE_ASSERT(shard_of(mt, lsmi_btree_key(&part->item)) == shard);
+        for (lsmi_btree_seek(&shard->partitions, (struct base_slice){0}, &at);
+             lsmi_btree_get_current(&at); lsmi_btree_next(&at)) {
+            struct lsmi_mt_partition *part = (void *)lsmi_btree_get_current(&at);
+            BASE_ASSERT(get_shard(mt, lsmi_btree_key(&part->item)) == shard);
             lsmi_btree_check(&part->rows);
             rows += part->rows.count;
             if (part->extra) {
@@ -357,9 +359,10 @@ void lsmi_memtable_check(struct lsmi_memtable *mt)
                 chain_check(part->extra->ranges, shard->seq);
             }
             struct lsmi_btree_cursor row;
-            for (lsmi_btree_seek(&part->rows, (struct base_slice){0}, &row); lsmi_btree_at(&row);
-                 lsmi_btree_next(&row))
-                chain_check(((struct lsmi_mt_row *)(void *)lsmi_btree_at(&row))->head, shard->seq);
+            for (lsmi_btree_seek(&part->rows, (struct base_slice){0}, &row);
+                 lsmi_btree_get_current(&row); lsmi_btree_next(&row))
+                chain_check(((struct lsmi_mt_row *)(void *)lsmi_btree_get_current(&row))->head,
+                            shard->seq);
         }
         BASE_ASSERT(rows == shard->row_count);
         pthread_rwlock_unlock(&shard->lock);

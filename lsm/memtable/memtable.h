@@ -174,11 +174,11 @@ struct lsmi_mt_source {
  * its first use, and retains its memory between uses until lsmi_mt_source_fini(). */
 bool lsmi_mt_source_init(struct lsmi_mt_source *src, struct lsmi_memtable *mt,
                          const struct base_read *cmd);
-/* Opens a source like lsmi_mt_source_init(), on a snapshot taken by lsmi_memtable_seq(). */
+/* Opens a source like lsmi_mt_source_init(), on a snapshot taken by lsmi_memtable_take_snapshot(). */
 bool lsmi_mt_source_init_at(struct lsmi_mt_source *src, struct lsmi_memtable *mt,
                             const struct base_read *cmd, const uint64_t seq[LSMI_SHARDS_MAX]);
 /* Takes a snapshot by storing each shard's current sequence number in `seq`. */
-void lsmi_memtable_seq(struct lsmi_memtable *mt, uint64_t seq[LSMI_SHARDS_MAX]);
+void lsmi_memtable_take_snapshot(struct lsmi_memtable *mt, uint64_t seq[LSMI_SHARDS_MAX]);
 void lsmi_mt_source_fini(struct lsmi_mt_source *src);
 
 /* Adds a mutation's index keys to the shard's trees (index_trees.c). Call it under the shard's
@@ -191,8 +191,9 @@ void lsmi_mt_indexes_free(struct lsmi_memtable *mt);
 /* Stores up to `max` keys of an index tree in `out`, in order, and returns their number. Starts at
  * `from`, which is excluded if `after` is true. The keys remain valid for the lifetime of the
  * memtable. */
-size_t lsmi_mt_index_page(struct lsmi_memtable *mt, unsigned shard, size_t index,
-                          struct base_slice from, bool after, struct base_slice *out, size_t max);
+size_t lsmi_mt_index_read_page(struct lsmi_memtable *mt, unsigned shard, size_t index,
+                               struct base_slice from, bool after, struct base_slice *out,
+                               size_t max);
 
 /* The range tombstones of one partition (ranges.c), as an immutable list of normalized runs. Run
  * sizes grow geometrically, so insertion is cheap and a reader searches few runs. */
@@ -203,8 +204,8 @@ const struct lsmi_mt_run *lsmi_mt_run_push(struct base_arena *arena, const struc
                                            const struct base_range_deletion *range);
 /* Sets *out to the normalized markers of all range tombstones that intersect [lo, hi]. An empty
  * bound means unbounded. The array is allocated in `arena`. */
-BASE_MUST int lsmi_mt_run_markers(const struct lsmi_mt_run *list, struct base_slice lo,
-                                  struct base_slice hi, struct base_arena *arena,
-                                  struct base_marker **out, size_t *out_count);
+BASE_MUST int lsmi_mt_run_get_markers(const struct lsmi_mt_run *list, struct base_slice lo,
+                                      struct base_slice hi, struct base_arena *arena,
+                                      struct base_marker **out, size_t *out_count);
 
 #endif

@@ -58,7 +58,7 @@ int lsm_overlay_apply(struct lsm_overlay *overlay, struct base_slice mutation, s
     return rc;
 }
 
-uint64_t lsm_overlay_mark(const struct lsm_overlay *overlay)
+uint64_t lsm_overlay_get_savepoint(const struct lsm_overlay *overlay)
 {
     return overlay->seq;
 }

@@ -45,8 +45,8 @@ static size_t run_seek(const struct lsmi_mt_run *run, struct base_slice lo)
 
 /* Returns the number of the run's range tombstones that intersect [lo, hi], and stores them in
  * `out` unless it is NULL. */
-static size_t run_ranges(const struct lsmi_mt_run *run, struct base_slice lo, struct base_slice hi,
-                         struct base_range_deletion *out)
+static size_t collect_run_ranges(const struct lsmi_mt_run *run, struct base_slice lo,
+                                 struct base_slice hi, struct base_range_deletion *out)
 {
     size_t n = 0;
     for (size_t i = lo.len ? run_seek(run, lo) : 0; i + 1 < run->count; i++) {
@@ -64,15 +64,15 @@ static size_t run_ranges(const struct lsmi_mt_run *run, struct base_slice lo, st
 
 /* Computes the normalized markers that intersect [lo, hi] for the runs from `list` up to, but
  * excluding, `end`. */
-static int runs_markers(const struct lsmi_mt_run *list, const struct lsmi_mt_run *end,
-                        struct base_slice lo, struct base_slice hi, struct base_arena *arena,
-                        struct base_marker **out, size_t *out_count)
+static int compute_markers(const struct lsmi_mt_run *list, const struct lsmi_mt_run *end,
+                           struct base_slice lo, struct base_slice hi, struct base_arena *arena,
+                           struct base_marker **out, size_t *out_count)
 {
     *out = NULL;
     *out_count = 0;
     size_t n = 0;
     for (const struct lsmi_mt_run *run = list; run != end; run = run->next)
-        n += run_ranges(run, lo, hi, NULL);
+        n += collect_run_ranges(run, lo, hi, NULL);
     if (n == 0)
         return BASE_OK;
     struct base_range_deletion *ranges = base_arena_alloc(arena, n * sizeof *ranges);
@@ -80,15 +80,16 @@ static int runs_markers(const struct lsmi_mt_run *list, const struct lsmi_mt_run
         return BASE_E_NOMEM;
     size_t at = 0;
     for (const struct lsmi_mt_run *run = list; run != end; run = run->next)
-        at += run_ranges(run, lo, hi, ranges + at);
+        at += collect_run_ranges(run, lo, hi, ranges + at);
     BASE_ASSERT(at == n);
     return base_markers_normalize(arena, ranges, n, out, out_count);
 }
 
-int lsmi_mt_run_markers(const struct lsmi_mt_run *list, struct base_slice lo, struct base_slice hi,
-                        struct base_arena *arena, struct base_marker **out, size_t *out_count)
+int lsmi_mt_run_get_markers(const struct lsmi_mt_run *list, struct base_slice lo,
+                            struct base_slice hi, struct base_arena *arena,
+                            struct base_marker **out, size_t *out_count)
 {
-    return runs_markers(list, NULL, lo, hi, arena, out, out_count);
+    return compute_markers(list, NULL, lo, hi, arena, out, out_count);
 }
 
 /* Merges the first FANOUT runs for as long as they have the same level. Returns the new list, or
@@ -108,7 +109,7 @@ static const struct lsmi_mt_run *merge_leading_runs(struct base_arena *arena,
         struct base_marker *markers;
         size_t count;
         const struct base_slice open = {0};
-        int rc = runs_markers(list, end, open, open, &scratch, &markers, &count);
+        int rc = compute_markers(list, end, open, open, &scratch, &markers, &count);
         list = rc == BASE_OK ? run_new(arena, end, list->level + 1, markers, count) : NULL;
         if (!list)
             break;

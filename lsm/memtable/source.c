@@ -19,8 +19,8 @@
 #include "base/type/key.h"
 
 /* Returns the newest version of the chain that is visible at `seq`, or NULL. */
-static const struct lsmi_row_version *version_at(const struct lsmi_row_version *version,
-                                                 uint64_t seq)
+static const struct lsmi_row_version *find_visible_version(const struct lsmi_row_version *version,
+                                                           uint64_t seq)
 {
     while (version && version->seq > seq)
         version = version->prev;
@@ -40,7 +40,7 @@ static void shard_unlock(struct lsmi_mt_source *src)
 }
 
 /* Returns the current slice. `src->slice` counts in read order. */
-static const struct base_range *slice_at(const struct lsmi_mt_source *src)
+static const struct base_range *get_current_slice(const struct lsmi_mt_source *src)
 {
     const struct base_slices *slices = &src->cmd->slices;
     BASE_ASSERT(src->slice < slices->count);
@@ -52,7 +52,7 @@ static const struct base_range *slice_at(const struct lsmi_mt_source *src)
 /* Appends the row to the page, unless it has no visible version. */
 static void page_add(struct lsmi_mt_source *src, struct lsmi_mt_row *row)
 {
-    const struct lsmi_row_version *version = version_at(row->head, src->seq[src->shard]);
+    const struct lsmi_row_version *version = find_visible_version(row->head, src->seq[src->shard]);
     if (!version)
         return;
     src->page[src->page_count].ckey = lsmi_btree_key(&row->item);
@@ -72,7 +72,7 @@ static void page_fill_forward(struct lsmi_mt_source *src, struct base_range rang
         lsmi_btree_next(&src->row_cursor);
     src->page_more = false;
     for (;;) {
-        struct lsmi_mt_row *row = (void *)lsmi_btree_at(&src->row_cursor);
+        struct lsmi_mt_row *row = (void *)lsmi_btree_get_current(&src->row_cursor);
         if (!row || (range.hi.len && base_slice_compare(lsmi_btree_key(&row->item), range.hi) > 0))
             return;
         if (src->page_count == cap) {
@@ -104,7 +104,7 @@ static void page_fill_reverse(struct lsmi_mt_source *src, struct base_range rang
     }
     src->page_more = false;
     while (have) {
-        struct lsmi_mt_row *row = (void *)lsmi_btree_at(&src->row_cursor);
+        struct lsmi_mt_row *row = (void *)lsmi_btree_get_current(&src->row_cursor);
         if (range.lo.len && base_slice_compare(lsmi_btree_key(&row->item), range.lo) < 0)
             return;
         if (src->page_count == cap) {
@@ -125,16 +125,17 @@ static void page_fill(struct lsmi_mt_source *src, bool first)
     src->page_at = src->page_count = 0;
     unsigned cap = first ? LSMI_PAGE_ROWS_FIRST : LSMI_PAGE_ROWS;
     if (src->cmd->reversed)
-        page_fill_reverse(src, *slice_at(src), cap, last);
+        page_fill_reverse(src, *get_current_slice(src), cap, last);
     else
-        page_fill_forward(src, *slice_at(src), cap, last);
+        page_fill_forward(src, *get_current_slice(src), cap, last);
     src->row_count = src->part->rows.count;
 }
 
 /* Slices and markers. */
 
 /* Returns the number of markers that are < `key`, or <= `key` if `or_equal` is true. */
-static size_t markers_below(const struct lsmi_mt_source *src, struct base_slice key, bool or_equal)
+static size_t count_markers_below(const struct lsmi_mt_source *src, struct base_slice key,
+                                  bool or_equal)
 {
     size_t from = 0, upto = src->marker_count;
     while (from < upto) {
@@ -150,8 +151,8 @@ static size_t markers_below(const struct lsmi_mt_source *src, struct base_slice 
 
 /* Sets *out to `bound`, with a final BASE_KEY_AT replaced by `position`. A modified bound is copied
  * to the source's arena. */
-static int bound_position(struct lsmi_mt_source *src, struct base_slice bound, uint8_t position,
-                          struct base_slice *out)
+static int set_bound_position(struct lsmi_mt_source *src, struct base_slice bound, uint8_t position,
+                              struct base_slice *out)
 {
     *out = bound;
     if (bound.len == 0 || bound.data[bound.len - 1] != BASE_KEY_AT)
@@ -167,35 +168,35 @@ static int bound_position(struct lsmi_mt_source *src, struct base_slice bound, u
 
 /* Locates the slice's first marker and the range tombstone in effect where the slice begins. A
  * slice whose bounds are the same position between two rows is empty and opens no tombstone. */
-static int slice_markers(struct lsmi_mt_source *src)
+static int seek_slice_markers(struct lsmi_mt_source *src)
 {
     src->open = BASE_DELETION_NONE;
     if (src->marker_count == 0)
         return BASE_OK;
-    const struct base_range *range = slice_at(src);
+    const struct base_range *range = get_current_slice(src);
     struct base_slice lo, hi;
-    int rc = bound_position(src, range->lo, BASE_KEY_BEFORE, &lo);
+    int rc = set_bound_position(src, range->lo, BASE_KEY_BEFORE, &lo);
     if (rc == BASE_OK)
-        rc = bound_position(src, range->hi, BASE_KEY_AFTER, &hi);
+        rc = set_bound_position(src, range->hi, BASE_KEY_AFTER, &hi);
     if (rc != BASE_OK)
         return rc;
     if (lo.len && base_slice_equal(lo, hi)) {
         src->bound_first = src->bound_last = src->slice_last = lo;
-        src->marker_at = markers_below(src, lo, !src->cmd->reversed);
+        src->marker_at = count_markers_below(src, lo, !src->cmd->reversed);
         return BASE_OK;
     }
     if (src->cmd->reversed) {
         src->bound_first = hi;
         src->bound_last = lo;
         src->slice_last = range->lo;
-        src->marker_at = hi.len ? markers_below(src, range->hi, false) : src->marker_count;
+        src->marker_at = hi.len ? count_markers_below(src, range->hi, false) : src->marker_count;
         if (src->marker_at < src->marker_count)
             src->open = src->markers[src->marker_at].before;
     } else {
         src->bound_first = lo;
         src->bound_last = hi;
         src->slice_last = range->hi;
-        src->marker_at = lo.len ? markers_below(src, range->lo, true) : 0;
+        src->marker_at = lo.len ? count_markers_below(src, range->lo, true) : 0;
         if (src->marker_at > 0)
             src->open = src->markers[src->marker_at - 1].after;
     }
@@ -244,7 +245,7 @@ static int source_next(struct base_source *base, struct base_item *out, struct b
             shard_lock(src);
             page_fill(src, true);
             shard_unlock(src);
-            if (slice_markers(src) != BASE_OK)
+            if (seek_slice_markers(src) != BASE_OK)
                 return base_err_no_memory(err, "memtable");
             src->state = LSMI_MT_SLICE_OPEN;
         }
@@ -309,13 +310,13 @@ static void partition_load(struct lsmi_mt_source *src, struct lsmi_mt_partition 
     src->page_more = false;
     *runs = NULL;
     if (part->extra) {
-        const struct lsmi_row_version *version = version_at(part->extra->deletion, seq);
+        const struct lsmi_row_version *version = find_visible_version(part->extra->deletion, seq);
         if (version)
             memcpy(&src->head.deletion, version->bytes, sizeof src->head.deletion);
-        version = version_at(part->extra->static_row, seq);
+        version = find_visible_version(part->extra->static_row, seq);
         if (version)
             src->head.static_row = base_slice(version->bytes, version->len);
-        version = version_at(part->extra->ranges, seq);
+        version = find_visible_version(part->extra->ranges, seq);
         if (version && src->cmd->slices.count)
             memcpy(runs, version->bytes, sizeof *runs);
     }
@@ -330,15 +331,15 @@ static int partition_open(struct lsmi_mt_source *src, const struct lsmi_mt_run *
     const struct base_slices *slices = &src->cmd->slices;
     base_arena_reset(&src->arena);
     if (runs) {
-        int rc =
-            lsmi_mt_run_markers(runs, slices->ranges[0].lo, slices->ranges[slices->count - 1].hi,
-                                &src->arena, &src->markers, &src->marker_count);
+        int rc = lsmi_mt_run_get_markers(runs, slices->ranges[0].lo,
+                                         slices->ranges[slices->count - 1].hi, &src->arena,
+                                         &src->markers, &src->marker_count);
         if (rc != BASE_OK)
             return rc;
     }
     if (slices->count) {
         src->state = LSMI_MT_SLICE_OPEN;
-        int rc = slice_markers(src);
+        int rc = seek_slice_markers(src);
         if (rc != BASE_OK)
             return rc;
     }
@@ -355,7 +356,7 @@ static int partition_open(struct lsmi_mt_source *src, const struct lsmi_mt_run *
 }
 
 /* Returns the key at which a range read begins. The result may point into `token`. */
-static struct base_slice range_start(const struct base_read *cmd, uint8_t token[8])
+static struct base_slice get_range_start(const struct base_read *cmd, uint8_t token[8])
 {
     base_token_put(token, cmd->token_after + 1);
     struct base_slice start = base_slice(token, 8);
@@ -364,14 +365,14 @@ static struct base_slice range_start(const struct base_read *cmd, uint8_t token[
 
 /* Loads the next partition of the token range, moving on to later shards as needed. Sets src->part
  * to NULL at the end. */
-static void partition_step(struct lsmi_mt_source *src, const struct lsmi_mt_run **runs)
+static void load_next_partition(struct lsmi_mt_source *src, const struct lsmi_mt_run **runs)
 {
     for (; src->shard < src->mt->shard_count; src->shard++, src->part = NULL) {
         struct lsmi_btree *tree = &src->mt->shards[src->shard].partitions;
         shard_lock(src);
         if (!src->part) {
             uint8_t token[8];
-            lsmi_btree_seek(tree, range_start(src->cmd, token), &src->part_cursor);
+            lsmi_btree_seek(tree, get_range_start(src->cmd, token), &src->part_cursor);
         } else if (src->part_count == tree->count) {
             lsmi_btree_next(&src->part_cursor);
         } else {
@@ -379,7 +380,7 @@ static void partition_step(struct lsmi_mt_source *src, const struct lsmi_mt_run 
             lsmi_btree_next(&src->part_cursor);
         }
         src->part_count = tree->count;
-        struct lsmi_mt_partition *part = (void *)lsmi_btree_at(&src->part_cursor);
+        struct lsmi_mt_partition *part = (void *)lsmi_btree_get_current(&src->part_cursor);
         bool past = part && base_token_get(part->key) > src->cmd->token_upto;
         if (part && !past)
             partition_load(src, part, runs);
@@ -404,7 +405,7 @@ static int source_partition(struct base_source *base, struct base_partition *out
     src->ready = false;
     while (!any && !src->exhausted) {
         const struct lsmi_mt_run *runs = NULL;
-        partition_step(src, &runs);
+        load_next_partition(src, &runs);
         if (src->part && partition_open(src, runs, &any) != BASE_OK) {
             src->failed = true;
             return base_err_no_memory(err, "memtable");
@@ -426,7 +427,7 @@ static void source_close(struct base_source *base)
 
 static const struct base_source_ops source_ops = {source_partition, source_next, source_close};
 
-void lsmi_memtable_seq(struct lsmi_memtable *mt, uint64_t seq[LSMI_SHARDS_MAX])
+void lsmi_memtable_take_snapshot(struct lsmi_memtable *mt, uint64_t seq[LSMI_SHARDS_MAX])
 {
     for (unsigned i = 0; i < mt->shard_count; i++)
         seq[i] = atomic_load_explicit(&mt->shards[i].seq, memory_order_acquire);
@@ -469,7 +470,7 @@ bool lsmi_mt_source_init_at(struct lsmi_mt_source *src, struct lsmi_memtable *mt
     if (cmd->token_after == INT64_MAX || cmd->token_after >= cmd->token_upto)
         return false;
     uint8_t token[8];
-    src->shard = mt->shard_count == 1 ? 0 : range_start(cmd, token).data[0] >> 5;
+    src->shard = mt->shard_count == 1 ? 0 : get_range_start(cmd, token).data[0] >> 5;
     bool any = false;
     for (unsigned i = src->shard; i < mt->shard_count; i++) {
         src->seq[i] = seq ? seq[i] : atomic_load_explicit(&mt->shards[i].seq, memory_order_acquire);

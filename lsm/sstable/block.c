@@ -22,7 +22,7 @@ static uint32_t get_offset(const struct lsmi_block *b, const uint8_t *offsets, u
 
 struct lsmi_block *lsmi_block_new(uint32_t size)
 {
-    struct lsmi_block *b = malloc(sizeof *b + size + LSMI_SLACK);
+    struct lsmi_block *b = malloc(sizeof *b + size + LSMI_WRITE_SLACK);
     if (b) {
         *b = (struct lsmi_block){.size = size, .capacity = size};
         atomic_init(&b->refs, 1);
@@ -36,7 +36,7 @@ struct lsmi_block *lsmi_block_reuse(struct lsmi_block *spare, uint32_t size)
         lsmi_block_unpin(spare);
         return lsmi_block_new(size);
     }
-    BASE_ASSERT(lsmi_block_is_sole(spare) && !spare->cached);
+    BASE_ASSERT(lsmi_block_is_unshared(spare) && !spare->cached);
     uint32_t capacity = spare->capacity;
     *spare = (struct lsmi_block){.size = size, .capacity = capacity};
     atomic_store_explicit(&spare->refs, 1, memory_order_relaxed);
@@ -59,7 +59,7 @@ void lsmi_block_unpin(struct lsmi_block *b)
  * bit), followed by the suffix without its first four bytes. */
 struct record {
     uint32_t suffix_len;
-    bool bit;            /* the row is a marker, or the partition has flags and optional fields */
+    bool flag_bit;       /* the row is a marker, or the partition has flags and optional fields */
     const uint8_t *rest; /* suffix_len - 4 bytes, if more than 4 */
     const uint8_t *body, *end;
 };
@@ -84,7 +84,7 @@ static inline struct record get_record(const struct lsmi_block *b, const struct 
         BASE_ASSERT(ok);
         p = in.p;
     }
-    r.bit = v & 1;
+    r.flag_bit = v & 1;
     r.suffix_len = (uint32_t)(v >> 1);
     r.rest = p;
     r.body = p + rest_len(r.suffix_len);
@@ -112,7 +112,7 @@ static int compare_suffix(const struct lsmi_block *b, const struct lsmi_keys *ke
                               base_slice(target.data + LSMI_HEAD_LEN, target.len - LSMI_HEAD_LEN));
 }
 
-bool lsmi_block_heads_padded(const struct lsmi_block *b)
+bool lsmi_block_has_padded_heads(const struct lsmi_block *b)
 {
     for (uint32_t i = 0; i < b->keys.count; i++) {
         uint32_t len = get_record(b, &b->keys, i).suffix_len;
@@ -146,7 +146,7 @@ static uint32_t keys_lower_bound(const struct lsmi_block *b, const struct lsmi_k
                                  uint32_t lo, uint32_t hi, struct base_slice target, bool past,
                                  bool *equal)
 {
-    uint32_t head = lsmi_head(target);
+    uint32_t head = lsmi_key_head(target);
     uint32_t at = heads_lower_bound(keys, lo, hi, head);
     *equal = false;
     if (at == hi || load_head(keys, at) != head)
@@ -172,8 +172,8 @@ static uint32_t keys_lower_bound(const struct lsmi_block *b, const struct lsmi_k
 /* If `target` begins with `prefix`, stores the remainder in *suffix and returns 0. Otherwise
  * returns a negative value if it sorts before all keys with that prefix, or a positive value if it
  * sorts after them. */
-static inline int cut_prefix(struct base_slice prefix, struct base_slice target,
-                             struct base_slice *suffix)
+static inline int strip_prefix(struct base_slice prefix, struct base_slice target,
+                               struct base_slice *suffix)
 {
     size_t n = prefix.len < target.len ? prefix.len : target.len;
     int c = n ? memcmp(target.data, prefix.data, n) : 0;
@@ -195,14 +195,14 @@ bool lsmi_block_continues(const struct lsmi_block *b)
 uint32_t lsmi_block_find_partition(const struct lsmi_block *b, struct base_slice pkey, bool *equal)
 {
     struct base_slice suffix;
-    int c = cut_prefix(b->prefix, pkey, &suffix);
+    int c = strip_prefix(b->prefix, pkey, &suffix);
     *equal = false;
     if (c)
         return c < 0 ? 0 : b->keys.count;
     return keys_lower_bound(b, &b->keys, 0, b->keys.count, suffix, false, equal);
 }
 
-int lsmi_block_pkey(const struct lsmi_block *b, uint32_t i, struct base_buf *buf)
+int lsmi_block_copy_pkey(const struct lsmi_block *b, uint32_t i, struct base_buf *buf)
 {
     BASE_ASSERT(i < b->keys.count);
     struct record r = get_record(b, &b->keys, i);
@@ -293,7 +293,7 @@ void lsmi_block_get_partition(const struct lsmi_block *b, uint32_t i,
 {
     BASE_ASSERT(i < b->keys.count);
     struct record r = get_record(b, &b->keys, i);
-    bool ok = lsmi_partition_decode(body_of(&r), r.bit, out);
+    bool ok = lsmi_partition_decode(body_of(&r), r.flag_bit, out);
     BASE_ASSERT(ok);
     out->row_end = i + 1 < b->keys.count ? row_begin_of(b, i + 1) : b->rows.count;
 }
@@ -303,7 +303,7 @@ uint32_t lsmi_block_find_row(const struct lsmi_block *b, const struct lsmi_block
 {
     struct base_slice suffix;
     bool equal;
-    int c = cut_prefix(p->ckey_prefix, ckey, &suffix);
+    int c = strip_prefix(p->ckey_prefix, ckey, &suffix);
     if (c)
         return c < 0 ? p->row_begin : p->row_end;
     return keys_lower_bound(b, &b->rows, p->row_begin, p->row_end, suffix, past, &equal);
@@ -330,17 +330,17 @@ bool lsmi_marker_decode(struct base_slice body, struct base_deletion *before,
     return base_reader_left(&in) == 0;
 }
 
-void lsmi_block_marker(const struct lsmi_block *b, uint32_t row, struct base_deletion *before,
-                       struct base_deletion *after)
+void lsmi_block_get_marker(const struct lsmi_block *b, uint32_t row, struct base_deletion *before,
+                           struct base_deletion *after)
 {
     struct record r = get_record(b, &b->rows, row);
-    BASE_ASSERT(r.bit);
+    BASE_ASSERT(r.flag_bit);
     bool ok = lsmi_marker_decode(body_of(&r), before, after);
     BASE_ASSERT(ok);
 }
 
-void lsmi_block_item(const struct lsmi_block *b, uint32_t row, uint8_t *ckey, size_t prefix_len,
-                     struct base_item *out)
+void lsmi_block_get_item(const struct lsmi_block *b, uint32_t row, uint8_t *ckey, size_t prefix_len,
+                         struct base_item *out)
 {
     struct record r = get_record(b, &b->rows, row);
     uint8_t *at = ckey + prefix_len;
@@ -348,7 +348,7 @@ void lsmi_block_item(const struct lsmi_block *b, uint32_t row, uint8_t *ckey, si
     if (r.suffix_len > LSMI_HEAD_LEN)
         memcpy(at + LSMI_HEAD_LEN, r.rest, r.suffix_len - LSMI_HEAD_LEN);
     out->ckey = base_slice(ckey, prefix_len + r.suffix_len);
-    if (BASE_LIKELY(!r.bit)) {
+    if (BASE_LIKELY(!r.flag_bit)) {
         out->kind = BASE_ITEM_ROW;
         out->row = body_of(&r);
         out->before = out->after = BASE_DELETION_NONE;
@@ -367,7 +367,7 @@ uint32_t lsmi_index_find(const struct lsmi_block *b, struct base_slice key)
     BASE_ASSERT(b->keys.count > 0);
     struct base_slice suffix;
     bool equal;
-    int c = cut_prefix(b->prefix, key, &suffix);
+    int c = strip_prefix(b->prefix, key, &suffix);
     if (c)
         return c < 0 ? 0 : b->keys.count - 1;
     uint32_t i = keys_lower_bound(b, &b->keys, 0, b->keys.count, suffix, true, &equal);
@@ -377,12 +377,12 @@ uint32_t lsmi_index_find(const struct lsmi_block *b, struct base_slice key)
 int lsmi_index_compare(const struct lsmi_block *b, uint32_t i, struct base_slice key)
 {
     struct base_slice suffix;
-    int c = cut_prefix(b->prefix, key, &suffix);
+    int c = strip_prefix(b->prefix, key, &suffix);
     if (c)
         return -c;
-    uint32_t mine = load_head(&b->keys, i), other_head = lsmi_head(suffix);
-    return mine != other_head ? (mine > other_head) - (mine < other_head)
-                              : compare_suffix(b, &b->keys, i, suffix);
+    uint32_t own_head = load_head(&b->keys, i), other_head = lsmi_key_head(suffix);
+    return own_head != other_head ? (own_head > other_head) - (own_head < other_head)
+                                  : compare_suffix(b, &b->keys, i, suffix);
 }
 
 void lsmi_index_child(const struct lsmi_block *b, uint32_t i, uint64_t *offset, uint32_t *frame_len)
@@ -417,7 +417,7 @@ static bool check_records(const struct lsmi_block *b, const struct lsmi_keys *ke
     return true;
 }
 
-bool lsmi_block_parse(struct lsmi_block *b)
+bool lsmi_block_parse_index(struct lsmi_block *b)
 {
     if (b->size < LSMI_INDEX_HEADER_LEN || b->bytes[0] != LSMI_BLOCK_INDEX ||
         (b->bytes[1] & ~LSMI_BLOCK_WIDE))
@@ -441,7 +441,7 @@ bool lsmi_block_parse(struct lsmi_block *b)
     for (uint32_t i = 0, end = 0; i < count; i++) {
         uint32_t next = base_get_le32(b->child_ends + (size_t)i * 4);
         struct record r = get_record(b, &b->keys, i);
-        if (next <= end || r.bit || r.body != r.end)
+        if (next <= end || r.flag_bit || r.body != r.end)
             return false;
         end = next;
     }

@@ -33,7 +33,7 @@ struct lsmi_block {
     uint32_t size;         /* bytes of `bytes` in use */
     uint64_t file, offset; /* cache key; `offset` is the frame's position in the file */
     bool cached;           /* in the block cache; guarded by the shard's lock */
-    /* Set by lsmi_block_unpack and lsmi_block_parse: */
+    /* Set by lsmi_block_unpack and lsmi_block_parse_index: */
     bool wide;             /* offsets are u32 */
     uint8_t flags;         /* block flags, as defined in block_layout.h */
     uint32_t level;        /* index blocks: 1 points to data blocks */
@@ -55,7 +55,7 @@ struct lsmi_block *lsmi_block_new(uint32_t size);
  * `spare` may be NULL. */
 struct lsmi_block *lsmi_block_reuse(struct lsmi_block *spare, uint32_t size);
 /* Returns true if the caller holds the only reference, so the block may be reused as a spare. */
-static inline bool lsmi_block_is_sole(struct lsmi_block *b)
+static inline bool lsmi_block_is_unshared(struct lsmi_block *b)
 {
     return atomic_load_explicit(&b->refs, memory_order_acquire) == 1;
 }
@@ -81,14 +81,14 @@ BASE_MUST int lsmi_block_unpack(struct base_slice packed, struct lsmi_block **sp
                                 struct lsmi_block **out);
 /* Validates the index block in b->bytes and sets the fields that point into it. Returns false if it
  * is malformed. */
-BASE_MUST bool lsmi_block_parse(struct lsmi_block *b);
+BASE_MUST bool lsmi_block_parse_index(struct lsmi_block *b);
 /* Returns true if the heads of an index block's short suffixes are padded with zeros. Searches
  * depend on this but memory safety does not, so only verification checks it. */
-bool lsmi_block_heads_padded(const struct lsmi_block *b);
+bool lsmi_block_has_padded_heads(const struct lsmi_block *b);
 
 /* The part of a partition that is stored in one block. */
 struct lsmi_block_partition {
-    /* token and partition key; builder only, readers call lsmi_block_pkey() */
+    /* token and partition key; builder only, readers call lsmi_block_copy_pkey() */
     struct base_slice pkey;
     uint32_t row_begin, row_end;   /* readers only: its rows in this block */
     struct base_slice ckey_prefix; /* readers only: common prefix of those rows */
@@ -108,15 +108,15 @@ uint32_t lsmi_block_find_partition(const struct lsmi_block *b, struct base_slice
 void lsmi_block_get_partition(const struct lsmi_block *b, uint32_t i,
                               struct lsmi_block_partition *out);
 /* Replaces the contents of `buf` with the full key of partition i. */
-BASE_MUST int lsmi_block_pkey(const struct lsmi_block *b, uint32_t i, struct base_buf *buf);
+BASE_MUST int lsmi_block_copy_pkey(const struct lsmi_block *b, uint32_t i, struct base_buf *buf);
 /* Returns the index of the partition's first row >= ckey (> ckey if `past`), or p->row_end if there
  * is none. */
 uint32_t lsmi_block_find_row(const struct lsmi_block *b, const struct lsmi_block_partition *p,
                              struct base_slice ckey, bool past);
 bool lsmi_block_is_marker(const struct lsmi_block *b, uint32_t row);
 /* Returns the deletions in effect before and after the range tombstone marker at `row`. */
-void lsmi_block_marker(const struct lsmi_block *b, uint32_t row, struct base_deletion *before,
-                       struct base_deletion *after);
+void lsmi_block_get_marker(const struct lsmi_block *b, uint32_t row, struct base_deletion *before,
+                           struct base_deletion *after);
 /* Returns the size of a buffer that can hold any clustering key of the block. */
 static inline size_t lsmi_block_key_capacity(const struct lsmi_block *b)
 {
@@ -126,8 +126,8 @@ static inline size_t lsmi_block_key_capacity(const struct lsmi_block *b)
 /* Returns a row or marker as an item that borrows from the block and from `ckey`. `ckey` must have
  * lsmi_block_key_capacity() bytes and already begin with the partition's ckey_prefix of
  * `prefix_len` bytes, because only the suffix is copied. */
-void lsmi_block_item(const struct lsmi_block *b, uint32_t row, uint8_t *ckey, size_t prefix_len,
-                     struct base_item *out);
+void lsmi_block_get_item(const struct lsmi_block *b, uint32_t row, uint8_t *ckey, size_t prefix_len,
+                         struct base_item *out);
 
 /* Returns the last child whose separator is <= key, or 0 if all separators are greater. */
 uint32_t lsmi_index_find(const struct lsmi_block *b, struct base_slice key);
@@ -174,7 +174,7 @@ void lsmi_builder_fini(struct lsmi_block_builder *b);
 void lsmi_builder_reset(struct lsmi_block_builder *b);
 /* Returns the approximate size that the block will have in memory. */
 size_t lsmi_builder_size(const struct lsmi_block_builder *b);
-static inline bool lsmi_builder_empty(const struct lsmi_block_builder *b)
+static inline bool lsmi_builder_is_empty(const struct lsmi_block_builder *b)
 {
     return b->partition_count == 0;
 }

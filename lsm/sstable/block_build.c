@@ -54,12 +54,12 @@ int lsmi_builder_add_partition(struct lsmi_block_builder *b, const struct lsmi_b
         return rc;
     if ((rc = base_buf_reserve(&b->bytes, p->pkey.len + p->static_row.len)))
         return rc;
-    struct lsmi_builder_partition *mine = &b->partitions[b->partition_count];
-    *mine = (struct lsmi_builder_partition){.head = *p, .row_begin = (uint32_t)b->row_count};
-    mine->key_at = (uint32_t)b->bytes.len;
-    mine->key_len = (uint32_t)p->pkey.len;
-    mine->static_at = mine->key_at + mine->key_len;
-    mine->static_len = (uint32_t)p->static_row.len;
+    struct lsmi_builder_partition *buffered = &b->partitions[b->partition_count];
+    *buffered = (struct lsmi_builder_partition){.head = *p, .row_begin = (uint32_t)b->row_count};
+    buffered->key_at = (uint32_t)b->bytes.len;
+    buffered->key_len = (uint32_t)p->pkey.len;
+    buffered->static_at = buffered->key_at + buffered->key_len;
+    buffered->static_len = (uint32_t)p->static_row.len;
     rc = base_buf_put_slice(&b->bytes, p->pkey);
     if (!rc)
         rc = base_buf_put_slice(&b->bytes, p->static_row);
@@ -75,7 +75,7 @@ static uint8_t *put_deletion(uint8_t *at, struct base_deletion d)
 }
 
 /* Updates the partition's common prefix and the size estimate for a new row key. */
-static void count_key(struct lsmi_block_builder *b, struct base_slice ckey)
+static void account_row_key(struct lsmi_block_builder *b, struct base_slice ckey)
 {
     struct lsmi_builder_partition *p = &b->partitions[b->partition_count - 1];
     size_t before = b->row_count - p->row_begin;
@@ -112,12 +112,12 @@ int lsmi_builder_add(struct lsmi_block_builder *b, const struct base_item *item)
         end = after ? put_deletion(end, item->after) : end;
         payload = base_slice(body, (size_t)(end - body));
         b->partitions[b->partition_count - 1].head.has_markers = true;
-    } else if (payload.len < LSMI_ROW_HEAD_LEN) {
+    } else if (payload.len < LSMI_ROW_HEADER_LEN) {
         return BASE_E_CORRUPT;
     }
     if ((rc = base_buf_reserve(&b->bytes, item->ckey.len + payload.len)))
         return rc;
-    count_key(b, item->ckey);
+    account_row_key(b, item->ckey);
     struct lsmi_builder_row *row = &b->rows[b->row_count++];
     *row = (struct lsmi_builder_row){(uint32_t)b->bytes.len, (uint32_t)item->ckey.len, 0,
                                      (uint32_t)payload.len, marker};
@@ -165,7 +165,7 @@ static int put_extras(struct lsmi_block_builder *b, const struct lsmi_builder_pa
     return rc;
 }
 
-static struct base_slice key_of(const struct lsmi_block_builder *b, size_t partition)
+static struct base_slice partition_key_at(const struct lsmi_block_builder *b, size_t partition)
 {
     const struct lsmi_builder_partition *p = &b->partitions[partition];
     return base_slice(b->bytes.data + p->key_at, p->key_len);
@@ -173,7 +173,7 @@ static struct base_slice key_of(const struct lsmi_block_builder *b, size_t parti
 
 /* Returns true if the first 8 bytes of `pkey` can be derived from the rest in this form and the key
  * ends with the two-byte terminator, so that those 10 bytes need not be stored. */
-static bool is_key_derivable(enum lsmi_keys_form form, struct base_slice pkey)
+static bool is_key_derivable(enum lsmi_key_format form, struct base_slice pkey)
 {
     uint8_t first[8];
     return pkey.len > 10 && pkey.data[pkey.len - 2] == 0 && pkey.data[pkey.len - 1] == 1 &&
@@ -182,12 +182,13 @@ static bool is_key_derivable(enum lsmi_keys_form form, struct base_slice pkey)
 }
 
 /* Returns the most compact form from which every partition key of the block can be restored. */
-static enum lsmi_keys_form keys_form(const struct lsmi_block_builder *b)
+static enum lsmi_key_format choose_key_format(const struct lsmi_block_builder *b)
 {
-    enum lsmi_keys_form form =
-        is_key_derivable(LSMI_KEYS_TOKEN, key_of(b, 0)) ? LSMI_KEYS_TOKEN : LSMI_KEYS_TERM;
+    enum lsmi_key_format form = is_key_derivable(LSMI_KEYS_TOKEN, partition_key_at(b, 0))
+                                    ? LSMI_KEYS_TOKEN
+                                    : LSMI_KEYS_TERM;
     for (size_t i = form == LSMI_KEYS_TOKEN; i < b->partition_count; i++)
-        if (!is_key_derivable(form, key_of(b, i)))
+        if (!is_key_derivable(form, partition_key_at(b, i)))
             return LSMI_KEYS_WHOLE;
     return form;
 }
@@ -208,9 +209,9 @@ static inline size_t record_len(size_t suffix_len)
 struct plan {
     /* the values of each column; point into the builder's `numbers` */
     uint64_t *columns[LSMI_COLUMN_COUNT];
-    enum lsmi_keys_form form;
-    size_t pkey_prefix; /* length of the common prefix of the partition keys */
-    size_t memory;      /* unpacked size of the block */
+    enum lsmi_key_format form;
+    size_t pkey_prefix;   /* length of the common prefix of the partition keys */
+    size_t unpacked_size; /* unpacked size of the block */
     /* first_flags, first_ts and first_bytes describe the first row; markers use its flags and
      * timestamp as column values. `mismatch` has the bits in which any row's first bytes differ
      * from first_bytes. `shortest` is the minimum row length after the header. */
@@ -223,10 +224,10 @@ struct plan {
 /* Returns the first 8 bytes after a row's header, zero-padded. */
 static inline uint64_t first_bytes(const uint8_t *payload, size_t len)
 {
-    if (BASE_LIKELY(len >= LSMI_ROW_HEAD_LEN + 8))
-        return base_get_le64(payload + LSMI_ROW_HEAD_LEN);
+    if (BASE_LIKELY(len >= LSMI_ROW_HEADER_LEN + 8))
+        return base_get_le64(payload + LSMI_ROW_HEADER_LEN);
     uint8_t padded[8] = {0};
-    memcpy(padded, payload + LSMI_ROW_HEAD_LEN, len - LSMI_ROW_HEAD_LEN);
+    memcpy(padded, payload + LSMI_ROW_HEADER_LEN, len - LSMI_ROW_HEADER_LEN);
     return base_get_le64(padded);
 }
 
@@ -241,13 +242,13 @@ static void plan_rows(const struct lsmi_block_builder *b, size_t begin, size_t e
         size_t len = r->key_len - cut;
         columns[LSMI_COLUMN_SUFFIX_LEN][i] = (uint64_t)len << 1 | r->marker;
         columns[LSMI_COLUMN_BODY_LEN][i] = r->payload_len;
-        plan->memory += record_len(len) + r->payload_len;
+        plan->unpacked_size += record_len(len) + r->payload_len;
         if (BASE_UNLIKELY(r->marker)) {
             columns[LSMI_COLUMN_FLAGS][i] = plan->first_flags;
             columns[LSMI_COLUMN_TS][i] = plan->first_ts;
             continue;
         }
-        uint64_t ts = base_get_le64(payload + 1), after = r->payload_len - LSMI_ROW_HEAD_LEN;
+        uint64_t ts = base_get_le64(payload + 1), after = r->payload_len - LSMI_ROW_HEADER_LEN;
         columns[LSMI_COLUMN_FLAGS][i] = payload[0];
         columns[LSMI_COLUMN_TS][i] = ts;
         plan->ts_least = (int64_t)ts < plan->ts_least ? (int64_t)ts : plan->ts_least;
@@ -266,28 +267,28 @@ static int plan_block(struct lsmi_block_builder *b, struct plan *plan)
         base_array_reserve((void **)&b->numbers, &b->number_cap, 4 * (np + nr), sizeof *b->numbers);
     if (rc)
         return rc;
-    *plan = (struct plan){.shortest = LSMI_COMMON_MAX, .at = true};
+    *plan = (struct plan){.shortest = LSMI_SHARED_ROW_PREFIX_MAX, .at = true};
     for (size_t i = 0; i < 4; i++) {
         plan->columns[i] = b->numbers + i * np;
         plan->columns[4 + i] = b->numbers + 4 * np + i * nr;
     }
-    size_t first_row = 0;
-    while (first_row < nr && b->rows[first_row].marker)
-        first_row++;
-    if (first_row < nr) {
-        const struct lsmi_builder_row *r = &b->rows[first_row];
+    size_t first_row_index = 0;
+    while (first_row_index < nr && b->rows[first_row_index].marker)
+        first_row_index++;
+    if (first_row_index < nr) {
+        const struct lsmi_builder_row *r = &b->rows[first_row_index];
         const uint8_t *payload = b->bytes.data + r->payload_at;
         plan->first_flags = payload[0];
         plan->first_ts = base_get_le64(payload + 1);
         plan->ts_least = (int64_t)plan->first_ts;
         plan->first_bytes = first_bytes(payload, r->payload_len);
     }
-    struct base_slice first = key_of(b, 0), last = key_of(b, np - 1);
+    struct base_slice first = partition_key_at(b, 0), last = partition_key_at(b, np - 1);
     size_t shorter = first.len < last.len ? first.len : last.len;
-    plan->form = keys_form(b);
+    plan->form = choose_key_format(b);
     plan->pkey_prefix =
         lsmi_common_prefix(first.data, last.data, shorter < UINT16_MAX ? shorter : UINT16_MAX);
-    plan->memory = (np + nr) * LSMI_HEAD_LEN + plan->pkey_prefix;
+    plan->unpacked_size = (np + nr) * LSMI_HEAD_LEN + plan->pkey_prefix;
     base_buf_reset(&b->extras);
     for (size_t i = 0; i < np && !rc; i++) {
         const struct lsmi_builder_partition *p = &b->partitions[i];
@@ -298,17 +299,18 @@ static int plan_block(struct lsmi_block_builder *b, struct plan *plan)
             plan->form == LSMI_KEYS_WHOLE ? p->key_len : p->key_len - 10;
         plan->columns[LSMI_COLUMN_ROWS][i] = end - p->row_begin;
         plan->columns[LSMI_COLUMN_PREFIX_LEN][i] = p->prefix_len;
-        plan->memory += record_len(p->key_len - plan->pkey_prefix) + varint_len(p->row_begin) +
-                        varint_len(p->prefix_len) + p->prefix_len + *extra;
+        plan->unpacked_size += record_len(p->key_len - plan->pkey_prefix) +
+                               varint_len(p->row_begin) + varint_len(p->prefix_len) +
+                               p->prefix_len + *extra;
         plan_rows(b, p->row_begin, end, p->prefix_len, plan);
     }
     size_t offsets = np + nr + 2;
-    plan->memory += offsets * 2;
-    if (plan->memory > UINT16_MAX)
-        plan->memory += offsets * 2;
+    plan->unpacked_size += offsets * 2;
+    if (plan->unpacked_size > UINT16_MAX)
+        plan->unpacked_size += offsets * 2;
     size_t same = plan->mismatch ? (size_t)__builtin_ctzll(plan->mismatch) / 8 : 8;
-    plan->common_len = first_row == nr ? 0 : same < plan->shortest ? same : plan->shortest;
-    return rc ? rc : plan->memory > BLOCK_LEN_MAX ? BASE_E_LIMIT : BASE_OK;
+    plan->common_len = first_row_index == nr ? 0 : same < plan->shortest ? same : plan->shortest;
+    return rc ? rc : plan->unpacked_size > BLOCK_LEN_MAX ? BASE_E_LIMIT : BASE_OK;
 }
 
 /* Writes a column of `n` numbers: the entry width, the minimum, and each number's difference from
@@ -344,7 +346,7 @@ static uint8_t *put_columns(const struct lsmi_block_builder *b, const struct pla
     uint64_t *bodies = plan->columns[LSMI_COLUMN_BODY_LEN], *ts = plan->columns[LSMI_COLUMN_TS];
     const uint64_t *suffixes = plan->columns[LSMI_COLUMN_SUFFIX_LEN];
     for (size_t i = 0; i < b->row_count; i++) {
-        bodies[i] -= suffixes[i] & 1 ? 0 : LSMI_ROW_HEAD_LEN + plan->common_len;
+        bodies[i] -= suffixes[i] & 1 ? 0 : LSMI_ROW_HEADER_LEN + plan->common_len;
         ts[i] -= (uint64_t)plan->ts_least;
     }
     for (int i = 0; i < LSMI_COLUMN_COUNT; i++)
@@ -355,11 +357,12 @@ static uint8_t *put_columns(const struct lsmi_block_builder *b, const struct pla
 
 /* Writes the five byte sections that follow the columns: partition keys, ckey prefixes, partition
  * extras, ckey suffixes and bodies. */
-static uint8_t *put_runs(const struct lsmi_block_builder *b, const struct plan *plan, uint8_t *at)
+static uint8_t *put_byte_sections(const struct lsmi_block_builder *b, const struct plan *plan,
+                                  uint8_t *at)
 {
     size_t np = b->partition_count, cut = plan->form == LSMI_KEYS_WHOLE ? 0 : 8;
     for (size_t i = 0; i < np; i++)
-        at = put_raw(at, key_of(b, i).data + cut, plan->columns[LSMI_COLUMN_KEY_LEN][i]);
+        at = put_raw(at, partition_key_at(b, i).data + cut, plan->columns[LSMI_COLUMN_KEY_LEN][i]);
     for (size_t i = 0; i < np; i++)
         if (b->partitions[i].prefix_len)
             at = put_raw(at, b->bytes.data + b->rows[b->partitions[i].row_begin].key_at,
@@ -390,43 +393,43 @@ int lsmi_builder_finish(struct lsmi_block_builder *b, bool continues, struct bas
     int rc = plan_block(b, &plan);
     size_t bound = HEADER_LEN_MAX + 8 * (1 + BASE_VARINT_LEN_MAX) +
                    4 * sizeof *b->numbers * (b->partition_count + b->row_count) + b->bytes.len +
-                   b->extras.len + LSMI_SLACK;
+                   b->extras.len + LSMI_WRITE_SLACK;
     if (!rc)
         rc = base_buf_reserve(out, bound);
     if (rc)
         return rc;
     uint8_t *start = out->data + out->len, *at = start, common[8];
     *at++ = LSMI_BLOCK_DATA;
-    *at++ = (uint8_t)((continues ? LSMI_BLOCK_CONTINUES : 0) | (plan.at ? LSMI_BLOCK_AT : 0) |
-                      plan.form << 3);
+    *at++ = (uint8_t)((continues ? LSMI_BLOCK_CONTINUES : 0) |
+                      (plan.at ? LSMI_BLOCK_OMITS_KEY_AT : 0) | plan.form << 3);
     at = base_put_varint(at, b->partition_count);
     at = base_put_varint(at, b->row_count);
-    at = base_put_varint(at, plan.memory);
+    at = base_put_varint(at, plan.unpacked_size);
     at = base_put_varint(at, base_zigzag(plan.ts_least));
     *at++ = (uint8_t)plan.common_len;
     base_put_le64(common, plan.first_bytes);
     at = put_raw(at, common, plan.common_len);
     at = put_columns(b, &plan, at);
-    at = put_runs(b, &plan, at);
+    at = put_byte_sections(b, &plan, at);
     size_t len = (size_t)(at - start);
-    BASE_ASSERT(len + LSMI_SLACK <= bound);
+    BASE_ASSERT(len + LSMI_WRITE_SLACK <= bound);
     out->len += len;
     lsmi_builder_reset(b);
-    b->unpacked_len = plan.memory;
+    b->unpacked_len = plan.unpacked_size;
     return BASE_OK;
 }
 
 /* Index. */
 
 /* Write position in an index block that is being encoded. */
-struct layout {
+struct index_layout {
     uint8_t *block; /* space for the whole block is reserved */
     uint8_t *at;    /* next record */
     bool wide;
 };
 
 /* Stores the offset of the next record as entry i of `offsets`. */
-static void put_offset(struct layout *l, uint8_t *offsets, size_t i)
+static void put_offset(struct index_layout *l, uint8_t *offsets, size_t i)
 {
     size_t offset = (size_t)(l->at - l->block);
     if (l->wide)
@@ -436,9 +439,10 @@ static void put_offset(struct layout *l, uint8_t *offsets, size_t i)
 }
 
 /* Writes a separator's head and record. */
-static void put_separator(struct layout *l, uint8_t *heads, size_t i, struct base_slice suffix)
+static void put_separator(struct index_layout *l, uint8_t *heads, size_t i,
+                          struct base_slice suffix)
 {
-    base_put_be32(heads + i * LSMI_HEAD_LEN, lsmi_head(suffix));
+    base_put_be32(heads + i * LSMI_HEAD_LEN, lsmi_key_head(suffix));
     l->at = base_put_varint(l->at, (uint64_t)suffix.len << 1);
     if (suffix.len > LSMI_HEAD_LEN)
         l->at = put_raw(l->at, suffix.data + LSMI_HEAD_LEN, suffix.len - LSMI_HEAD_LEN);
@@ -458,7 +462,7 @@ void lsmi_index_builder_fini(struct lsmi_index_builder *b)
 }
 
 /* Returns the length of the common prefix of the buffered separators. */
-static size_t index_prefix(const struct lsmi_index_builder *b)
+static size_t separator_prefix_len(const struct lsmi_index_builder *b)
 {
     if (b->count == 0)
         return 0;
@@ -470,7 +474,7 @@ static size_t index_prefix(const struct lsmi_index_builder *b)
 
 size_t lsmi_index_builder_size(const struct lsmi_index_builder *b)
 {
-    size_t cut = index_prefix(b) + LSMI_HEAD_LEN; /* roughly what each key saves */
+    size_t cut = separator_prefix_len(b) + LSMI_HEAD_LEN; /* roughly what each key saves */
     size_t rests = b->keys.len > b->count * cut ? b->keys.len - b->count * cut : 0;
     return LSMI_INDEX_HEADER_LEN + b->count * (LSMI_HEAD_LEN + 4 + 2 + 1) + rests;
 }
@@ -502,9 +506,9 @@ int lsmi_index_builder_add(struct lsmi_index_builder *b, struct base_slice separ
 int lsmi_index_builder_finish(struct lsmi_index_builder *b, uint32_t level, struct base_buf *out)
 {
     BASE_ASSERT(level >= 1 && level <= LSMI_LEVELS_MAX);
-    size_t n = b->count, prefix = index_prefix(b);
+    size_t n = b->count, prefix = separator_prefix_len(b);
     size_t fixed = LSMI_INDEX_HEADER_LEN + n * (LSMI_HEAD_LEN + 4 + 5) + b->keys.len + prefix;
-    struct layout l = {.wide = fixed + (n + 1) * 2 > UINT16_MAX};
+    struct index_layout l = {.wide = fixed + (n + 1) * 2 > UINT16_MAX};
     size_t width = l.wide ? 4 : 2, bound = fixed + (n + 1) * width;
     int rc = base_buf_reserve(out, bound);
     if (rc)

@@ -13,7 +13,7 @@
  *     therefore exceed the limit by the size of the pinned blocks.
  *  3. The table uses linear probing without tombstones. No slot between a block's home slot and its
  *     actual slot is empty.
- *  4. A slot's use count, at most USED_MAX, is decremented each time the clock hand passes.
+ *  4. A slot's use count, at most USE_COUNT_MAX, is decremented each time the clock hand passes.
  *
  * The memory charged by lsmi_cache_charge() is subtracted from the limit, and the remainder is
  * divided among the shards. */
@@ -22,7 +22,13 @@
 
 #include <math.h>
 
-enum { SHARDS_MAX = 16, SLOTS_MIN = 64, USED_MAX = 3, GHOSTS = 4096, SHARD_SIZE_MIN = 512 * 1024 };
+enum {
+    SHARDS_MAX = 16,
+    SLOTS_MIN = 64,
+    USE_COUNT_MAX = 3,
+    GHOSTS = 4096,
+    SHARD_SIZE_MIN = 512 * 1024
+};
 
 struct slot {
     uint64_t hash;
@@ -61,11 +67,11 @@ static struct shard *shard_of(struct lsmi_cache *cache, uint64_t hash)
 static struct lsmi_block *slot_block(const struct slot *slot)
 {
     /* malloc() alignment leaves the low bits free for the use count. */
-    return (struct lsmi_block *)(slot->tagged & ~(uintptr_t)USED_MAX);
+    return (struct lsmi_block *)(slot->tagged & ~(uintptr_t)USE_COUNT_MAX);
 }
 
 /* Returns the index of the slot at which probing for `hash` starts. */
-static size_t home_of(const struct shard *s, uint64_t hash)
+static size_t home_slot(const struct shard *s, uint64_t hash)
 {
     return (hash >> 8) & (s->slot_count - 1);
 }
@@ -97,7 +103,7 @@ struct lsmi_cache *lsmi_cache_new(size_t size_bytes_max)
     return cache;
 }
 
-uint64_t lsmi_cache_file(struct lsmi_cache *cache)
+uint64_t lsmi_cache_new_file_number(struct lsmi_cache *cache)
 {
     return atomic_fetch_add_explicit(&cache->next_file, 1, memory_order_relaxed);
 }
@@ -109,7 +115,7 @@ static void remove_slot(struct shard *s, size_t at)
     struct lsmi_block *b = slot_block(&s->slots[at]);
     size_t mask = s->slot_count - 1, gap = at;
     for (size_t i = (at + 1) & mask; s->slots[i].tagged; i = (i + 1) & mask) {
-        size_t home = home_of(s, s->slots[i].hash);
+        size_t home = home_slot(s, s->slots[i].hash);
         if (((i - home) & mask) >= ((i - gap) & mask)) { /* its home slot is not after the gap */
             s->slots[gap] = s->slots[i];
             gap = i;
@@ -122,14 +128,14 @@ static void remove_slot(struct shard *s, size_t at)
     lsmi_block_unpin(b);
 }
 
-/* Evicts unpinned blocks until `wanted` more bytes fit, or the clock hand has made USED_MAX + 1
+/* Evicts unpinned blocks until `wanted` more bytes fit, or the clock hand has made USE_COUNT_MAX + 1
  * revolutions. */
 static void evict_until_fits(struct shard *s, size_t limit, size_t wanted)
 {
-    size_t moves = s->slot_count * (USED_MAX + 1), mask = s->slot_count - 1;
+    size_t moves = s->slot_count * (USE_COUNT_MAX + 1), mask = s->slot_count - 1;
     while (s->entries && s->size_bytes + wanted > limit && moves-- > 0) {
         struct slot *slot = &s->slots[s->hand];
-        if (slot->tagged & USED_MAX) {
+        if (slot->tagged & USE_COUNT_MAX) {
             slot->tagged--;
         } else if (slot->tagged &&
                    atomic_load_explicit(&slot_block(slot)->refs, memory_order_acquire) == 1) {
@@ -146,15 +152,15 @@ static void evict_until_fits(struct shard *s, size_t limit, size_t wanted)
  * pay for an eviction on every block. */
 static bool should_reject_block(struct shard *s, uint64_t hash)
 {
-    uint32_t *ghost = &s->ghosts[hash >> 16 & (GHOSTS - 1)], mine = (uint32_t)(hash >> 32);
-    bool known = *ghost == mine;
-    *ghost = known ? 0 : mine;
+    uint32_t *ghost = &s->ghosts[hash >> 16 & (GHOSTS - 1)], fingerprint = (uint32_t)(hash >> 32);
+    bool known = *ghost == fingerprint;
+    *ghost = known ? 0 : fingerprint;
     return !known;
 }
 
 static void put_slot(struct shard *s, struct slot slot)
 {
-    size_t at = home_of(s, slot.hash);
+    size_t at = home_slot(s, slot.hash);
     while (s->slots[at].tagged)
         at = (at + 1) & (s->slot_count - 1);
     s->slots[at] = slot;
@@ -180,7 +186,7 @@ static bool reserve_slot(struct shard *s)
 }
 
 /* Prefetches the cache lines that a search in the block will read. */
-static void prefetch(const struct lsmi_block *b)
+static void prefetch_block(const struct lsmi_block *b)
 {
     const uint8_t *at = (const uint8_t *)b;
     for (size_t i = 0; i < 10; i++) /* the struct, then heads and offsets */
@@ -188,15 +194,15 @@ static void prefetch(const struct lsmi_block *b)
 }
 
 /* Returns the slot of (file, offset), or NULL. */
-static inline struct slot *lookup(struct shard *s, uint64_t hash, uint64_t file, uint64_t offset)
+static inline struct slot *find_slot(struct shard *s, uint64_t hash, uint64_t file, uint64_t offset)
 {
     size_t mask = s->slot_count - 1;
-    for (size_t at = home_of(s, hash); s->slots[at].tagged; at = (at + 1) & mask) {
+    for (size_t at = home_slot(s, hash); s->slots[at].tagged; at = (at + 1) & mask) {
         struct slot *slot = &s->slots[at];
         if (slot->hash != hash)
             continue;
         struct lsmi_block *b = slot_block(slot);
-        prefetch(b);
+        prefetch_block(b);
         if (BASE_LIKELY(b->offset == offset && b->file == file))
             return slot;
     }
@@ -209,11 +215,11 @@ struct lsmi_block *lsmi_cache_find(struct lsmi_cache *cache, uint64_t file, uint
     struct shard *s = shard_of(cache, hash);
     struct lsmi_block *b = NULL;
     pthread_mutex_lock(&s->lock);
-    struct slot *slot = lookup(s, hash, file, offset);
+    struct slot *slot = find_slot(s, hash, file, offset);
     if (slot) {
         b = slot_block(slot);
         lsmi_block_pin(b);
-        if ((slot->tagged & USED_MAX) < USED_MAX)
+        if ((slot->tagged & USE_COUNT_MAX) < USE_COUNT_MAX)
             slot->tagged++;
         s->hits++;
     } else {
@@ -245,11 +251,11 @@ void lsmi_cache_offer(struct lsmi_cache *cache, struct lsmi_block *b, bool scan)
     if (full && !scan && !(b->level == 0 && should_reject_block(s, hash)))
         evict_until_fits(s, limit, cost);
     /* If another thread has cached the same block in the meantime, its copy stays. */
-    if (s->size_bytes + cost <= limit && !b->cached && !lookup(s, hash, b->file, b->offset) &&
+    if (s->size_bytes + cost <= limit && !b->cached && !find_slot(s, hash, b->file, b->offset) &&
         reserve_slot(s)) {
-        BASE_ASSERT(((uintptr_t)b & USED_MAX) == 0);
+        BASE_ASSERT(((uintptr_t)b & USE_COUNT_MAX) == 0);
         /* Index blocks serve many reads, so they start with the highest use count. */
-        put_slot(s, (struct slot){hash, (uintptr_t)b | (b->level > 0 ? USED_MAX : 1)});
+        put_slot(s, (struct slot){hash, (uintptr_t)b | (b->level > 0 ? USE_COUNT_MAX : 1)});
         b->cached = true;
         lsmi_block_pin(b);
         s->entries++;

@@ -8,14 +8,14 @@
 #include "lsm/sstable/runs.h"
 
 /* The blocks collected for a run so far. */
-struct found {
+struct block_run {
     uint64_t offset, len, count; /* file offset, total bytes and number of the blocks */
     struct base_buf lens;        /* each block's length as a varint */
 };
 
 /* The reason that a run ends: its size limit, the end of the token range, or the end of the
  * file. */
-enum why { FULL, SPAN_ENDS, FILE_ENDS };
+enum stop_reason { RUN_FULL, RANGE_ENDS, FILE_ENDS };
 
 /* Stores the first key of the cursor's current block in `key`. Seeking to it returns to that
  * block. */
@@ -23,7 +23,7 @@ static int put_first_key(struct lsmi_sst_cursor *c, struct base_buf *key)
 {
     struct lsmi_block_partition head;
     struct base_item item;
-    int rc = lsmi_block_pkey(c->data, 0, key);
+    int rc = lsmi_block_copy_pkey(c->data, 0, key);
     lsmi_block_get_partition(c->data, 0, &head);
     if (rc != BASE_OK || !head.continued || head.row_begin == head.row_end)
         return rc;
@@ -32,27 +32,28 @@ static int put_first_key(struct lsmi_sst_cursor *c, struct base_buf *key)
         return rc;
     if (head.ckey_prefix.len)
         memcpy(c->ckey, head.ckey_prefix.data, head.ckey_prefix.len);
-    lsmi_block_item(c->data, head.row_begin, c->ckey, head.ckey_prefix.len, &item);
+    lsmi_block_get_item(c->data, head.row_begin, c->ckey, head.ckey_prefix.len, &item);
     return base_buf_put_slice(key, item.ckey);
 }
 
-/* Moves the cursor to the block at `place`. */
-static int seek(struct lsmi_sst_cursor *c, const struct lsmi_run_position *place,
-                const struct lsm_tokens *span, struct base_err *err)
+/* Moves the cursor to the block at `position`. */
+static int seek_to_position(struct lsmi_sst_cursor *c, const struct lsmi_run_position *position,
+                            const struct lsm_token_range *span, struct base_err *err)
 {
     uint8_t token[8];
     base_token_put(token, span->after + 1);
     struct base_slice key =
-        place->key->len ? base_buf_view(place->key) : base_slice(token, sizeof token);
-    int rc = lsmi_cursor_target(c, key, (struct base_slice){0}, false);
+        position->key->len ? base_buf_view(position->key) : base_slice(token, sizeof token);
+    int rc = lsmi_cursor_set_target(c, key, (struct base_slice){0}, false);
     return rc == BASE_OK ? lsmi_cursor_seek(c, err) : base_err_no_memory(err, "export");
 }
 
 /* Collects blocks into `run`, starting at the cursor and skipping blocks before the file offset
- * `done`. Stops when the run is full, the file ends or a block lies entirely after `span`, and
- * stores the reason in `why`. */
-static int collect_blocks(struct lsmi_sst_cursor *c, const struct lsm_tokens *span, uint64_t done,
-                          size_t size_max, struct found *run, enum why *why, struct base_err *err)
+ * `exported_offset`. Stops when the run is full, the file ends or a block lies entirely after `span`, and
+ * stores the reason in `stop_reason`. */
+static int collect_blocks(struct lsmi_sst_cursor *c, const struct lsm_token_range *span,
+                          uint64_t exported_offset, size_t size_max, struct block_run *run,
+                          enum stop_reason *stop_reason, struct base_err *err)
 {
     uint8_t token[8];
     struct base_slice end = {0};
@@ -61,17 +62,17 @@ static int collect_blocks(struct lsmi_sst_cursor *c, const struct lsm_tokens *sp
         end = base_slice(token, sizeof token);
     }
     for (;;) {
-        struct lsmi_sst_step *leaf = &c->path[0];
+        struct lsmi_sst_path_entry *leaf = &c->path[0];
         uint32_t at = leaf->at, i = at, count = leaf->block->keys.count;
         for (; i < count; i++) {
             uint64_t offset;
             uint32_t len;
             if (end.len && lsmi_index_compare(leaf->block, i, end) >= 0) {
-                *why = SPAN_ENDS;
+                *stop_reason = RANGE_ENDS;
                 return BASE_OK;
             }
             lsmi_index_child(leaf->block, i, &offset, &len);
-            if (offset < done)
+            if (offset < exported_offset)
                 continue;
             if (run->count && run->len + len > size_max)
                 break;
@@ -81,20 +82,20 @@ static int collect_blocks(struct lsmi_sst_cursor *c, const struct lsm_tokens *sp
             run->len += len;
             run->count++;
         }
-        *why = i < count ? FULL : FILE_ENDS;
-        if (*why == FULL && i == at) /* the cursor is already on the next block */
+        *stop_reason = i < count ? RUN_FULL : FILE_ENDS;
+        if (*stop_reason == RUN_FULL && i == at) /* the cursor is already on the next block */
             return BASE_OK;
         bool moved;
         leaf->at = i - 1;
         int rc = lsmi_cursor_move(c, 1, &moved, err);
-        if (rc != BASE_OK || *why == FULL || !moved)
+        if (rc != BASE_OK || *stop_reason == RUN_FULL || !moved)
             return rc;
     }
 }
 
 /* Appends the run's header and its blocks, as read from the file, to `out`. Returns CORRUPT if a
  * checksum does not match. */
-static int put_run(struct lsm_sstable *sst, uint64_t file, const struct found *run,
+static int put_run(struct lsm_sstable *sst, uint64_t file, const struct block_run *run,
                    struct base_buf *out, struct base_err *err)
 {
     int rc = base_buf_put_varint(out, file);
@@ -116,15 +117,15 @@ static int put_run(struct lsm_sstable *sst, uint64_t file, const struct found *r
         rc = base_buf_reserve(out, run->len);
     if (rc != BASE_OK)
         return base_err_set(err, rc, "sstable %s: %llu bytes of data blocks: %s", sst->path,
-                            (unsigned long long)run->len, base_err_words(rc));
+                            (unsigned long long)run->len, base_err_describe(rc));
     rc = lsmi_sst_read(sst, "data blocks", run->offset, out->data + out->len, run->len, err);
     struct base_reader lens = base_reader(base_buf_view(&run->lens));
     for (uint64_t at = 0, len; rc == BASE_OK && base_get_varint(&lens, &len); at += len) {
         struct lsmi_frame frame;
-        const char *wrong = lsmi_frame_open(base_slice(out->data + out->len + at, len),
-                                            sst->footer.salt, run->offset + at, &frame);
-        if (wrong)
-            rc = lsmi_sst_corrupt(sst, "data block", run->offset + at, wrong, err);
+        const char *problem = lsmi_frame_open(base_slice(out->data + out->len + at, len),
+                                              sst->footer.salt, run->offset + at, &frame);
+        if (problem)
+            rc = lsmi_sst_fail_corrupt(sst, "data block", run->offset + at, problem, err);
     }
     if (rc != BASE_OK)
         return rc;
@@ -134,66 +135,67 @@ static int put_run(struct lsm_sstable *sst, uint64_t file, const struct found *r
 
 /* Reads the token range again block by block, so that the cursor reports the run's first corrupt
  * block to the SSTable's owner. */
-static void report_run(struct lsmi_sst_cursor *c, const struct lsm_tokens *span,
-                       const struct found *run, struct base_err *err)
+static void report_corrupt_block(struct lsmi_sst_cursor *c, const struct lsm_token_range *span,
+                                 const struct block_run *run, struct base_err *err)
 {
     struct base_buf none = {0};
     bool moved = true;
     c->scan = true; /* the cache may still have an intact copy */
-    int rc = seek(c, &(struct lsmi_run_position){.key = &none}, span, err);
+    int rc = seek_to_position(c, &(struct lsmi_run_position){.key = &none}, span, err);
     while (rc == BASE_OK && moved && c->data->offset + c->data->frame_len < run->offset + run->len)
         rc = lsmi_cursor_move(c, 1, &moved, err);
 }
 
-/* Appends at most one run to `out` and advances `place` past it. */
-static int read_run(struct lsmi_sst_cursor *c, uint64_t file, const struct lsm_tokens *tokens,
-                    size_t count, size_t size_max, struct lsmi_run_position *place,
+/* Appends at most one run to `out` and advances `position` past it. */
+static int read_run(struct lsmi_sst_cursor *c, uint64_t file, const struct lsm_token_range *tokens,
+                    size_t count, size_t size_max, struct lsmi_run_position *position,
                     struct base_buf *out, struct base_err *err)
 {
-    struct found run = {0};
-    enum why why = FULL;
+    struct block_run run = {0};
+    enum stop_reason stop_reason = RUN_FULL;
     base_buf_init(&run.lens, (size_t)1 << 24);
-    int rc = seek(c, place, &tokens[place->span], err);
-    base_buf_reset(place->key);
+    int rc = seek_to_position(c, position, &tokens[position->span], err);
+    base_buf_reset(position->key);
     if (rc == BASE_OK)
-        rc = collect_blocks(c, &tokens[place->span], place->upto, size_max, &run, &why, err);
+        rc = collect_blocks(c, &tokens[position->span], position->upto, size_max, &run,
+                            &stop_reason, err);
     if (rc == BASE_OK && run.count) {
         rc = put_run(c->sst, file, &run, out, err);
         if (rc == BASE_E_CORRUPT)
-            report_run(c, &tokens[place->span], &run, err);
-        place->upto = run.offset + run.len;
+            report_corrupt_block(c, &tokens[position->span], &run, err);
+        position->upto = run.offset + run.len;
     }
-    if (rc == BASE_OK && why == FULL && put_first_key(c, place->key) != BASE_OK)
+    if (rc == BASE_OK && stop_reason == RUN_FULL && put_first_key(c, position->key) != BASE_OK)
         rc = base_err_no_memory(err, "export");
-    if (why != FULL)
-        place->span = why == SPAN_ENDS ? place->span + 1 : count;
+    if (stop_reason != RUN_FULL)
+        position->span = stop_reason == RANGE_ENDS ? position->span + 1 : count;
     base_buf_fini(&run.lens);
     return rc;
 }
 
-static bool overlaps_range(const struct lsm_sstable *sst, const struct lsm_tokens *span)
+static bool overlaps_range(const struct lsm_sstable *sst, const struct lsm_token_range *span)
 {
     return span->after < sst->info.token_max && span->upto >= sst->info.token_min;
 }
 
-int lsmi_runs_read(struct lsm_sstable *sst, uint64_t file, const struct lsm_tokens *tokens,
-                   size_t count, size_t size_max, struct lsmi_run_position *place,
-                   struct base_buf *out, struct base_err *err)
+int lsmi_runs_export(struct lsm_sstable *sst, uint64_t file, const struct lsm_token_range *tokens,
+                     size_t count, size_t size_max, struct lsmi_run_position *position,
+                     struct base_buf *out, struct base_err *err)
 {
     struct lsmi_sst_cursor *c = NULL;
     int rc = BASE_OK;
     if (sst->root->keys.count == 0)
-        place->span = count;
-    while (rc == BASE_OK && place->span < count && (out->len == 0 || out->len < size_max)) {
-        if (!overlaps_range(sst, &tokens[place->span])) {
-            place->span++;
+        position->span = count;
+    while (rc == BASE_OK && position->span < count && (out->len == 0 || out->len < size_max)) {
+        if (!overlaps_range(sst, &tokens[position->span])) {
+            position->span++;
             continue;
         }
         if (!c && lsmi_cursor_new(&c) != BASE_OK)
             return base_err_no_memory(err, "export");
         if (!c->sst)
             lsmi_cursor_attach(c, sst, false);
-        rc = read_run(c, file, tokens, count, size_max - out->len, place, out, err);
+        rc = read_run(c, file, tokens, count, size_max - out->len, position, out, err);
     }
     if (c)
         lsmi_cursor_detach(c);
@@ -207,18 +209,20 @@ static double count_tokens(int64_t after, int64_t upto)
     return (double)((uint64_t)upto - (uint64_t)after);
 }
 
-uint64_t lsmi_runs_size(const struct lsm_sstable *sst, const struct lsm_tokens *tokens,
-                        size_t count)
+uint64_t lsmi_runs_estimate_size(const struct lsm_sstable *sst,
+                                 const struct lsm_token_range *tokens, size_t count)
 {
     const struct lsm_sstable_info *info = &sst->info;
-    double met = 0, all = count_tokens(info->token_min, info->token_max) + 1;
+    double overlapping_tokens = 0, all = count_tokens(info->token_min, info->token_max) + 1;
     for (size_t i = 0; i < count && info->partition_count; i++) {
         if (!overlaps_range(sst, &tokens[i]))
             continue;
         bool begins = tokens[i].after < info->token_min;
         int64_t after = begins ? info->token_min : tokens[i].after,
                 upto = tokens[i].upto > info->token_max ? info->token_max : tokens[i].upto;
-        met += count_tokens(after, upto) + begins;
+        overlapping_tokens += count_tokens(after, upto) + begins;
     }
-    return met > 0 ? 1 + (uint64_t)(met / all * (double)sst->footer.index_offset) : 0;
+    return overlapping_tokens > 0
+               ? 1 + (uint64_t)(overlapping_tokens / all * (double)sst->footer.index_offset)
+               : 0;
 }

@@ -13,13 +13,14 @@
 #include "lsm/sstable/format.h"
 #include "lsm/sstable/runs.h"
 
-void lsmi_runs_in_init(struct lsmi_runs_in *in, const struct lsm_tokens *tokens, size_t count)
+void lsmi_run_importer_init(struct lsmi_run_importer *in, const struct lsm_token_range *tokens,
+                            size_t count)
 {
-    *in = (struct lsmi_runs_in){.tokens = tokens, .count = count};
+    *in = (struct lsmi_run_importer){.tokens = tokens, .count = count};
     base_buf_init(&in->pkey, BASE_PKEY_LEN_MAX + 64);
 }
 
-void lsmi_runs_in_fini(struct lsmi_runs_in *in)
+void lsmi_run_importer_fini(struct lsmi_run_importer *in)
 {
     lsmi_block_unpin(in->spare);
     in->spare = NULL;
@@ -35,7 +36,7 @@ static int fail_corrupt(const struct lsmi_run *run, uint64_t offset, const char 
                         (unsigned long long)run->file, (unsigned long long)offset, what);
 }
 
-int lsmi_run_get(struct base_reader *piece, struct lsmi_run *out, struct base_err *err)
+int lsmi_run_decode(struct base_reader *piece, struct lsmi_run *out, struct base_err *err)
 {
     uint64_t version = 0;
     *out = (struct lsmi_run){0};
@@ -53,7 +54,7 @@ int lsmi_run_get(struct base_reader *piece, struct lsmi_run *out, struct base_er
 }
 
 /* Returns true if the token is in an imported range. Tokens must be passed in ascending order. */
-static bool is_wanted(struct lsmi_runs_in *in, int64_t token)
+static bool is_wanted(struct lsmi_run_importer *in, int64_t token)
 {
     while (in->count > 0 && in->tokens->upto < token) {
         in->tokens++;
@@ -63,22 +64,22 @@ static bool is_wanted(struct lsmi_runs_in *in, int64_t token)
 }
 
 /* Sets *all to whether all partitions of the block lie in one imported range. */
-static int check_all_wanted(struct lsmi_runs_in *in, const struct lsmi_block *b, bool *all)
+static int check_all_wanted(struct lsmi_run_importer *in, const struct lsmi_block *b, bool *all)
 {
     struct base_buf pkey;
     base_buf_init(&pkey, BASE_PKEY_LEN_MAX + 64);
     *all = false;
-    int rc = lsmi_block_pkey(b, 0, &pkey);
+    int rc = lsmi_block_copy_pkey(b, 0, &pkey);
     bool long_enough = rc == BASE_OK && pkey.len >= 8;
     if (long_enough && is_wanted(in, base_token_get(pkey.data))) {
-        rc = lsmi_block_pkey(b, b->keys.count - 1, &pkey);
+        rc = lsmi_block_copy_pkey(b, b->keys.count - 1, &pkey);
         *all = rc == BASE_OK && pkey.len >= 8 && base_token_get(pkey.data) <= in->tokens->upto;
     }
     base_buf_fini(&pkey);
     return rc;
 }
 
-static int reserve_ckey(struct lsmi_runs_in *in, const struct lsmi_block *b)
+static int reserve_ckey(struct lsmi_run_importer *in, const struct lsmi_block *b)
 {
     size_t required_size = lsmi_block_key_capacity(b);
     if (required_size <= in->ckey_cap)
@@ -90,7 +91,7 @@ static int reserve_ckey(struct lsmi_runs_in *in, const struct lsmi_block *b)
 }
 
 /* Writes the block's rows that are in the imported ranges, one at a time. */
-static int import_rows(struct lsmi_runs_in *in, const struct lsmi_block *b,
+static int import_rows(struct lsmi_run_importer *in, const struct lsmi_block *b,
                        struct lsmi_sst_writer *writer, struct base_err *err)
 {
     int rc = reserve_ckey(in, b);
@@ -98,7 +99,7 @@ static int import_rows(struct lsmi_runs_in *in, const struct lsmi_block *b,
         struct lsmi_block_partition head;
         lsmi_block_get_partition(b, i, &head);
         if (!head.continued) {
-            if ((rc = lsmi_block_pkey(b, i, &in->pkey)) != BASE_OK)
+            if ((rc = lsmi_block_copy_pkey(b, i, &in->pkey)) != BASE_OK)
                 break;
             if (in->pkey.len < 8)
                 return base_err_set(err, BASE_E_CORRUPT, "streamed partition has no token");
@@ -113,7 +114,7 @@ static int import_rows(struct lsmi_runs_in *in, const struct lsmi_block *b,
             memcpy(in->ckey, head.ckey_prefix.data, head.ckey_prefix.len);
         for (uint32_t row = head.row_begin; row < head.row_end; row++) {
             struct base_item item;
-            lsmi_block_item(b, row, in->ckey, head.ckey_prefix.len, &item);
+            lsmi_block_get_item(b, row, in->ckey, head.ckey_prefix.len, &item);
             if ((rc = lsmi_sst_writer_item(writer, &item, err)) != BASE_OK)
                 return rc;
         }
@@ -123,7 +124,7 @@ static int import_rows(struct lsmi_runs_in *in, const struct lsmi_block *b,
 
 /* Handles a block that begins inside a partition. A run may do so only if the partition is outside
  * the imported ranges or its beginning has been received. Returns CORRUPT otherwise. */
-static int continue_partition(struct lsmi_runs_in *in, const struct lsmi_block *b)
+static int check_continuation(struct lsmi_run_importer *in, const struct lsmi_block *b)
 {
     struct lsmi_block_partition head;
     struct base_buf pkey;
@@ -131,7 +132,7 @@ static int continue_partition(struct lsmi_runs_in *in, const struct lsmi_block *
     if (!head.continued)
         return BASE_OK;
     base_buf_init(&pkey, BASE_PKEY_LEN_MAX + 64);
-    int rc = lsmi_block_pkey(b, 0, &pkey);
+    int rc = lsmi_block_copy_pkey(b, 0, &pkey);
     if (rc == BASE_OK && !base_slice_equal(base_buf_view(&pkey), base_buf_view(&in->pkey))) {
         in->skips = true;
         base_buf_reset(&in->pkey);
@@ -144,29 +145,29 @@ static int continue_partition(struct lsmi_runs_in *in, const struct lsmi_block *
 }
 
 /* Writes one verified block, either unchanged or row by row (invariant 2). */
-static int import_block(struct lsmi_runs_in *in, const struct lsmi_block *b,
+static int import_block(struct lsmi_run_importer *in, const struct lsmi_block *b,
                         const struct lsmi_frame *frame, struct lsmi_sst_writer *writer,
                         struct base_err *err)
 {
     struct lsmi_block_partition head;
-    bool whole;
-    int rc = continue_partition(in, b);
+    bool all_wanted;
+    int rc = check_continuation(in, b);
     if (rc == BASE_E_CORRUPT)
         return base_err_set(err, rc, "the start of a streamed partition is missing");
     if (rc == BASE_OK)
-        rc = check_all_wanted(in, b, &whole);
+        rc = check_all_wanted(in, b, &all_wanted);
     if (rc != BASE_OK)
         return base_err_no_memory(err, "import");
     lsmi_block_get_partition(b, 0, &head);
-    if (!whole || head.static_elsewhere)
+    if (!all_wanted || head.static_elsewhere)
         return import_rows(in, b, writer, err);
     in->skips = false;
-    rc = lsmi_block_pkey(b, b->keys.count - 1, &in->pkey);
-    return rc == BASE_OK ? lsmi_sst_writer_block(writer, b, frame, err)
+    rc = lsmi_block_copy_pkey(b, b->keys.count - 1, &in->pkey);
+    return rc == BASE_OK ? lsmi_sst_writer_copy_block(writer, b, frame, err)
                          : base_err_no_memory(err, "import");
 }
 
-int lsmi_run_import(struct lsmi_runs_in *in, const struct lsmi_run *run,
+int lsmi_run_import(struct lsmi_run_importer *in, const struct lsmi_run *run,
                     struct lsmi_sst_writer *writer, struct base_err *err)
 {
     struct base_reader lens = base_reader(run->lens), frames = base_reader(run->frames);
@@ -178,12 +179,13 @@ int lsmi_run_import(struct lsmi_runs_in *in, const struct lsmi_run *run,
             !base_get_raw(&frames, len, &bytes))
             return fail_corrupt(run, offset, "truncated block", err);
         struct lsmi_block *b = NULL;
-        const char *wrong = lsmi_frame_open(bytes, run->salt, offset, &frame);
-        int rc = wrong ? BASE_E_CORRUPT : lsmi_frame_block(&frame, 0, &in->spare, &b, &wrong);
+        const char *problem = lsmi_frame_open(bytes, run->salt, offset, &frame);
+        int rc =
+            problem ? BASE_E_CORRUPT : lsmi_frame_decode_block(&frame, 0, &in->spare, &b, &problem);
         if (rc == BASE_E_NOMEM)
             return base_err_no_memory(err, "import");
         if (rc != BASE_OK)
-            return fail_corrupt(run, offset, wrong, err);
+            return fail_corrupt(run, offset, problem, err);
         in->spare = b; /* reused for the next block */
         rc = import_block(in, b, &frame, writer, err);
         if (rc != BASE_OK)

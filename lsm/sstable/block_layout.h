@@ -11,22 +11,22 @@ struct lsmi_block_partition;
 enum {
     LSMI_HEAD_LEN = 4, /* a key's head is its first bytes after the common prefix */
     LSMI_INDEX_HEADER_LEN = 20,
-    LSMI_LEVELS_MAX = 8,    /* index levels */
-    LSMI_PKEY_LEN_MIN = 10, /* token and terminator */
-    LSMI_ROW_HEAD_LEN = 9,  /* row header (flags and timestamp), stored in columns */
-    LSMI_COMMON_MAX = 8,    /* longest shared row prefix after the header */
+    LSMI_LEVELS_MAX = 8,            /* index levels */
+    LSMI_PKEY_LEN_MIN = 10,         /* token and terminator */
+    LSMI_ROW_HEADER_LEN = 9,        /* row header (flags and timestamp), stored in columns */
+    LSMI_SHARED_ROW_PREFIX_MAX = 8, /* longest shared row prefix after the header */
     /* Padding that allows fast fixed-length copies. Up to LSMI_READ_SLACK bytes may be read past a
-     * packed block, and up to LSMI_SLACK bytes written past a block in memory. */
+     * packed block, and up to LSMI_WRITE_SLACK bytes written past a block in memory. */
     LSMI_READ_SLACK = 8,
-    LSMI_SLACK = 64,
+    LSMI_WRITE_SLACK = 64,
 };
 enum {                              /* block flags */
        LSMI_BLOCK_WIDE = 0x01,      /* index: offsets are u32 */
        LSMI_BLOCK_CONTINUES = 0x02, /* the last partition continues in the next block */
        /* Every row's clustering key (ckey) ends with the position byte BASE_KEY_AT, which is not
         * stored. */
-       LSMI_BLOCK_AT = 0x04,
-       LSMI_BLOCK_KEYS = 0x18, /* mask of the bits that hold an enum lsmi_keys_form */
+       LSMI_BLOCK_OMITS_KEY_AT = 0x04,
+       LSMI_BLOCK_KEY_FORMAT_MASK = 0x18, /* mask of the bits that hold an enum lsmi_key_format */
        LSMI_BLOCK_DATA_FLAGS = 0x1e,
 };
 /* Flags of a partition record. They show that the partition:
@@ -74,11 +74,12 @@ static inline uint64_t lsmi_column_get(const struct lsmi_column *c, size_t i)
 /* How partition keys are stored: in full, or without their terminator and their first 8 bytes if
  * those can be derived from the rest. The derived bytes are the token or, in a secondary index
  * file, the beginning of the term. */
-enum lsmi_keys_form { LSMI_KEYS_WHOLE, LSMI_KEYS_TOKEN, LSMI_KEYS_TERM, LSMI_KEYS_FORMS };
+enum lsmi_key_format { LSMI_KEYS_WHOLE, LSMI_KEYS_TOKEN, LSMI_KEYS_TERM, LSMI_KEYS_FORMAT_COUNT };
 enum { LSMI_KEY_DERIVED_MAX = 256 }; /* longest escaped key in a derived form */
 /* Derives the first 8 bytes of a pkey from its escaped remainder. Returns false if the key cannot
  * be stored in this form. */
-BASE_MUST bool lsmi_key_derive(enum lsmi_keys_form form, struct base_slice escaped, uint8_t out[8]);
+BASE_MUST bool lsmi_key_derive(enum lsmi_key_format form, struct base_slice escaped,
+                               uint8_t out[8]);
 
 /* Returns the length of the common prefix of `a` and `b`, at most `n`. */
 size_t lsmi_common_prefix(const uint8_t *a, const uint8_t *b, size_t n);
@@ -93,7 +94,7 @@ BASE_MUST bool lsmi_marker_decode(struct base_slice body, struct base_deletion *
 
 /* Returns the first four bytes of a suffix, zero-padded, as a number that sorts like those
  * bytes. */
-static inline uint32_t lsmi_head(struct base_slice suffix)
+static inline uint32_t lsmi_key_head(struct base_slice suffix)
 {
     if (BASE_LIKELY(suffix.len >= LSMI_HEAD_LEN))
         return base_get_be32(suffix.data);

@@ -7,7 +7,7 @@
  *
  * Invariants:
  *  1. Every length is checked against the remainder of its run before it is used. Reads may overrun
- *     by at most LSMI_READ_SLACK bytes, and writes by at most LSMI_SLACK bytes.
+ *     by at most LSMI_READ_SLACK bytes, and writes by at most LSMI_WRITE_SLACK bytes.
  *  2. The size in the header determines the allocation. It is bounded by the largest size to which
  *     the packed bytes can expand, and the records must fill it exactly. */
 #include "base/row/merge.h"
@@ -19,7 +19,7 @@ struct unpack {
     uint64_t partitions, rows, size;
     int64_t ts_least; /* base of the timestamp column */
     uint8_t flags;
-    enum lsmi_keys_form form;
+    enum lsmi_key_format form;
     uint64_t common; /* prefix that all rows share after their headers */
     uint8_t common_len;
     struct lsmi_column columns[LSMI_COLUMN_COUNT];
@@ -48,7 +48,7 @@ size_t lsmi_common_prefix(const uint8_t *a, const uint8_t *b, size_t n)
 /* Derived keys. */
 
 /* Returns true if `s` contains a zero byte. Tests eight bytes at a time. */
-static inline bool has_zero(struct base_slice s)
+static inline bool has_zero_byte(struct base_slice s)
 {
     const uint64_t ones = 0x0101010101010101, tops = ones << 7;
     if (BASE_UNLIKELY(s.len < 8 || s.len > 64))
@@ -61,12 +61,12 @@ static inline bool has_zero(struct base_slice s)
     return found != 0;
 }
 
-bool lsmi_key_derive(enum lsmi_keys_form form, struct base_slice escaped, uint8_t out[8])
+bool lsmi_key_derive(enum lsmi_key_format form, struct base_slice escaped, uint8_t out[8])
 {
     uint8_t scratch[LSMI_KEY_DERIVED_MAX];
     if (escaped.len == 0 || escaped.len > sizeof scratch)
         return false;
-    if (has_zero(escaped)) { /* 00 is escaped as 00 ff */
+    if (has_zero_byte(escaped)) { /* 00 is escaped as 00 ff */
         size_t len = 0;
         for (size_t i = 0; i < escaped.len; i++) {
             scratch[len++] = escaped.data[i];
@@ -86,8 +86,8 @@ bool lsmi_key_derive(enum lsmi_keys_form form, struct base_slice escaped, uint8_
 
 /* Returns the full pkey of a stored key, rebuilt in `scratch` if necessary. Returns an empty slice
  * if the key is invalid. */
-static inline struct base_slice whole_key(enum lsmi_keys_form form, const uint8_t *key, size_t len,
-                                          uint8_t scratch[LSMI_KEY_DERIVED_MAX + 10])
+static inline struct base_slice restore_key(enum lsmi_key_format form, const uint8_t *key,
+                                            size_t len, uint8_t scratch[LSMI_KEY_DERIVED_MAX + 10])
 {
     if (form == LSMI_KEYS_WHOLE)
         return base_slice(key, len);
@@ -137,7 +137,7 @@ static bool sum_column(const struct lsmi_column *c, uint64_t count, uint64_t lim
 
 /* Parses the header and the columns and locates the runs of bytes. Returns false if the block is
  * malformed. */
-static bool get_header(struct base_slice packed, struct unpack *u)
+static bool parse_header(struct base_slice packed, struct unpack *u)
 {
     struct base_reader in = base_reader(packed);
     struct base_slice common;
@@ -148,15 +148,15 @@ static bool get_header(struct base_slice packed, struct unpack *u)
         !base_get_u8(&in, &u->flags) || (u->flags & ~LSMI_BLOCK_DATA_FLAGS) ||
         !base_get_varint(&in, &u->partitions) || !base_get_varint(&in, &u->rows) ||
         !base_get_varint(&in, &u->size) || !base_get_varint(&in, &ts) ||
-        !base_get_u8(&in, &u->common_len) || u->common_len > LSMI_COMMON_MAX ||
+        !base_get_u8(&in, &u->common_len) || u->common_len > LSMI_SHARED_ROW_PREFIX_MAX ||
         !base_get_raw(&in, u->common_len, &common))
         return false;
     u->common = base_get_le64(in.p - u->common_len);
     u->ts_least = base_unzigzag(ts);
-    u->form = (u->flags & LSMI_BLOCK_KEYS) >> 3;
+    u->form = (u->flags & LSMI_BLOCK_KEY_FORMAT_MASK) >> 3;
     /* Each partition takes at least one byte of key, and all but two of its rows take at least one
      * byte each. */
-    if (u->form >= LSMI_KEYS_FORMS || u->partitions == 0 || u->partitions > packed.len ||
+    if (u->form >= LSMI_KEYS_FORMAT_COUNT || u->partitions == 0 || u->partitions > packed.len ||
         u->rows > packed.len + 2 * u->partitions ||
         u->size > packed.len + 64 * u->partitions + 40 * u->rows + 64 || u->size > INT32_MAX)
         return false;
@@ -221,8 +221,8 @@ static bool lay_out_arrays(struct unpack *u, struct base_slice *prefix)
     uint8_t one[LSMI_KEY_DERIVED_MAX + 10], two[LSMI_KEY_DERIVED_MAX + 10];
     const struct lsmi_column *lens = &u->columns[LSMI_COLUMN_KEY_LEN];
     size_t last_len = lsmi_column_get(lens, u->partitions - 1);
-    struct base_slice first = whole_key(u->form, u->pkeys, lsmi_column_get(lens, 0), one),
-                      last = whole_key(u->form, u->prefixes - last_len, last_len, two);
+    struct base_slice first = restore_key(u->form, u->pkeys, lsmi_column_get(lens, 0), one),
+                      last = restore_key(u->form, u->prefixes - last_len, last_len, two);
     size_t n = first.len < last.len ? first.len : last.len, width = u->wide ? 4 : 2;
     size_t same = lsmi_common_prefix(first.data, last.data, n < UINT16_MAX ? n : UINT16_MAX);
     uint64_t arrays = (u->partitions + u->rows) * (LSMI_HEAD_LEN + width) + 2 * width;
@@ -246,7 +246,7 @@ static uint8_t *put_key(uint8_t *at, uint8_t *head, struct base_slice key, size_
     if (key.len < LSMI_PKEY_LEN_MIN || key.len < prefix_len || key.len > BASE_PKEY_LEN_MAX)
         return NULL;
     struct base_slice suffix = base_slice(key.data + prefix_len, key.len - prefix_len);
-    base_put_be32(head, lsmi_head(suffix));
+    base_put_be32(head, lsmi_key_head(suffix));
     at = base_put_varint(at, (uint64_t)suffix.len << 1 | extra);
     return suffix.len > LSMI_HEAD_LEN
                ? put_raw(at, suffix.data + LSMI_HEAD_LEN, suffix.len - LSMI_HEAD_LEN)
@@ -280,7 +280,7 @@ static bool put_partitions(struct unpack *u, size_t prefix_len)
                              extra_lens = u->columns[LSMI_COLUMN_EXTRA_LEN];
     const uint8_t *pkeys = u->pkeys, *prefixes = u->prefixes, *extras = u->extras;
     const uint64_t partitions = u->partitions, rows = u->rows;
-    const bool quick = u->form == LSMI_KEYS_TOKEN && prefix_len <= 4;
+    const bool use_fast_path = u->form == LSMI_KEYS_TOKEN && prefix_len <= 4;
     uint8_t *at = u->at, *head = u->heads, scratch[LSMI_KEY_DERIVED_MAX + 10];
     uint64_t row = 0;
     for (uint64_t i = 0; i < partitions; i++, head += LSMI_HEAD_LEN) {
@@ -292,9 +292,9 @@ static bool put_partitions(struct unpack *u, size_t prefix_len)
         if (ckey_len > BASE_CKEY_LEN_MAX ||
             !has_capacity(u, at, key_capacity + ckey_len + extra_len))
             return false;
-        at = quick ? put_token_key(at, head, pkeys, key_len, prefix_len, extra_len > 0)
-                   : put_key(at, head, whole_key(u->form, pkeys, key_len, scratch), prefix_len,
-                             extra_len > 0);
+        at = use_fast_path ? put_token_key(at, head, pkeys, key_len, prefix_len, extra_len > 0)
+                           : put_key(at, head, restore_key(u->form, pkeys, key_len, scratch),
+                                     prefix_len, extra_len > 0);
         if (!at)
             return false;
         const uint8_t *body = at;
@@ -311,10 +311,10 @@ static bool put_partitions(struct unpack *u, size_t prefix_len)
         }
         pkeys += key_len;
         prefixes += ckey_len;
-        uint64_t mine = lsmi_column_get(&row_counts, i);
-        if (mine > rows - row)
+        uint64_t row_count = lsmi_column_get(&row_counts, i);
+        if (row_count > rows - row)
             return false;
-        row += mine;
+        row += row_count;
     }
     put_offset(u, u->offsets, partitions, at);
     u->at = at;
@@ -322,27 +322,27 @@ static bool put_partitions(struct unpack *u, size_t prefix_len)
 }
 
 /* Writes a ckey suffix of `len` bytes: its first four bytes to `head` and the remainder to `at`. If
- * `cut`, the last byte is a BASE_KEY_AT that was not stored. */
+ * `is_truncated`, the last byte is a BASE_KEY_AT that was not stored. */
 static inline uint8_t *put_suffix(uint8_t *at, uint8_t *head, const uint8_t *from, size_t len,
-                                  bool cut)
+                                  bool is_truncated)
 {
-    size_t stored = len - cut;
+    size_t stored = len - is_truncated;
     if (BASE_LIKELY(len <= 8)) {
         uint64_t v = base_get_le64(from);
         v &= stored == 8 ? UINT64_MAX : ((uint64_t)1 << 8 * stored) - 1;
-        v |= cut ? (uint64_t)BASE_KEY_AT << 8 * stored : 0;
+        v |= is_truncated ? (uint64_t)BASE_KEY_AT << 8 * stored : 0;
         base_put_le32(head, (uint32_t)v);
         base_put_le64(at, v >> 32);
         return at + (len > LSMI_HEAD_LEN ? len - LSMI_HEAD_LEN : 0);
     }
     memcpy(head, from, LSMI_HEAD_LEN);
     at = put_short(at, from + LSMI_HEAD_LEN, stored - LSMI_HEAD_LEN);
-    if (cut)
+    if (is_truncated)
         *at++ = BASE_KEY_AT;
     return at;
 }
 
-enum { CHUNK = 32 };
+enum { ROW_BATCH = 32 };
 
 /* Decodes entries [from, from + n) of a column. */
 static inline void read_column(const struct lsmi_column *c, uint64_t from, size_t n, uint64_t *out)
@@ -362,30 +362,30 @@ static inline void read_column(const struct lsmi_column *c, uint64_t from, size_
 /* Writes the records of `n` rows (at most CHUNK) of one partition, starting at `row`. */
 static bool put_rows(struct unpack *u, uint64_t row, size_t n, size_t prefix_len, bool markers)
 {
-    uint64_t lens[CHUNK], body_lens[CHUNK], flags[CHUNK], ts[CHUNK];
+    uint64_t lens[ROW_BATCH], body_lens[ROW_BATCH], flags[ROW_BATCH], ts[ROW_BATCH];
     read_column(&u->columns[LSMI_COLUMN_SUFFIX_LEN], row, n, lens);
     read_column(&u->columns[LSMI_COLUMN_BODY_LEN], row, n, body_lens);
     read_column(&u->columns[LSMI_COLUMN_FLAGS], row, n, flags);
     read_column(&u->columns[LSMI_COLUMN_TS], row, n, ts);
     const uint8_t *suffixes = u->suffixes, *bodies = u->bodies, *const end = u->bodies_begin;
     const uint64_t common = u->common, ts_least = (uint64_t)u->ts_least;
-    const size_t head_len = LSMI_ROW_HEAD_LEN + u->common_len;
-    const bool at_cut = u->flags & LSMI_BLOCK_AT;
+    const size_t head_len = LSMI_ROW_HEADER_LEN + u->common_len;
+    const bool omits_key_at = u->flags & LSMI_BLOCK_OMITS_KEY_AT;
     uint8_t *at = u->at, *head = u->row_heads + row * LSMI_HEAD_LEN;
     for (size_t i = 0; i < n; i++, head += LSMI_HEAD_LEN) {
         size_t len = lens[i] >> 1, body_len = body_lens[i];
-        bool marker = lens[i] & 1, cut = at_cut && !marker && len > 0;
-        if (prefix_len + len - 1 >= BASE_CKEY_LEN_MAX || len - cut > (size_t)(end - suffixes) ||
-            !has_capacity(u, at, len + body_len))
+        bool marker = lens[i] & 1, is_truncated = omits_key_at && !marker && len > 0;
+        if (prefix_len + len - 1 >= BASE_CKEY_LEN_MAX ||
+            len - is_truncated > (size_t)(end - suffixes) || !has_capacity(u, at, len + body_len))
             return false;
         put_offset(u, u->row_offsets, row + i, at);
         at = base_put_varint(at, lens[i]);
-        at = put_suffix(at, head, suffixes, len, cut);
-        suffixes += len - cut;
+        at = put_suffix(at, head, suffixes, len, is_truncated);
+        suffixes += len - is_truncated;
         if (BASE_LIKELY(!marker)) {
             *at = (uint8_t)flags[i];
             base_put_le64(at + 1, ts_least + ts[i]);
-            base_put_le64(at + LSMI_ROW_HEAD_LEN, common);
+            base_put_le64(at + LSMI_ROW_HEADER_LEN, common);
             at += head_len;
         } else {
             struct base_deletion before, after;
@@ -414,7 +414,7 @@ static bool put_all_rows(struct unpack *u)
         bool markers = extra_len && (*extras & LSMI_PARTITION_MARKERS);
         extras += extra_len;
         while (row < end) {
-            size_t n = end - row < CHUNK ? end - row : CHUNK;
+            size_t n = end - row < ROW_BATCH ? end - row : ROW_BATCH;
             if (!put_rows(u, row, n, prefix_len, markers))
                 return false;
             row += n;
@@ -429,7 +429,7 @@ int lsmi_block_unpack(struct base_slice packed, struct lsmi_block **spare, struc
     struct unpack u;
     struct base_slice prefix;
     *out = NULL;
-    if (!get_header(packed, &u))
+    if (!parse_header(packed, &u))
         return BASE_E_CORRUPT;
     struct lsmi_block *b =
         spare ? lsmi_block_reuse(*spare, (uint32_t)u.size) : lsmi_block_new((uint32_t)u.size);
@@ -438,7 +438,7 @@ int lsmi_block_unpack(struct base_slice packed, struct lsmi_block **spare, struc
     if (!b)
         return BASE_E_NOMEM;
     u.memory = b->bytes;
-    u.limit = b->bytes + u.size + LSMI_SLACK;
+    u.limit = b->bytes + u.size + LSMI_WRITE_SLACK;
     u.wide = u.size > UINT16_MAX;
     if (!lay_out_arrays(&u, &prefix) || !put_partitions(&u, prefix.len) || !put_all_rows(&u)) {
         lsmi_block_unpin(b);

@@ -13,7 +13,7 @@
 #define MIX 0x9e3779b97f4a7c15u
 #define LINE_BITS 512
 
-static inline uint64_t mix(int64_t token)
+static inline uint64_t hash_token(int64_t token)
 {
     /* A node's tokens share their high bits, so spread the low bits over the whole word. */
     uint64_t h = (uint64_t)token;
@@ -28,7 +28,7 @@ static inline const uint8_t *line_of(const struct lsmi_bloom *bloom, uint64_t h)
     return bloom->lines + ((h & UINT32_MAX) * bloom->line_count >> 32) * LSMI_BLOOM_LINE;
 }
 
-bool lsmi_bloom_view(struct base_slice section, struct lsmi_bloom *out)
+bool lsmi_bloom_parse(struct base_slice section, struct lsmi_bloom *out)
 {
     *out = (struct lsmi_bloom){0};
     if (section.len < LSMI_BLOOM_HEADER + LSMI_BLOOM_LINE ||
@@ -44,12 +44,12 @@ bool lsmi_bloom_view(struct base_slice section, struct lsmi_bloom *out)
 
 void lsmi_bloom_prefetch(const struct lsmi_bloom *bloom, int64_t token)
 {
-    __builtin_prefetch(line_of(bloom, mix(token)));
+    __builtin_prefetch(line_of(bloom, hash_token(token)));
 }
 
-bool lsmi_bloom_test(const struct lsmi_bloom *bloom, int64_t token)
+bool lsmi_bloom_may_contain(const struct lsmi_bloom *bloom, int64_t token)
 {
-    uint64_t h = mix(token);
+    uint64_t h = hash_token(token);
     const uint8_t *line = line_of(bloom, h);
     for (uint32_t i = 0; i < bloom->probes; i++) {
         h *= MIX;
@@ -65,7 +65,7 @@ bool lsmi_bloom_test(const struct lsmi_bloom *bloom, int64_t token)
 static void add_token(uint8_t *section, uint32_t line_count, int64_t token)
 {
     struct lsmi_bloom bloom = {section + LSMI_BLOOM_HEADER, line_count, section[0]};
-    uint64_t h = mix(token);
+    uint64_t h = hash_token(token);
     uint8_t *line = section + (line_of(&bloom, h) - section);
     for (uint32_t i = 0; i < bloom.probes; i++) {
         h *= MIX;
@@ -95,13 +95,13 @@ void lsmi_bloom_builder_fini(struct lsmi_bloom_builder *b)
     *b = (struct lsmi_bloom_builder){.fp_chance = 1};
 }
 
-static uint32_t lines_in(const struct lsmi_bloom_builder *b)
+static uint32_t count_lines(const struct lsmi_bloom_builder *b)
 {
     return (uint32_t)((b->section_len - LSMI_BLOOM_HEADER) / LSMI_BLOOM_LINE);
 }
 
 /* Allocates a filter sized for `count` keys and adds the buffered tokens to it. */
-static int build(struct lsmi_bloom_builder *b, uint64_t count)
+static int allocate_filter(struct lsmi_bloom_builder *b, uint64_t count)
 {
     double bits = bits_per_key(b->fp_chance), wanted = ceil(bits * (double)count / LINE_BITS);
     uint64_t lines = wanted < 1 ? 1 : wanted > (double)LINES_MAX ? LINES_MAX : (uint64_t)wanted;
@@ -125,12 +125,12 @@ int lsmi_bloom_builder_add(struct lsmi_bloom_builder *b, int64_t token)
     if (b->fp_chance >= 1)
         return BASE_OK;
     if (!b->section && b->count == TOKENS_MAX) {
-        int rc = build(b, b->hint > 2 * TOKENS_MAX ? b->hint : 2 * TOKENS_MAX);
+        int rc = allocate_filter(b, b->hint > 2 * TOKENS_MAX ? b->hint : 2 * TOKENS_MAX);
         if (rc)
             return rc;
     }
     if (b->section) {
-        add_token(b->section, lines_in(b), token);
+        add_token(b->section, count_lines(b), token);
         b->count++;
         return BASE_OK;
     }
@@ -147,7 +147,7 @@ int lsmi_bloom_builder_finish(struct lsmi_bloom_builder *b, struct base_slice *s
     *section = (struct base_slice){0};
     if (b->fp_chance >= 1 || b->count == 0)
         return BASE_OK;
-    int rc = b->section ? BASE_OK : build(b, b->count);
+    int rc = b->section ? BASE_OK : allocate_filter(b, b->count);
     if (rc == BASE_OK)
         *section = base_slice(b->section, b->section_len);
     return rc;

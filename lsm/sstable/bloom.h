@@ -17,10 +17,10 @@ struct lsmi_bloom {
     uint32_t line_count, probes;
 };
 /* Initializes *out to refer to `section`. Returns false if the section is malformed. */
-BASE_MUST bool lsmi_bloom_view(struct base_slice section, struct lsmi_bloom *out);
+BASE_MUST bool lsmi_bloom_parse(struct base_slice section, struct lsmi_bloom *out);
 /* Returns false if the token is certainly absent. */
-bool lsmi_bloom_test(const struct lsmi_bloom *bloom, int64_t token);
-/* Prefetches the cache line that lsmi_bloom_test() will read for this token. */
+bool lsmi_bloom_may_contain(const struct lsmi_bloom *bloom, int64_t token);
+/* Prefetches the cache line that lsmi_bloom_may_contain() will read for this token. */
 void lsmi_bloom_prefetch(const struct lsmi_bloom *bloom, int64_t token);
 
 /* Filter builder. It buffers tokens in order to size the filter exactly. When there are too many to

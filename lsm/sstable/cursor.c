@@ -13,9 +13,9 @@
 enum {
     WINDOW_MIN = 64 * 1024, /* read-ahead sizes in bytes */
     WINDOW_MAX = 256 * 1024,
-    RUN_TO_READ_AHEAD = 2,      /* consecutive blocks after which WINDOW_MIN is read ahead */
-    RUN_TO_READ_FAR_AHEAD = 32, /* consecutive blocks after which WINDOW_MAX is read ahead */
-    SPARE_MAX = 64 * 1024,      /* largest block that is kept for reuse */
+    BLOCKS_BEFORE_READ_AHEAD = 2,      /* consecutive blocks after which WINDOW_MIN is read ahead */
+    BLOCKS_BEFORE_MAX_READ_AHEAD = 32, /* consecutive blocks after which WINDOW_MAX is read ahead */
+    SPARE_MAX = 64 * 1024,             /* largest block that is kept for reuse */
     KEY_CAPACITY_MIN = 8192
 };
 
@@ -64,14 +64,14 @@ void lsmi_cursor_attach(struct lsmi_sst_cursor *c, struct lsm_sstable *sst, bool
     c->scan = scan;
     c->run = 0;
     c->window_len = 0;
-    c->path[sst->footer.levels - 1] = (struct lsmi_sst_step){sst->root, 0};
+    c->path[sst->footer.levels - 1] = (struct lsmi_sst_path_entry){sst->root, 0};
 }
 
 /* Unpins the data block, or keeps it as the spare if neither the cache nor another reader holds
  * it. */
 static void release_data_block(struct lsmi_sst_cursor *c)
 {
-    if (c->data && !c->spare && c->data->capacity <= SPARE_MAX && lsmi_block_is_sole(c->data))
+    if (c->data && !c->spare && c->data->capacity <= SPARE_MAX && lsmi_block_is_unshared(c->data))
         c->spare = c->data;
     else
         lsmi_block_unpin(c->data);
@@ -120,7 +120,7 @@ static int fill_window(struct lsmi_sst_cursor *c, const char *section, uint64_t 
     return BASE_OK;
 }
 
-static bool in_window(const struct lsmi_sst_cursor *c, uint64_t offset, uint32_t len)
+static bool is_in_window(const struct lsmi_sst_cursor *c, uint64_t offset, uint32_t len)
 {
     return c->window_len && offset >= c->window_at && offset + len <= c->window_at + c->window_len;
 }
@@ -130,17 +130,17 @@ static size_t get_read_ahead_size(const struct lsmi_sst_cursor *c)
 {
     if (c->scan)
         return WINDOW_MAX;
-    if (c->run < RUN_TO_READ_AHEAD)
+    if (c->run < BLOCKS_BEFORE_READ_AHEAD)
         return 0;
-    return c->run < RUN_TO_READ_FAR_AHEAD ? WINDOW_MIN : WINDOW_MAX;
+    return c->run < BLOCKS_BEFORE_MAX_READ_AHEAD ? WINDOW_MIN : WINDOW_MAX;
 }
 
 /* Extends [*from, *upto), the extent of the current data block, over the blocks that follow it in
  * `direction`. */
-static void read_ahead(const struct lsmi_sst_cursor *c, int direction, uint64_t *from,
-                       uint64_t *upto)
+static void extend_for_read_ahead(const struct lsmi_sst_cursor *c, int direction, uint64_t *from,
+                                  uint64_t *upto)
 {
-    const struct lsmi_sst_step *leaf = &c->path[0];
+    const struct lsmi_sst_path_entry *leaf = &c->path[0];
     size_t wanted = get_read_ahead_size(c);
     uint64_t other;
     uint32_t len;
@@ -170,41 +170,41 @@ static int fetch_block(struct lsmi_sst_cursor *c, uint32_t level, uint64_t offse
             return BASE_OK;
         lsmi_block_unpin(*out);
         *out = NULL;
-        return lsmi_sst_corrupt(c->sst, "index", offset,
-                                "entry points to a block at the wrong level", err);
+        return lsmi_sst_fail_corrupt(c->sst, "index", offset,
+                                     "entry points to a block at the wrong level", err);
     }
     int rc = BASE_OK;
-    if (!in_window(c, offset, len)) {
+    if (!is_in_window(c, offset, len)) {
         uint64_t from = offset, upto = offset + len;
         if (direction)
-            read_ahead(c, direction, &from, &upto);
+            extend_for_read_ahead(c, direction, &from, &upto);
         const char *section = level ? "index block" : "data block";
         rc = fill_window(c, section, from, (size_t)(upto - from), err);
         if (rc == BASE_E_CORRUPT && upto - from > len) /* the fault may be in a neighbour */
             rc = fill_window(c, section, offset, len, err);
     }
     if (!rc)
-        rc = lsmi_sst_block_from(c->sst, level, offset,
-                                 base_slice(c->window + (offset - c->window_at), len), &c->spare,
-                                 out, err);
+        rc = lsmi_sst_decode_block(c->sst, level, offset,
+                                   base_slice(c->window + (offset - c->window_at), len), &c->spare,
+                                   out, err);
     if (!rc && cache)
-        lsmi_cache_offer(cache, *out, level == 0 && c->run >= RUN_TO_READ_AHEAD);
+        lsmi_cache_offer(cache, *out, level == 0 && c->run >= BLOCKS_BEFORE_READ_AHEAD);
     return rc;
 }
 
-int lsmi_cursor_fetch_other(struct lsmi_sst_cursor *c, uint32_t level, uint64_t offset,
-                            uint32_t len, struct lsmi_block **out, struct base_err *err)
+int lsmi_cursor_fetch_by_offset(struct lsmi_sst_cursor *c, uint32_t level, uint64_t offset,
+                                uint32_t len, struct lsmi_block **out, struct base_err *err)
 {
     uint64_t end = level ? c->sst->footer.root_offset : c->sst->footer.index_offset;
     *out = NULL;
     if (len > end || offset > end - len)
-        return lsmi_sst_corrupt(c->sst, level ? "index block" : "data block", offset,
-                                "block is outside its section", err);
+        return lsmi_sst_fail_corrupt(c->sst, level ? "index block" : "data block", offset,
+                                     "block is outside its section", err);
     return fetch_block(c, level, offset, len, 0, out, err);
 }
 
-int lsmi_cursor_fetch_for(struct lsmi_sst_cursor *c, struct base_slice key, struct lsmi_block **out,
-                          struct base_err *err)
+int lsmi_cursor_fetch_by_key(struct lsmi_sst_cursor *c, struct base_slice key,
+                             struct lsmi_block **out, struct base_err *err)
 {
     struct lsmi_block *at = c->sst->root;
     int rc = BASE_OK;
@@ -219,13 +219,13 @@ int lsmi_cursor_fetch_for(struct lsmi_sst_cursor *c, struct base_slice key, stru
         at = *out;
     }
     if (rc == BASE_E_CORRUPT)
-        lsmi_sst_report(c->sst, base_token_get(key.data), base_token_get(key.data), err);
+        lsmi_sst_report_corruption(c->sst, base_token_get(key.data), base_token_get(key.data), err);
     return rc;
 }
 
-struct base_key_range lsmi_cursor_get_keys(const struct lsmi_sst_cursor *c, uint32_t level)
+struct base_key_range lsmi_cursor_get_key_range(const struct lsmi_sst_cursor *c, uint32_t level)
 {
-    const struct lsmi_sst_step *step = &c->path[level - 1];
+    const struct lsmi_sst_path_entry *step = &c->path[level - 1];
     struct base_key_range keys = {.last = base_key_bound_end_token(c->sst->info.token_max)};
     lsmi_index_copy_separator(step->block, step->at, keys.first.bytes, BASE_KEY_BOUND_LEN);
     for (; level <= c->sst->footer.levels; level++, step++) {
@@ -243,13 +243,13 @@ struct base_key_range lsmi_cursor_get_keys(const struct lsmi_sst_cursor *c, uint
     return keys;
 }
 
-int lsmi_cursor_report(const struct lsmi_sst_cursor *c, uint32_t level, int rc,
-                       struct base_err *err)
+int lsmi_cursor_report_corruption(const struct lsmi_sst_cursor *c, uint32_t level, int rc,
+                                  struct base_err *err)
 {
     if (rc == BASE_E_CORRUPT) {
-        const struct base_key_range keys = lsmi_cursor_get_keys(c, level);
-        lsmi_sst_report(c->sst, base_key_bound_get_token(&keys.first),
-                        base_key_bound_get_token(&keys.last), err);
+        const struct base_key_range keys = lsmi_cursor_get_key_range(c, level);
+        lsmi_sst_report_corruption(c->sst, base_key_bound_get_token(&keys.first),
+                                   base_key_bound_get_token(&keys.last), err);
     }
     return rc;
 }
@@ -257,7 +257,7 @@ int lsmi_cursor_report(const struct lsmi_sst_cursor *c, uint32_t level, int rc,
 /* Loads the leaf's current child into `data`. */
 static int fetch_data(struct lsmi_sst_cursor *c, int direction, struct base_err *err)
 {
-    const struct lsmi_sst_step *leaf = &c->path[0];
+    const struct lsmi_sst_path_entry *leaf = &c->path[0];
     uint64_t offset;
     uint32_t len;
     lsmi_index_child(leaf->block, leaf->at, &offset, &len);
@@ -266,7 +266,7 @@ static int fetch_data(struct lsmi_sst_cursor *c, int direction, struct base_err 
     struct lsmi_block *block;
     int rc = fetch_block(c, 0, offset, len, direction, &block, err);
     if (rc)
-        return lsmi_cursor_report(c, 1, rc, err);
+        return lsmi_cursor_report_corruption(c, 1, rc, err);
     release_data_block(c);
     c->data = block;
     return BASE_OK;
@@ -275,8 +275,8 @@ static int fetch_data(struct lsmi_sst_cursor *c, int direction, struct base_err 
 /* Loads the current child of path[level - 1] into path[level - 2].block. */
 static int fetch_index(struct lsmi_sst_cursor *c, uint32_t level, struct base_err *err)
 {
-    const struct lsmi_sst_step *parent = &c->path[level - 1];
-    struct lsmi_sst_step *child = &c->path[level - 2];
+    const struct lsmi_sst_path_entry *parent = &c->path[level - 1];
+    struct lsmi_sst_path_entry *child = &c->path[level - 2];
     uint64_t offset;
     uint32_t len;
     lsmi_index_child(parent->block, parent->at, &offset, &len);
@@ -285,14 +285,14 @@ static int fetch_index(struct lsmi_sst_cursor *c, uint32_t level, struct base_er
     struct lsmi_block *block;
     int rc = fetch_block(c, level - 1, offset, len, 0, &block, err);
     if (rc)
-        return lsmi_cursor_report(c, level, rc, err);
+        return lsmi_cursor_report_corruption(c, level, rc, err);
     lsmi_block_unpin(child->block);
     child->block = block;
     return BASE_OK;
 }
 
-int lsmi_cursor_target(struct lsmi_sst_cursor *c, struct base_slice pkey, struct base_slice ckey,
-                       bool past)
+int lsmi_cursor_set_target(struct lsmi_sst_cursor *c, struct base_slice pkey,
+                           struct base_slice ckey, bool past)
 {
     base_buf_reset(&c->target);
     int rc = base_buf_reserve(&c->target, pkey.len + ckey.len + 1);
@@ -317,7 +317,7 @@ int lsmi_cursor_seek(struct lsmi_sst_cursor *c, struct base_err *err)
     BASE_ASSERT(c->sst->root->keys.count > 0);
     c->run = 0;
     for (uint32_t level = c->sst->footer.levels; level >= 1; level--) {
-        struct lsmi_sst_step *step = &c->path[level - 1];
+        struct lsmi_sst_path_entry *step = &c->path[level - 1];
         step->at = lsmi_index_find(step->block, target);
         int rc = level > 1 ? fetch_index(c, level, err) : fetch_data(c, 1, err);
         if (rc)
@@ -331,7 +331,7 @@ int lsmi_cursor_move(struct lsmi_sst_cursor *c, int direction, bool *moved, stru
     uint32_t levels = c->sst->footer.levels, level = 1;
     *moved = false;
     while (level <= levels) {
-        const struct lsmi_sst_step *step = &c->path[level - 1];
+        const struct lsmi_sst_path_entry *step = &c->path[level - 1];
         if (direction > 0 ? step->at + 1 < step->block->keys.count : step->at > 0)
             break;
         level++;
@@ -354,7 +354,7 @@ int lsmi_cursor_move(struct lsmi_sst_cursor *c, int direction, bool *moved, stru
 
 bool lsmi_cursor_neighbour_may_hold(const struct lsmi_sst_cursor *c, int direction)
 {
-    const struct lsmi_sst_step *leaf = &c->path[0];
+    const struct lsmi_sst_path_entry *leaf = &c->path[0];
     struct base_slice target = base_buf_view(&c->target);
     if (direction < 0) /* all earlier keys are less than this block's separator */
         return lsmi_index_compare(leaf->block, leaf->at, target) > 0;

@@ -12,7 +12,7 @@ struct base_read;
 struct lsm_sstable;
 
 /* The cursor's position at one level of the block index. */
-struct lsmi_sst_step {
+struct lsmi_sst_path_entry {
     struct lsmi_block *block; /* pinned, except the root, which the SSTable owns */
     uint32_t at;              /* index of the current child */
 };
@@ -29,10 +29,10 @@ struct lsmi_sst_cursor {
     uint32_t run; /* consecutive data blocks read since the last seek */
 
     /* Block state, managed by cursor.c: */
-    struct lsmi_sst_step path[LSMI_LEVELS_MAX]; /* [0] is the leaf, [levels - 1] the root */
-    struct lsmi_block *data;                    /* pinned, or NULL */
-    struct lsmi_block *spare;                   /* unused block kept for reuse, or NULL */
-    uint8_t *window;                            /* raw bytes read from the file */
+    struct lsmi_sst_path_entry path[LSMI_LEVELS_MAX]; /* [0] is the leaf, [levels - 1] the root */
+    struct lsmi_block *data;                          /* pinned, or NULL */
+    struct lsmi_block *spare;                         /* unused block kept for reuse, or NULL */
+    uint8_t *window;                                  /* raw bytes read from the file */
     size_t window_cap, window_len;
     uint64_t window_at;     /* file offset of `window` */
     struct base_buf target; /* the key to seek to */
@@ -47,7 +47,8 @@ struct lsmi_sst_cursor {
     struct lsmi_block *static_block;  /* holds the partition's static row; pinned */
     size_t slice;                     /* index into the command's slices */
     enum lsmi_slice_phase phase;
-    bool sought; /* `data` is the block that the index gives for the slice's start bound */
+    bool
+        is_at_start_block; /* `data` is the block that the index gives for the slice's start bound */
     /* In a forward read, the next row and one past the slice's last row in this block. In a
      * reversed read, one past the next row, and the last row to return. */
     uint32_t row, stop;
@@ -78,8 +79,8 @@ void lsmi_cursor_detach(struct lsmi_sst_cursor *c);
 
 /* Sets c->target to pkey + ckey. If `past`, appends 0xff so that the target sorts after every key
  * with that prefix. */
-BASE_MUST int lsmi_cursor_target(struct lsmi_sst_cursor *c, struct base_slice pkey,
-                                 struct base_slice ckey, bool past);
+BASE_MUST int lsmi_cursor_set_target(struct lsmi_sst_cursor *c, struct base_slice pkey,
+                                     struct base_slice ckey, bool past);
 /* Moves to the last data block that begins at or before c->target. The SSTable must not be
  * empty. */
 BASE_MUST int lsmi_cursor_seek(struct lsmi_sst_cursor *c, struct base_err *err);
@@ -91,16 +92,17 @@ BASE_MUST int lsmi_cursor_move(struct lsmi_sst_cursor *c, int direction, bool *m
  * (-1) certainly has no keys >= c->target. */
 bool lsmi_cursor_neighbour_may_hold(const struct lsmi_sst_cursor *c, int direction);
 /* Returns the key range that the current child of path[level - 1] can hold. */
-struct base_key_range lsmi_cursor_get_keys(const struct lsmi_sst_cursor *c, uint32_t level);
+struct base_key_range lsmi_cursor_get_key_range(const struct lsmi_sst_cursor *c, uint32_t level);
 /* If `rc` is CORRUPT, reports the tokens of the current child of path[level - 1] as unreadable,
- * through lsmi_sst_report(). Returns `rc`. */
-int lsmi_cursor_report(const struct lsmi_sst_cursor *c, uint32_t level, int rc,
-                       struct base_err *err);
+ * through lsmi_sst_report_corruption(). Returns `rc`. */
+int lsmi_cursor_report_corruption(const struct lsmi_sst_cursor *c, uint32_t level, int rc,
+                                  struct base_err *err);
 /* Returns the data block to which `key` belongs, pinned, without moving the cursor. */
-BASE_MUST int lsmi_cursor_fetch_for(struct lsmi_sst_cursor *c, struct base_slice key,
-                                    struct lsmi_block **out, struct base_err *err);
+BASE_MUST int lsmi_cursor_fetch_by_key(struct lsmi_sst_cursor *c, struct base_slice key,
+                                       struct lsmi_block **out, struct base_err *err);
 /* Returns the block at `offset`, pinned, without moving the cursor. Level 0 is a data block. */
-BASE_MUST int lsmi_cursor_fetch_other(struct lsmi_sst_cursor *c, uint32_t level, uint64_t offset,
-                                      uint32_t len, struct lsmi_block **out, struct base_err *err);
+BASE_MUST int lsmi_cursor_fetch_by_offset(struct lsmi_sst_cursor *c, uint32_t level,
+                                          uint64_t offset, uint32_t len, struct lsmi_block **out,
+                                          struct base_err *err);
 
 #endif

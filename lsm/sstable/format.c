@@ -18,8 +18,8 @@
 
 /* Frames. */
 
-int lsmi_frame_seal(struct base_buf *buf, size_t start, int compressor, uint32_t size,
-                    uint64_t salt, uint64_t offset)
+int lsmi_frame_append_trailer(struct base_buf *buf, size_t start, int compressor, uint32_t size,
+                              uint64_t salt, uint64_t offset)
 {
     int rc = base_buf_reserve(buf, LSMI_FRAME_TRAILER);
     if (rc)
@@ -50,7 +50,7 @@ const char *lsmi_frame_open(struct base_slice bytes, uint64_t salt, uint64_t off
     return NULL;
 }
 
-const char *lsmi_frame_unpack(const struct lsmi_frame *frame, uint8_t *out)
+const char *lsmi_frame_decompress(const struct lsmi_frame *frame, uint8_t *out)
 {
     if (frame->compressor == BASE_COMPRESS_NONE) {
         memcpy(out, frame->payload.data, frame->payload.len);
@@ -156,13 +156,13 @@ enum field_type { FIELD_U64, FIELD_I64, FIELD_I32, FIELD_U32, FIELD_UUID, FIELD_
 struct field {
     uint8_t tag; /* stored in the file; never reuse a tag */
     uint8_t type;
-    bool counted; /* computed from the data; verification recomputes it */
-    uint16_t at;  /* offset of the member in struct lsm_sstable_info */
+    bool is_computed; /* computed from the data; verification recomputes it */
+    uint16_t at;      /* offset of the member in struct lsm_sstable_info */
     const char *name;
 };
-#define FIELD(tag, type, counted, member)                                                          \
+#define FIELD(tag, type, is_computed, member)                                                      \
     {                                                                                              \
-        tag, FIELD_##type, counted, offsetof(struct lsm_sstable_info, member), #member             \
+        tag, FIELD_##type, is_computed, offsetof(struct lsm_sstable_info, member), #member         \
     }
 static const struct field metadata_fields[] = {
     FIELD(1, UUID, false, table_id),
@@ -191,12 +191,12 @@ static const struct field metadata_fields[] = {
     FIELD(24, I32, false, compressor),
     FIELD(25, U32, false, level),
 };
-enum { TAG_NEEDS = 99, TAG_PKEY_MIN = 100, TAG_PKEY_MAX = 101, TAG_SEEN = 102 };
+enum { TAG_NEEDS = 99, TAG_PKEY_MIN = 100, TAG_PKEY_MAX = 101, TAG_LIMIT = 102 };
 
 /* Returns the encoded value of a field. Numbers are encoded in `scratch` as varints of at most 10
  * bytes. */
-static struct base_slice field_value(const struct field *f, const struct lsm_sstable_info *info,
-                                     uint8_t scratch[16])
+static struct base_slice encode_field(const struct field *f, const struct lsm_sstable_info *info,
+                                      uint8_t scratch[16])
 {
     const uint8_t *p = (const uint8_t *)info + f->at;
     uint64_t v = 0;
@@ -222,7 +222,8 @@ static struct base_slice field_value(const struct field *f, const struct lsm_sst
 }
 
 /* Decodes `value` into the field's member of `info`. Returns false if it is malformed. */
-static bool set_field(const struct field *f, struct lsm_sstable_info *info, struct base_slice value)
+static bool decode_field(const struct field *f, struct lsm_sstable_info *info,
+                         struct base_slice value)
 {
     uint8_t *p = (uint8_t *)info + f->at;
     if (f->type == FIELD_UUID) {
@@ -265,7 +266,7 @@ int lsmi_metadata_encode(const struct lsmi_metadata *m, struct base_buf *out)
     for (size_t i = 0; i < BASE_COUNT(metadata_fields) && !rc; i++) {
         uint8_t scratch[16];
         rc = put_tagged(out, metadata_fields[i].tag,
-                        field_value(&metadata_fields[i], &m->info, scratch));
+                        encode_field(&metadata_fields[i], &m->info, scratch));
     }
     if (!rc)
         rc = put_tagged(out, TAG_PKEY_MIN, m->pkey_min);
@@ -285,18 +286,18 @@ static const struct field *field_by_tag(uint64_t tag)
 bool lsmi_metadata_decode(struct base_slice bytes, struct lsmi_metadata *out)
 {
     struct base_reader in = base_reader(bytes);
-    bool seen[TAG_SEEN] = {false};
+    bool seen[TAG_LIMIT] = {false};
     *out = (struct lsmi_metadata){0};
     while (base_reader_left(&in)) {
         uint64_t tag;
         struct base_slice value;
         if (!base_get_varint(&in, &tag) || !base_get_bytes(&in, &value) ||
-            (tag < TAG_SEEN && seen[tag]))
+            (tag < TAG_LIMIT && seen[tag]))
             return false;
-        if (tag < TAG_SEEN)
+        if (tag < TAG_LIMIT)
             seen[tag] = true;
         const struct field *f = field_by_tag(tag);
-        if (f && !set_field(f, &out->info, value))
+        if (f && !decode_field(f, &out->info, value))
             return false;
         if (tag == TAG_NEEDS)
             out->needs = value;
@@ -319,7 +320,7 @@ const char *lsmi_metadata_difference(const struct lsm_sstable_info *a,
     for (size_t i = 0; i < BASE_COUNT(metadata_fields); i++) {
         const struct field *f = &metadata_fields[i];
         uint8_t one[16], two[16];
-        if (f->counted && !base_slice_equal(field_value(f, a, one), field_value(f, b, two)))
+        if (f->is_computed && !base_slice_equal(encode_field(f, a, one), encode_field(f, b, two)))
             return f->name;
     }
     return NULL;
@@ -330,15 +331,15 @@ const char *lsmi_metadata_difference(const struct lsm_sstable_info *a,
 static const struct base_row_stats no_rows = {
     .ts_min = INT64_MAX, .ts_max = INT64_MIN, .local_s_min = INT64_MAX, .local_s_max = INT64_MIN};
 
-void lsmi_count_begin(struct lsmi_count *c, struct lsm_sstable_info *info)
+void lsmi_collector_begin(struct lsmi_stats_collector *c, struct lsm_sstable_info *info)
 {
-    *c = (struct lsmi_count){.info = info, .rows = no_rows};
+    *c = (struct lsmi_stats_collector){.info = info, .rows = no_rows};
     info->token_min = info->ts_min = info->local_s_min = INT64_MAX;
     info->token_max = info->ts_max = info->local_s_max = INT64_MIN;
 }
 
 /* Adds the accumulated row statistics to c->info and resets them. */
-static void fold_row_stats(struct lsmi_count *c)
+static void fold_row_stats(struct lsmi_stats_collector *c)
 {
     struct lsm_sstable_info *info = c->info;
     info->ts_min = c->rows.ts_min < info->ts_min ? c->rows.ts_min : info->ts_min;
@@ -353,7 +354,7 @@ static void fold_row_stats(struct lsmi_count *c)
     c->rows = no_rows;
 }
 
-static void count_deletion(struct lsmi_count *c, struct base_deletion d)
+static void count_deletion(struct lsmi_stats_collector *c, struct base_deletion d)
 {
     if (base_deletion_is_none(d))
         return;
@@ -363,7 +364,7 @@ static void count_deletion(struct lsmi_count *c, struct base_deletion d)
     c->rows.local_s_max = d.local_s > c->rows.local_s_max ? d.local_s : c->rows.local_s_max;
 }
 
-bool lsmi_count_partition(struct lsmi_count *c, const struct base_partition *p)
+bool lsmi_collector_add_partition(struct lsmi_stats_collector *c, const struct base_partition *p)
 {
     int64_t token = base_token_get(p->pkey.data);
     c->info->token_min = token < c->info->token_min ? token : c->info->token_min;
@@ -375,7 +376,7 @@ bool lsmi_count_partition(struct lsmi_count *c, const struct base_partition *p)
     return p->static_row.len == 0 || base_row_stats(p->static_row, &c->rows);
 }
 
-bool lsmi_count_item(struct lsmi_count *c, const struct base_item *item)
+bool lsmi_collector_add_item(struct lsmi_stats_collector *c, const struct base_item *item)
 {
     c->partition_bytes += item->ckey.len + item->row.len;
     if (item->kind == BASE_ITEM_MARKER) {
@@ -391,14 +392,14 @@ bool lsmi_count_item(struct lsmi_count *c, const struct base_item *item)
     return base_row_stats(item->row, &c->rows);
 }
 
-void lsmi_count_partition_end(struct lsmi_count *c)
+void lsmi_collector_end_partition(struct lsmi_stats_collector *c)
 {
     if (c->partition_bytes > c->info->partition_size_max)
         c->info->partition_size_max = c->partition_bytes;
     fold_row_stats(c);
 }
 
-void lsmi_count_end(struct lsmi_count *c)
+void lsmi_collector_finish(struct lsmi_stats_collector *c)
 {
     fold_row_stats(c);
 }

@@ -30,21 +30,21 @@ struct lsmi_frame {
 };
 /* Appends the frame trailer to the payload that begins at buf->data + start. `offset` is the
  * frame's position in the file. */
-BASE_MUST int lsmi_frame_seal(struct base_buf *buf, size_t start, int compressor, uint32_t size,
-                              uint64_t salt, uint64_t offset);
+BASE_MUST int lsmi_frame_append_trailer(struct base_buf *buf, size_t start, int compressor,
+                                        uint32_t size, uint64_t salt, uint64_t offset);
 /* Verifies a frame's checksum and lengths. Returns NULL, or a description of the error. */
 const char *lsmi_frame_open(struct base_slice bytes, uint64_t salt, uint64_t offset,
                             struct lsmi_frame *out);
 /* Decompresses the frame into the frame->size bytes at `out`. Returns NULL, or a description of the
  * error. */
-const char *lsmi_frame_unpack(const struct lsmi_frame *frame, uint8_t *out);
+const char *lsmi_frame_decompress(const struct lsmi_frame *frame, uint8_t *out);
 /* Decodes the block in an opened frame and returns it with one reference. Level 0 is a data block.
  * May read past the payload into the trailer. Takes over *spare and reuses its memory if it is
  * large enough; `spare` may be NULL. Fails with NOMEM, or with CORRUPT and a description in
- * `wrong`. */
-BASE_MUST int lsmi_frame_block(const struct lsmi_frame *frame, uint32_t level,
-                               struct lsmi_block **spare, struct lsmi_block **out,
-                               const char **wrong);
+ * `problem`. */
+BASE_MUST int lsmi_frame_decode_block(const struct lsmi_frame *frame, uint32_t level,
+                                      struct lsmi_block **spare, struct lsmi_block **out,
+                                      const char **problem);
 
 /* Footer. */
 
@@ -93,22 +93,24 @@ const char *lsmi_metadata_difference(const struct lsm_sstable_info *a,
                                      const struct lsm_sstable_info *b);
 
 /* Accumulates the statistics of an SSTable that is being written or verified. */
-struct lsmi_count {
+struct lsmi_stats_collector {
     struct lsm_sstable_info *info;
     struct base_row_stats rows; /* added to `info` periodically, as its counters are u32 */
     uint64_t partition_bytes;   /* size of the current partition so far */
 };
-void lsmi_count_begin(struct lsmi_count *c, struct lsm_sstable_info *info);
+void lsmi_collector_begin(struct lsmi_stats_collector *c, struct lsm_sstable_info *info);
 /* These two add to the statistics and return false if a row is malformed. */
-BASE_MUST bool lsmi_count_partition(struct lsmi_count *c, const struct base_partition *p);
-BASE_MUST bool lsmi_count_item(struct lsmi_count *c, const struct base_item *item);
-void lsmi_count_partition_end(struct lsmi_count *c);
-void lsmi_count_end(struct lsmi_count *c);
+BASE_MUST bool lsmi_collector_add_partition(struct lsmi_stats_collector *c,
+                                            const struct base_partition *p);
+BASE_MUST bool lsmi_collector_add_item(struct lsmi_stats_collector *c,
+                                       const struct base_item *item);
+void lsmi_collector_end_partition(struct lsmi_stats_collector *c);
+void lsmi_collector_finish(struct lsmi_stats_collector *c);
 
 /* Cache: block_cache.c. */
 
 /* Returns a new file number, unique in this cache, under which to cache a file's blocks. */
-uint64_t lsmi_cache_file(struct lsmi_cache *cache);
+uint64_t lsmi_cache_new_file_number(struct lsmi_cache *cache);
 /* Returns the cached block, pinned, or NULL. Does not allocate. */
 struct lsmi_block *lsmi_cache_find(struct lsmi_cache *cache, uint64_t file, uint64_t offset);
 /* Offers a parsed block to the cache; the caller keeps its pin. With `scan`, the block is admitted
@@ -135,7 +137,7 @@ struct lsmi_component {
 };
 
 struct lsm_sstable {
-    /* Set by the owner before the SSTable is shared; may be NULL. See lsmi_sst_report. */
+    /* Set by the owner before the SSTable is shared; may be NULL. See lsmi_sst_report_corruption. */
     /* first argument of `on_corrupt` */
     void (*on_corrupt)(void *owner, struct lsm_sstable *sst, int64_t first, int64_t last,
                        struct base_err *err);
@@ -176,32 +178,33 @@ BASE_MUST int lsmi_sst_open_corrupt(struct base_fs *fs, const char *path, struct
  * nothing in it, but salvage (salvage.h) searches the file for intact blocks. `known` gives id,
  * table_id, host_id, file_size, token_min and token_max. If `reads_file` is false, the file is
  * treated as missing. */
-BASE_MUST int lsmi_sst_open_stand_in(struct base_fs *fs, const char *path,
-                                     const struct lsm_sstable_info *known, bool reads_file,
-                                     struct lsm_sstable **out, struct base_err *err);
+BASE_MUST int lsmi_sst_open_placeholder(struct base_fs *fs, const char *path,
+                                        const struct lsm_sstable_info *known, bool reads_file,
+                                        struct lsm_sstable **out, struct base_err *err);
 /* Returns the checksum seed of the SSTable with this table_id, host_id and id. */
 uint64_t lsmi_sst_salt(const struct lsm_sstable_info *info);
 /* Notifies the owner that the tokens [first, last] cannot be read. If first > last, the corruption
  * affects no data, as with a corrupt Bloom filter. `err` (may be NULL) holds the cause; the owner
  * may add to its text. */
-void lsmi_sst_report(struct lsm_sstable *sst, int64_t first, int64_t last, struct base_err *err);
+void lsmi_sst_report_corruption(struct lsm_sstable *sst, int64_t first, int64_t last,
+                                struct base_err *err);
 /* Reads exactly `len` bytes, retrying once. Returns CORRUPT if the file is too short or an I/O
  * error persists. `section` names the part of the file in error messages. */
 BASE_MUST int lsmi_sst_read(struct lsm_sstable *sst, const char *section, uint64_t offset,
                             void *buf, size_t len, struct base_err *err);
 /* Returns CORRUPT with the message "sstable <path>: <section> at offset <offset>: <what>". */
-int lsmi_sst_corrupt(const struct lsm_sstable *sst, const char *section, uint64_t offset,
-                     const char *what, struct base_err *err);
+int lsmi_sst_fail_corrupt(const struct lsm_sstable *sst, const char *section, uint64_t offset,
+                          const char *what, struct base_err *err);
 /* Reads, verifies and decompresses the frame at [offset, offset + len). The caller frees *out with
  * free(). */
 BASE_MUST int lsmi_sst_read_section(struct lsm_sstable *sst, const char *section, uint64_t offset,
                                     uint64_t len, uint8_t **out, size_t *out_len,
                                     struct base_err *err);
 /* Verifies and decodes a block from a frame that has already been read, and returns it with one
- * reference. Level 0 is a data block. `spare` is handled as in lsmi_frame_block(). */
-BASE_MUST int lsmi_sst_block_from(struct lsm_sstable *sst, uint32_t level, uint64_t offset,
-                                  struct base_slice frame, struct lsmi_block **spare,
-                                  struct lsmi_block **out, struct base_err *err);
+ * reference. Level 0 is a data block. `spare` is handled as in lsmi_frame_decode_block(). */
+BASE_MUST int lsmi_sst_decode_block(struct lsm_sstable *sst, uint32_t level, uint64_t offset,
+                                    struct base_slice frame, struct lsmi_block **spare,
+                                    struct lsmi_block **out, struct base_err *err);
 /* Reads the filter from the file, even if it is already loaded. The caller frees *out with
  * lsmi_filter_free(). */
 BASE_MUST int lsmi_sst_read_filter(struct lsm_sstable *sst, struct lsmi_filter **out,
@@ -211,8 +214,8 @@ void lsmi_filter_free(struct lsmi_filter *filter);
 /* Appends a parsed data block without re-encoding it, using the payload of its original `frame`.
  * Its partitions must follow those already written. The first may continue the current partition,
  * provided that partition has no static row. */
-BASE_MUST int lsmi_sst_writer_block(struct lsmi_sst_writer *w, const struct lsmi_block *b,
-                                    const struct lsmi_frame *frame, struct base_err *err);
+BASE_MUST int lsmi_sst_writer_copy_block(struct lsmi_sst_writer *w, const struct lsmi_block *b,
+                                         const struct lsmi_frame *frame, struct base_err *err);
 /* Returns true if nothing has been written so far. */
 bool lsmi_sst_writer_is_empty(const struct lsmi_sst_writer *w);
 /* Like lsmi_sst_source_init(), but bypasses the cache for data blocks and reads ahead from the

@@ -19,14 +19,15 @@
 
 enum { SCRATCH_SIZE = 8192 }; /* stack buffer for a decompressed block of typical size */
 
-int lsmi_sst_corrupt(const struct lsm_sstable *sst, const char *section, uint64_t offset,
-                     const char *what, struct base_err *err)
+int lsmi_sst_fail_corrupt(const struct lsm_sstable *sst, const char *section, uint64_t offset,
+                          const char *what, struct base_err *err)
 {
     return base_err_set(err, BASE_E_CORRUPT, "sstable %s: %s at offset %llu: %s", sst->path,
                         section, (unsigned long long)offset, what);
 }
 
-void lsmi_sst_report(struct lsm_sstable *sst, int64_t first, int64_t last, struct base_err *err)
+void lsmi_sst_report_corruption(struct lsm_sstable *sst, int64_t first, int64_t last,
+                                struct base_err *err)
 {
     if (sst->on_corrupt)
         sst->on_corrupt(sst->owner, sst, first, last, err);
@@ -47,7 +48,7 @@ int lsmi_sst_read(struct lsm_sstable *sst, const char *section, uint64_t offset,
         return base_err_wrap(err, rc, "sstable %s: %s at offset %llu", sst->path, section,
                              (unsigned long long)offset);
     return got == len ? BASE_OK
-                      : lsmi_sst_corrupt(sst, section, offset, "unexpected end of file", err);
+                      : lsmi_sst_fail_corrupt(sst, section, offset, "unexpected end of file", err);
 }
 
 static const char *section_of_level(uint32_t level)
@@ -57,7 +58,7 @@ static const char *section_of_level(uint32_t level)
 
 /* Decompresses and unpacks the data block in an opened frame. */
 static int unpack_data(const struct lsmi_frame *frame, struct lsmi_block **spare,
-                       struct lsmi_block **out, const char **wrong)
+                       struct lsmi_block **out, const char **problem)
 {
     _Static_assert((int)LSMI_FRAME_TRAILER >= (int)LSMI_READ_SLACK,
                    "the frame trailer must cover reads past the end of the payload");
@@ -68,9 +69,9 @@ static int unpack_data(const struct lsmi_frame *frame, struct lsmi_block **spare
         scratch = malloc((size_t)frame->size + LSMI_READ_SLACK);
     if (!scratch)
         return BASE_E_NOMEM;
-    *wrong = lsmi_frame_unpack(frame, scratch);
+    *problem = lsmi_frame_decompress(frame, scratch);
     int rc =
-        *wrong ? BASE_E_CORRUPT : lsmi_block_unpack(base_slice(scratch, frame->size), spare, out);
+        *problem ? BASE_E_CORRUPT : lsmi_block_unpack(base_slice(scratch, frame->size), spare, out);
     if (scratch != small)
         free(scratch);
     return rc;
@@ -78,7 +79,7 @@ static int unpack_data(const struct lsmi_frame *frame, struct lsmi_block **spare
 
 /* Decompresses and validates an index block, which must be of the given level. */
 static int unpack_index(const struct lsmi_frame *frame, uint32_t level, struct lsmi_block **spare,
-                        struct lsmi_block **out, const char **wrong)
+                        struct lsmi_block **out, const char **problem)
 {
     struct lsmi_block *b =
         spare ? lsmi_block_reuse(*spare, frame->size) : lsmi_block_new(frame->size);
@@ -86,8 +87,8 @@ static int unpack_index(const struct lsmi_frame *frame, uint32_t level, struct l
         *spare = NULL;
     if (!b)
         return BASE_E_NOMEM;
-    *wrong = lsmi_frame_unpack(frame, b->bytes);
-    if (*wrong || !lsmi_block_parse(b) || b->level != level) {
+    *problem = lsmi_frame_decompress(frame, b->bytes);
+    if (*problem || !lsmi_block_parse_index(b) || b->level != level) {
         lsmi_block_unpin(b);
         return BASE_E_CORRUPT;
     }
@@ -95,46 +96,47 @@ static int unpack_index(const struct lsmi_frame *frame, uint32_t level, struct l
     return BASE_OK;
 }
 
-int lsmi_frame_block(const struct lsmi_frame *frame, uint32_t level, struct lsmi_block **spare,
-                     struct lsmi_block **out, const char **wrong)
+int lsmi_frame_decode_block(const struct lsmi_frame *frame, uint32_t level,
+                            struct lsmi_block **spare, struct lsmi_block **out,
+                            const char **problem)
 {
     *out = NULL;
-    *wrong = NULL;
-    int rc = level ? unpack_index(frame, level, spare, out, wrong)
-                   : unpack_data(frame, spare, out, wrong);
-    if (rc == BASE_E_CORRUPT && !*wrong)
-        *wrong = "malformed block";
+    *problem = NULL;
+    int rc = level ? unpack_index(frame, level, spare, out, problem)
+                   : unpack_data(frame, spare, out, problem);
+    if (rc == BASE_E_CORRUPT && !*problem)
+        *problem = "malformed block";
     return rc;
 }
 
-int lsmi_sst_block_from(struct lsm_sstable *sst, uint32_t level, uint64_t offset,
-                        struct base_slice bytes, struct lsmi_block **spare, struct lsmi_block **out,
-                        struct base_err *err)
+int lsmi_sst_decode_block(struct lsm_sstable *sst, uint32_t level, uint64_t offset,
+                          struct base_slice bytes, struct lsmi_block **spare,
+                          struct lsmi_block **out, struct base_err *err)
 {
     struct lsmi_frame frame;
     struct lsmi_block *b;
     const char *section = section_of_level(level),
-               *wrong = lsmi_frame_open(bytes, sst->footer.salt, offset, &frame);
+               *problem = lsmi_frame_open(bytes, sst->footer.salt, offset, &frame);
     *out = NULL;
-    int rc = wrong ? BASE_E_CORRUPT : lsmi_frame_block(&frame, level, spare, &b, &wrong);
+    int rc = problem ? BASE_E_CORRUPT : lsmi_frame_decode_block(&frame, level, spare, &b, &problem);
     if (rc == BASE_E_NOMEM)
         return base_err_set(err, rc, "sstable %s: %s at offset %llu: out of memory", sst->path,
                             section, (unsigned long long)offset);
     if (rc)
-        return lsmi_sst_corrupt(sst, section, offset, wrong, err);
+        return lsmi_sst_fail_corrupt(sst, section, offset, problem, err);
     /* Children must precede their index block in the file, so every descent terminates. */
     if (level && b->keys.count == 0 && offset != sst->footer.root_offset)
-        wrong = "empty index block";
+        problem = "empty index block";
     if (level && b->keys.count) {
         uint64_t last;
         uint32_t len;
         lsmi_index_child(b, b->keys.count - 1, &last, &len);
         if (b->child_base > offset || last + len > (level == 1 ? sst->footer.index_offset : offset))
-            wrong = "invalid child block offsets";
+            problem = "invalid child block offsets";
     }
-    if (wrong) {
+    if (problem) {
         lsmi_block_unpin(b);
-        return lsmi_sst_corrupt(sst, section, offset, wrong, err);
+        return lsmi_sst_fail_corrupt(sst, section, offset, problem, err);
     }
     b->file = sst->file_no;
     b->offset = offset;
@@ -153,20 +155,20 @@ int lsmi_sst_read_section(struct lsm_sstable *sst, const char *section, uint64_t
     int rc = bytes ? lsmi_sst_read(sst, section, offset, bytes, len, err)
                    : base_err_set(err, BASE_E_NOMEM, "sstable %s: %s: out of memory", sst->path,
                                   section);
-    const char *wrong = NULL;
+    const char *problem = NULL;
     if (!rc)
-        wrong = lsmi_frame_open(base_slice(bytes, len), sst->footer.salt, offset, &frame);
-    if (!rc && !wrong) {
+        problem = lsmi_frame_open(base_slice(bytes, len), sst->footer.salt, offset, &frame);
+    if (!rc && !problem) {
         unpacked = malloc(frame.size + 1u);
         if (unpacked)
-            wrong = lsmi_frame_unpack(&frame, unpacked);
+            problem = lsmi_frame_decompress(&frame, unpacked);
         else
             rc = base_err_set(err, BASE_E_NOMEM, "sstable %s: %s: out of memory", sst->path,
                               section);
     }
     free(bytes);
-    if (!rc && wrong)
-        rc = lsmi_sst_corrupt(sst, section, offset, wrong, err);
+    if (!rc && problem)
+        rc = lsmi_sst_fail_corrupt(sst, section, offset, problem, err);
     if (rc) {
         free(unpacked);
         return rc;
@@ -204,7 +206,7 @@ static int read_metadata(struct lsm_sstable *sst, struct base_err *err)
         return rc;
     struct lsmi_metadata m;
     if (!lsmi_metadata_decode(base_slice(sst->metadata_bytes, len), &m))
-        return lsmi_sst_corrupt(sst, "metadata", f->metadata_offset, "malformed section", err);
+        return lsmi_sst_fail_corrupt(sst, "metadata", f->metadata_offset, "malformed section", err);
     if (m.needs.len)
         return base_err_wrap(err, lsmi_fail_unsupported_feature(m.needs, err), "sstable %s",
                              sst->path);
@@ -222,18 +224,18 @@ static int read_root(struct lsm_sstable *sst, struct base_err *err)
 {
     const struct lsmi_footer *f = &sst->footer;
     if (f->root_len > INT32_MAX)
-        return lsmi_sst_corrupt(sst, "index root", f->root_offset, "invalid length", err);
+        return lsmi_sst_fail_corrupt(sst, "index root", f->root_offset, "invalid length", err);
     uint8_t *bytes = malloc(f->root_len);
     if (!bytes)
         return base_err_set(err, BASE_E_NOMEM, "sstable %s: index root: out of memory", sst->path);
     int rc = lsmi_sst_read(sst, "index root", f->root_offset, bytes, f->root_len, err);
     if (!rc)
-        rc = lsmi_sst_block_from(sst, f->levels, f->root_offset, base_slice(bytes, f->root_len),
-                                 NULL, &sst->root, err);
+        rc = lsmi_sst_decode_block(sst, f->levels, f->root_offset, base_slice(bytes, f->root_len),
+                                   NULL, &sst->root, err);
     free(bytes);
     if (!rc && sst->metadata_bytes && (sst->root->keys.count == 0) != (sst->info.block_count == 0))
-        rc = lsmi_sst_corrupt(sst, "index root", f->root_offset, "inconsistent with the metadata",
-                              err);
+        rc = lsmi_sst_fail_corrupt(sst, "index root", f->root_offset,
+                                   "inconsistent with the metadata", err);
     return rc;
 }
 
@@ -306,7 +308,7 @@ int lsmi_sst_open(struct base_fs *fs, const char *path, struct lsmi_cache *cache
     }
     if (cache) {
         sst->cache = cache;
-        sst->file_no = lsmi_cache_file(cache);
+        sst->file_no = lsmi_cache_new_file_number(cache);
         lsmi_cache_charge(cache, (int64_t)lsmi_block_cost(sst->root));
     }
     *out = sst;
@@ -326,9 +328,9 @@ int lsmi_sst_open_corrupt(struct base_fs *fs, const char *path, struct lsm_sstab
     return rc;
 }
 
-int lsmi_sst_open_stand_in(struct base_fs *fs, const char *path,
-                           const struct lsm_sstable_info *known, bool reads_file,
-                           struct lsm_sstable **out, struct base_err *err)
+int lsmi_sst_open_placeholder(struct base_fs *fs, const char *path,
+                              const struct lsm_sstable_info *known, bool reads_file,
+                              struct lsm_sstable **out, struct base_err *err)
 {
     struct lsm_sstable *sst = sst_new(fs, path);
     *out = NULL;
@@ -413,8 +415,8 @@ int lsmi_sst_read_filter(struct lsm_sstable *sst, struct lsmi_filter **out, stru
     if (f->filter_len)
         rc = lsmi_sst_read_section(sst, "filter", f->filter_offset, f->filter_len, &filter->bytes,
                                    &len, err);
-    if (!rc && f->filter_len && !lsmi_bloom_view(base_slice(filter->bytes, len), &filter->bloom))
-        rc = lsmi_sst_corrupt(sst, "filter", f->filter_offset, "malformed section", err);
+    if (!rc && f->filter_len && !lsmi_bloom_parse(base_slice(filter->bytes, len), &filter->bloom))
+        rc = lsmi_sst_fail_corrupt(sst, "filter", f->filter_offset, "malformed section", err);
     if (rc)
         lsmi_filter_free(filter);
     else
@@ -423,7 +425,7 @@ int lsmi_sst_read_filter(struct lsm_sstable *sst, struct lsmi_filter **out, stru
 }
 
 /* Returns the filter, loading it on first use. Returns NULL only if out of memory. */
-static const struct lsmi_filter *filter_of(struct lsm_sstable *sst)
+static const struct lsmi_filter *get_or_load_filter(struct lsm_sstable *sst)
 {
     struct lsmi_filter *filter = atomic_load_explicit(&sst->filter, memory_order_acquire),
                        *expected = NULL;
@@ -433,7 +435,7 @@ static const struct lsmi_filter *filter_of(struct lsm_sstable *sst)
     base_err_clear(&cause);
     int rc = lsmi_sst_read_filter(sst, &filter, &cause);
     if (rc == BASE_E_CORRUPT)
-        lsmi_sst_report(sst, INT64_MAX, INT64_MIN, &cause);
+        lsmi_sst_report_corruption(sst, INT64_MAX, INT64_MIN, &cause);
     if (rc) /* continue without a filter; block reads report their own corruption */
         filter = calloc(1, sizeof *filter);
     if (!filter)
@@ -461,11 +463,11 @@ bool lsmi_sst_may_contain(struct lsm_sstable *sst, struct base_slice pkey)
     if (sst->info.partition_count == 0 || token < sst->info.token_min ||
         token > sst->info.token_max)
         return false;
-    const struct lsmi_filter *filter = filter_of(sst);
+    const struct lsmi_filter *filter = get_or_load_filter(sst);
     if (!filter || !filter->bytes)
         return true;
     atomic_fetch_add_explicit(&sst->bloom_checks, 1, memory_order_relaxed);
-    return lsmi_bloom_test(&filter->bloom, token);
+    return lsmi_bloom_may_contain(&filter->bloom, token);
 }
 
 void lsmi_sst_bloom_counts(struct lsm_sstable *sst, uint64_t *checks, uint64_t *false_positives)

@@ -8,7 +8,7 @@
 
 struct base_err;
 struct lsm_sstable;
-struct lsm_tokens;
+struct lsm_token_range;
 struct lsmi_block;
 struct lsmi_frame;
 struct lsmi_sst_writer;
@@ -26,20 +26,20 @@ struct lsmi_run_position {
  * starting at *place and advancing it. Stops when `out` holds about `size_max` bytes, but not
  * before it holds one block. `file` is a number that distinguishes this SSTable's runs from those
  * of others. */
-BASE_MUST int lsmi_runs_read(struct lsm_sstable *sst, uint64_t file,
-                             const struct lsm_tokens *tokens, size_t count, size_t size_max,
-                             struct lsmi_run_position *place, struct base_buf *out,
-                             struct base_err *err);
-/* Estimates the total number of bytes that lsmi_runs_read() will produce. Returns 0 only if there
+BASE_MUST int lsmi_runs_export(struct lsm_sstable *sst, uint64_t file,
+                               const struct lsm_token_range *tokens, size_t count, size_t size_max,
+                               struct lsmi_run_position *position, struct base_buf *out,
+                               struct base_err *err);
+/* Estimates the total number of bytes that lsmi_runs_export() will produce. Returns 0 only if there
  * are certainly none. */
-uint64_t lsmi_runs_size(const struct lsm_sstable *sst, const struct lsm_tokens *tokens,
-                        size_t count);
+uint64_t lsmi_runs_estimate_size(const struct lsm_sstable *sst,
+                                 const struct lsm_token_range *tokens, size_t count);
 
 /* Import: block_import.c. */
 
 /* Import state that carries over between the runs of one file. Initially zero. */
-struct lsmi_runs_in {
-    const struct lsm_tokens *tokens; /* ranges to import; those already passed are dropped */
+struct lsmi_run_importer {
+    const struct lsm_token_range *tokens; /* ranges to import; those already passed are dropped */
     size_t count;
     struct lsmi_block *spare; /* block kept for reuse, or NULL */
     struct base_buf pkey;     /* the most recent partition */
@@ -47,8 +47,9 @@ struct lsmi_runs_in {
     uint8_t *ckey;            /* scratch for one clustering key */
     size_t ckey_cap;
 };
-void lsmi_runs_in_init(struct lsmi_runs_in *in, const struct lsm_tokens *tokens, size_t count);
-void lsmi_runs_in_fini(struct lsmi_runs_in *in);
+void lsmi_run_importer_init(struct lsmi_run_importer *in, const struct lsm_token_range *tokens,
+                            size_t count);
+void lsmi_run_importer_fini(struct lsmi_run_importer *in);
 /* A received run of `count` blocks. The slices borrow from the piece. */
 struct lsmi_run {
     /* `file` identifies the sender's SSTable. `salt` is its checksum seed and `offset` the first
@@ -58,10 +59,11 @@ struct lsmi_run {
 };
 /* Decodes the next run of a piece. Fails with CORRUPT, or with VERSION if the sender's SSTable
  * format differs from ours. */
-BASE_MUST int lsmi_run_get(struct base_reader *piece, struct lsmi_run *out, struct base_err *err);
+BASE_MUST int lsmi_run_decode(struct base_reader *piece, struct lsmi_run *out,
+                              struct base_err *err);
 /* Writes the run's partitions that are in the imported ranges to `writer`. Blocks that lie entirely
  * within a range are copied without re-encoding where possible. */
-BASE_MUST int lsmi_run_import(struct lsmi_runs_in *in, const struct lsmi_run *run,
+BASE_MUST int lsmi_run_import(struct lsmi_run_importer *in, const struct lsmi_run *run,
                               struct lsmi_sst_writer *writer, struct base_err *err);
 
 #endif

@@ -55,10 +55,10 @@ static int report_loss(struct lsmi_walk *walk, struct base_key_range keys, struc
 }
 
 /* Reads a block. *out is NULL, and *cause is set, if it is unreadable. */
-static int try_block(struct lsmi_walk *walk, uint32_t level, uint64_t offset, uint32_t len,
-                     struct lsmi_block **out, struct base_err *cause, struct base_err *err)
+static int try_read_block(struct lsmi_walk *walk, uint32_t level, uint64_t offset, uint32_t len,
+                          struct lsmi_block **out, struct base_err *cause, struct base_err *err)
 {
-    int rc = lsmi_cursor_fetch_other(walk->cursor, level, offset, len, out, cause);
+    int rc = lsmi_cursor_fetch_by_offset(walk->cursor, level, offset, len, out, cause);
     return rc == BASE_OK || rc == BASE_E_CORRUPT ? BASE_OK
                                                  : base_err_no_memory(err, walk->cursor->sst->path);
 }
@@ -101,9 +101,9 @@ static int try_frame(struct lsmi_walk *walk, uint64_t start, uint64_t end, bool 
     if (len > SMALL_FRAME_MAX && len > *budget)
         return BASE_OK;
     *budget -= len > SMALL_FRAME_MAX ? len : 0;
-    int rc = try_block(walk, 0, start, len, out, NULL, err);
+    int rc = try_read_block(walk, 0, start, len, out, NULL, err);
     if (rc == BASE_OK && !*out && !compressed && start == walk->offset)
-        rc = try_block(walk, 1, start, len, out, NULL, err);
+        rc = try_read_block(walk, 1, start, len, out, NULL, err);
     return rc;
 }
 
@@ -144,7 +144,7 @@ static int find_frame(struct lsmi_walk *walk, uint64_t end, struct lsmi_block **
 static int get_token(struct lsmi_walk *walk, const struct lsmi_block *block, uint32_t partition,
                      int64_t *token, struct base_err *err)
 {
-    if (lsmi_block_pkey(block, partition, &walk->pkey) != BASE_OK)
+    if (lsmi_block_copy_pkey(block, partition, &walk->pkey) != BASE_OK)
         return base_err_no_memory(err, walk->cursor->sst->path);
     *token = base_token_get(walk->pkey.data);
     return BASE_OK;
@@ -162,7 +162,7 @@ static int search_region(struct lsmi_walk *walk, uint64_t end, int64_t last,
     if (is_data)
         rc = get_token(walk, block, 0, &last, err);
     if (rc == BASE_OK && (!block || block->offset > walk->offset)) {
-        lsmi_sst_corrupt(sst, "data", walk->offset, "no readable block", &walk->fault);
+        lsmi_sst_fail_corrupt(sst, "data", walk->offset, "no readable block", &walk->fault);
         last = last < walk->token ? walk->token : last;
         rc = report_loss(walk, base_key_range_from_tokens(walk->token, last), err);
     }
@@ -179,14 +179,14 @@ static int search_region(struct lsmi_walk *walk, uint64_t end, int64_t last,
 /* The walk along the index. */
 
 /* Processes the next child of the current index block: descends into an index block, returns a data
- * block in *out, or reports an unreadable data block as lost. If `searches`, first scans any bytes
+ * block in *out, or reports an unreadable data block as lost. If `may_scan`, first scans any bytes
  * before the child that the index did not account for. */
-static int visit_child(struct lsmi_walk *walk, bool searches, struct lsmi_block **out,
+static int visit_child(struct lsmi_walk *walk, bool may_scan, struct lsmi_block **out,
                        struct base_err *err)
 {
-    struct lsmi_sst_step *step = &walk->cursor->path[walk->level - 1];
+    struct lsmi_sst_path_entry *step = &walk->cursor->path[walk->level - 1];
     struct lsmi_block *block = NULL;
-    const struct base_key_range keys = lsmi_cursor_get_keys(walk->cursor, walk->level);
+    const struct base_key_range keys = lsmi_cursor_get_key_range(walk->cursor, walk->level);
     const int64_t first = base_key_bound_get_token(&keys.first);
     const int64_t last = base_key_bound_get_token(&keys.last);
     uint64_t offset;
@@ -196,10 +196,10 @@ static int visit_child(struct lsmi_walk *walk, bool searches, struct lsmi_block 
         step->at++;
         return BASE_OK;
     }
-    if (walk->level == 1 && offset > walk->offset && searches)
+    if (walk->level == 1 && offset > walk->offset && may_scan)
         return search_region(walk, offset, first, out, err);
     struct base_err cause = {0};
-    int rc = try_block(walk, walk->level - 1, offset, len, &block, &cause, err);
+    int rc = try_read_block(walk, walk->level - 1, offset, len, &block, &cause, err);
     if (rc != BASE_OK)
         return rc;
     if (!block)
@@ -207,7 +207,7 @@ static int visit_child(struct lsmi_walk *walk, bool searches, struct lsmi_block 
     if (walk->level > 1 && block) {
         walk->level--;
         lsmi_block_unpin(step[-1].block);
-        step[-1] = (struct lsmi_sst_step){block, 0};
+        step[-1] = (struct lsmi_sst_path_entry){block, 0};
         return BASE_OK;
     }
     step->at++;
@@ -222,17 +222,17 @@ static int visit_child(struct lsmi_walk *walk, bool searches, struct lsmi_block 
 int lsmi_walk_next(struct lsmi_walk *walk, struct lsmi_block **out, struct base_err *err)
 {
     const struct lsm_sstable *sst = walk->cursor->sst;
-    struct lsmi_sst_step *path = walk->cursor->path;
-    bool searches = walk->first == INT64_MIN && walk->last == INT64_MAX;
+    struct lsmi_sst_path_entry *path = walk->cursor->path;
+    bool may_scan = walk->first == INT64_MIN && walk->last == INT64_MAX;
     int rc = BASE_OK;
     *out = NULL;
     while (rc == BASE_OK && !*out && walk->level <= sst->footer.levels) {
         if (path[walk->level - 1].at < path[walk->level - 1].block->keys.count)
-            rc = visit_child(walk, searches, out, err);
+            rc = visit_child(walk, may_scan, out, err);
         else if (++walk->level <= sst->footer.levels)
             path[walk->level - 1].at++;
     }
-    if (rc == BASE_OK && !*out && searches && walk->offset < sst->footer.index_offset)
+    if (rc == BASE_OK && !*out && may_scan && walk->offset < sst->footer.index_offset)
         rc = search_region(walk, sst->footer.index_offset, sst->info.token_max, out, err);
     return rc;
 }
@@ -268,7 +268,7 @@ static int advance_block(struct salvage *s, struct base_err *err)
 }
 
 /* Positions the source at the first row of partition `part` of the current block. */
-static int enter_part(struct salvage *s, uint32_t part, struct base_err *err)
+static int enter_partition(struct salvage *s, uint32_t part, struct base_err *err)
 {
     s->part = part;
     lsmi_block_get_partition(s->block, part, &s->head);
@@ -303,13 +303,13 @@ static int report_uncovered(struct salvage *s, struct base_key_range gap, struct
 /* Returns the next row or marker of the current block, adjusting range tombstones so that none
  * extends into a gap. A marker may then have equal deletions on both sides, and the caller skips
  * it. */
-static int take_item(struct salvage *s, bool gap_follows, struct base_item *out,
+static int read_item(struct salvage *s, bool gap_follows, struct base_item *out,
                      struct base_err *err)
 {
     int rc = BASE_OK;
     if (s->head.ckey_prefix.len) /* make_marker may have changed it */
         memcpy(s->ckey.data, s->head.ckey_prefix.data, s->head.ckey_prefix.len);
-    lsmi_block_item(s->block, s->row, s->ckey.data, s->head.ckey_prefix.len, out);
+    lsmi_block_get_item(s->block, s->row, s->ckey.data, s->head.ckey_prefix.len, out);
     s->ckey.len = out->ckey.len;
     bool follows_gap = s->gap_before && s->row == 0 && s->head.continued;
     if (follows_gap && !base_deletion_equal(s->open, s->head.open)) {
@@ -338,7 +338,7 @@ static int salvage_next(struct base_source *source, struct base_item *out, struc
     while (rc == BASE_OK && s->in_partition) {
         bool is_last = s->part + 1 == s->block->keys.count, continues = false;
         if (s->row < s->head.row_end) {
-            rc = take_item(s, is_last && s->gap_after, out, err);
+            rc = read_item(s, is_last && s->gap_after, out, err);
             if (out->kind == BASE_ITEM_ROW || !base_deletion_equal(out->before, out->after))
                 return rc;
             continue;
@@ -351,7 +351,7 @@ static int salvage_next(struct base_source *source, struct base_item *out, struc
             lsmi_block_find_partition(s->ahead, base_buf_view(&s->pkey), &continues);
         s->in_partition = continues;
         if (continues && (rc = advance_block(s, err)) == BASE_OK)
-            rc = enter_part(s, 0, err);
+            rc = enter_partition(s, 0, err);
     }
     *out = (struct base_item){.kind = BASE_ITEM_END};
     return rc;
@@ -370,10 +370,10 @@ static int salvage_partition(struct base_source *source, struct base_partition *
     uint32_t part = s->block && s->part + 1 < s->block->keys.count ? s->part + 1 : 0;
     if (rc == BASE_OK && part == 0)
         rc = advance_block(s, err);
-    if (rc != BASE_OK || !s->block || (rc = enter_part(s, part, err)) != BASE_OK)
+    if (rc != BASE_OK || !s->block || (rc = enter_partition(s, part, err)) != BASE_OK)
         return rc;
     base_buf_reset(&s->static_row);
-    if (lsmi_block_pkey(s->block, part, &s->pkey) != BASE_OK ||
+    if (lsmi_block_copy_pkey(s->block, part, &s->pkey) != BASE_OK ||
         base_buf_put_slice(&s->static_row, s->head.static_row) != BASE_OK)
         return base_err_no_memory(err, "salvage");
     s->in_partition = true;

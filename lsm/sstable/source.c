@@ -17,7 +17,7 @@
 #include "lsm/sstable/cursor.h"
 #include "lsm/sstable/format.h"
 
-static struct lsmi_sst_source *self(struct base_source *src)
+static struct lsmi_sst_source *to_sst_source(struct base_source *src)
 {
     return BASE_CONTAINER(src, struct lsmi_sst_source, source);
 }
@@ -29,31 +29,31 @@ static int record_failure(struct lsmi_sst_cursor *c, int rc)
     return rc;
 }
 
-static int failed_before(const struct lsmi_sst_cursor *c, struct base_err *err)
+static int fail_after_earlier_error(const struct lsmi_sst_cursor *c, struct base_err *err)
 {
     return base_err_set(err, c->failed,
                         "sstable %s: cannot continue reading after an earlier error", c->sst->path);
 }
 
-static int out_of_memory(const struct lsmi_sst_cursor *c, int rc, struct base_err *err)
+static int fail_no_memory(const struct lsmi_sst_cursor *c, int rc, struct base_err *err)
 {
-    return base_err_set(err, rc, "sstable %s: read: %s", c->sst->path, base_err_words(rc));
+    return base_err_set(err, rc, "sstable %s: read: %s", c->sst->path, base_err_describe(rc));
 }
 
 static int fail_corrupt(const struct lsmi_sst_cursor *c, const char *what, struct base_err *err)
 {
-    int rc = lsmi_sst_corrupt(c->sst, "data block", c->data->offset, what, err);
-    return lsmi_cursor_report(c, 1, rc, err);
+    int rc = lsmi_sst_fail_corrupt(c->sst, "data block", c->data->offset, what, err);
+    return lsmi_cursor_report_corruption(c, 1, rc, err);
 }
 
 /* Positioning within a partition. */
 
 /* Makes partition `part` of the current block the current partition. */
-static int enter_part(struct lsmi_sst_cursor *c, uint32_t part, struct base_err *err)
+static int select_partition(struct lsmi_sst_cursor *c, uint32_t part, struct base_err *err)
 {
     int rc = lsmi_cursor_reserve_key(c);
     if (rc)
-        return out_of_memory(c, rc, err);
+        return fail_no_memory(c, rc, err);
     c->part = part;
     lsmi_block_get_partition(c->data, part, &c->head);
     c->prefix_len = c->head.ckey_prefix.len;
@@ -72,7 +72,7 @@ static bool continues_from_previous_block(const struct lsmi_sst_cursor *c)
 }
 
 /* Moves to the adjacent block of the same partition. */
-static int move_within(struct lsmi_sst_cursor *c, int direction, struct base_err *err)
+static int move_within_partition(struct lsmi_sst_cursor *c, int direction, struct base_err *err)
 {
     bool moved, equal;
     int rc = lsmi_cursor_move(c, direction, &moved, err);
@@ -83,7 +83,7 @@ static int move_within(struct lsmi_sst_cursor *c, int direction, struct base_err
     uint32_t at = lsmi_block_find_partition(c->data, base_buf_view(&c->pkey), &equal);
     if (!equal || (direction > 0 && at != 0))
         return fail_corrupt(c, "partition does not continue in the adjacent block", err);
-    if ((rc = enter_part(c, at, err)))
+    if ((rc = select_partition(c, at, err)))
         return rc;
     if (direction > 0 ? !continues_from_previous_block(c) : !continues_in_next_block(c))
         return fail_corrupt(c, "inconsistent partition continuation flags", err);
@@ -92,30 +92,30 @@ static int move_within(struct lsmi_sst_cursor *c, int direction, struct base_err
 
 /* Seeks through the index to the block of this partition to which `ckey` belongs. With `past` and
  * an empty `ckey`, that is the partition's last block. */
-static int seek_within(struct lsmi_sst_cursor *c, struct base_slice ckey, bool past,
-                       struct base_err *err)
+static int seek_within_partition(struct lsmi_sst_cursor *c, struct base_slice ckey, bool past,
+                                 struct base_err *err)
 {
     bool equal;
-    int rc = lsmi_cursor_target(c, base_buf_view(&c->pkey), ckey, past);
+    int rc = lsmi_cursor_set_target(c, base_buf_view(&c->pkey), ckey, past);
     if (rc)
-        return out_of_memory(c, rc, err);
+        return fail_no_memory(c, rc, err);
     if ((rc = lsmi_cursor_seek(c, err)))
         return rc;
     uint32_t at = lsmi_block_find_partition(c->data, base_buf_view(&c->pkey), &equal);
     if (!equal)
         return fail_corrupt(c, "the index points to a block that does not contain the partition",
                             err);
-    return enter_part(c, at, err);
+    return select_partition(c, at, err);
 }
 
 /* Returns the range tombstone in effect just before `row`. */
-static struct base_deletion open_before(const struct lsmi_sst_cursor *c, uint32_t row)
+static struct base_deletion tombstone_open_before(const struct lsmi_sst_cursor *c, uint32_t row)
 {
     if (c->head.has_markers) {
         while (row-- > c->head.row_begin) {
             if (lsmi_block_is_marker(c->data, row)) {
                 struct base_deletion before, after;
-                lsmi_block_marker(c->data, row, &before, &after);
+                lsmi_block_get_marker(c->data, row, &before, &after);
                 return after;
             }
         }
@@ -125,7 +125,7 @@ static struct base_deletion open_before(const struct lsmi_sst_cursor *c, uint32_
 
 /* Slices. */
 
-static const struct base_range *slice_of(const struct lsmi_sst_cursor *c)
+static const struct base_range *current_slice(const struct lsmi_sst_cursor *c)
 {
     return &c->cmd->slices.ranges[c->slice];
 }
@@ -134,7 +134,7 @@ static const struct base_range *slice_of(const struct lsmi_sst_cursor *c)
 static void next_slice(struct lsmi_sst_cursor *c)
 {
     c->phase = LSMI_SLICE_ENTER;
-    c->sought = false;
+    c->is_at_start_block = false;
     if (c->cmd->reversed ? c->slice == 0 : c->slice + 1 == c->cmd->slices.count)
         c->phase = LSMI_SLICE_NONE;
     else
@@ -143,15 +143,15 @@ static void next_slice(struct lsmi_sst_cursor *c)
 
 /* Generates a marker at a slice bound. If the bound is a row's key, the marker is placed before the
  * row for a lower bound (`lo`) and after it for an upper bound. */
-static int bound_marker(struct lsmi_sst_cursor *c, struct base_slice bound, bool lo,
-                        struct base_deletion before, struct base_deletion after,
-                        struct base_item *out, struct base_err *err)
+static int make_bound_marker(struct lsmi_sst_cursor *c, struct base_slice bound, bool lo,
+                             struct base_deletion before, struct base_deletion after,
+                             struct base_item *out, struct base_err *err)
 {
     BASE_ASSERT(bound.len > 0);
     base_buf_reset(&c->bound);
     int rc = base_buf_put_slice(&c->bound, bound);
     if (rc)
-        return out_of_memory(c, rc, err);
+        return fail_no_memory(c, rc, err);
     uint8_t *position = &c->bound.data[c->bound.len - 1];
     if (*position == BASE_KEY_AT)
         *position = lo ? BASE_KEY_BEFORE : BASE_KEY_AFTER;
@@ -162,7 +162,7 @@ static int bound_marker(struct lsmi_sst_cursor *c, struct base_slice bound, bool
 /* Sets c->stop to the row of the current block at which the slice ends in reading order. */
 static void set_stop(struct lsmi_sst_cursor *c)
 {
-    const struct base_range *slice = slice_of(c);
+    const struct base_range *slice = current_slice(c);
     if (c->cmd->reversed)
         c->stop = slice->lo.len ? lsmi_block_find_row(c->data, &c->head, slice->lo, false)
                                 : c->head.row_begin;
@@ -177,18 +177,18 @@ static int cross_block_boundary(struct lsmi_sst_cursor *c, bool *crossed, struct
 {
     bool reversed = c->cmd->reversed;
     int direction = reversed ? -1 : 1;
-    struct base_slice far = reversed ? slice_of(c)->lo : slice_of(c)->hi;
+    struct base_slice far = reversed ? current_slice(c)->lo : current_slice(c)->hi;
     *crossed = false;
     if (reversed ? !continues_from_previous_block(c) : !continues_in_next_block(c))
         return BASE_OK;
     if (far.len) {
-        int rc = lsmi_cursor_target(c, base_buf_view(&c->pkey), far, false);
+        int rc = lsmi_cursor_set_target(c, base_buf_view(&c->pkey), far, false);
         if (rc)
-            return out_of_memory(c, rc, err);
+            return fail_no_memory(c, rc, err);
         if (!lsmi_cursor_neighbour_may_hold(c, direction))
             return BASE_OK;
     }
-    int rc = move_within(c, direction, err);
+    int rc = move_within_partition(c, direction, err);
     if (rc)
         return rc;
     c->row = reversed ? c->head.row_end : c->head.row_begin;
@@ -198,31 +198,32 @@ static int cross_block_boundary(struct lsmi_sst_cursor *c, bool *crossed, struct
 }
 
 /* Moves to the block that contains the slice's near bound and positions `row` there. */
-static int seek_near(struct lsmi_sst_cursor *c, struct base_err *err)
+static int seek_slice_start(struct lsmi_sst_cursor *c, struct base_err *err)
 {
     bool reversed = c->cmd->reversed, crossed;
-    struct base_slice near = reversed ? slice_of(c)->hi : slice_of(c)->lo;
+    struct base_slice near = reversed ? current_slice(c)->hi : current_slice(c)->lo;
     for (;;) {
         if (near.len)
             c->row = lsmi_block_find_row(c->data, &c->head, near, reversed);
         else
             c->row = reversed ? c->head.row_end : c->head.row_begin;
-        bool elsewhere;
+        bool is_in_other_block;
         if (near.len)
-            elsewhere =
+            is_in_other_block =
                 (c->row == c->head.row_end && continues_in_next_block(c)) ||
                 (reversed && c->row == c->head.row_begin && continues_from_previous_block(c));
         else
-            elsewhere = reversed ? continues_in_next_block(c) : continues_from_previous_block(c);
-        if (!elsewhere || c->sought)
+            is_in_other_block =
+                reversed ? continues_in_next_block(c) : continues_from_previous_block(c);
+        if (!is_in_other_block || c->is_at_start_block)
             break;
-        c->sought = true;
-        int rc = seek_within(c, near, reversed && near.len == 0, err);
+        c->is_at_start_block = true;
+        int rc = seek_within_partition(c, near, reversed && near.len == 0, err);
         if (rc)
             return rc;
     }
     set_stop(c);
-    c->open = open_before(c, c->row);
+    c->open = tombstone_open_before(c, c->row);
     /* The first entry may be in an adjacent block. Move there so that a marker exactly at the bound
      * is not missed. */
     while (c->row == (reversed ? c->head.row_begin : c->head.row_end)) {
@@ -240,7 +241,7 @@ static int seek_near(struct lsmi_sst_cursor *c, struct base_err *err)
 static int enter_slice(struct lsmi_sst_cursor *c, struct base_item *out, bool *emitted,
                        struct base_err *err)
 {
-    const struct base_range *slice = slice_of(c);
+    const struct base_range *slice = current_slice(c);
     bool reversed = c->cmd->reversed;
     struct base_slice near = reversed ? slice->hi : slice->lo;
     *emitted = false;
@@ -249,7 +250,7 @@ static int enter_slice(struct lsmi_sst_cursor *c, struct base_item *out, bool *e
         next_slice(c); /* the slice is empty */
         return BASE_OK;
     }
-    int rc = seek_near(c, err);
+    int rc = seek_slice_start(c, err);
     if (rc)
         return rc;
     c->phase = LSMI_SLICE_ROWS;
@@ -258,7 +259,7 @@ static int enter_slice(struct lsmi_sst_cursor *c, struct base_item *out, bool *e
     uint32_t first = reversed ? c->row - 1 : c->row;
     bool any = reversed ? c->row > c->head.row_begin : c->row < c->head.row_end;
     if (any && lsmi_block_is_marker(c->data, first)) {
-        lsmi_block_item(c->data, first, c->ckey, c->prefix_len, out);
+        lsmi_block_get_item(c->data, first, c->ckey, c->prefix_len, out);
         if (base_slice_equal(out->ckey, near)) { /* at the bound, only the inner side counts */
             c->open = reversed ? out->before : out->after;
             c->row = reversed ? first : first + 1;
@@ -267,8 +268,8 @@ static int enter_slice(struct lsmi_sst_cursor *c, struct base_item *out, bool *e
     if (base_deletion_is_none(c->open))
         return BASE_OK;
     *emitted = true;
-    return reversed ? bound_marker(c, near, false, c->open, BASE_DELETION_NONE, out, err)
-                    : bound_marker(c, near, true, BASE_DELETION_NONE, c->open, out, err);
+    return reversed ? make_bound_marker(c, near, false, c->open, BASE_DELETION_NONE, out, err)
+                    : make_bound_marker(c, near, true, BASE_DELETION_NONE, c->open, out, err);
 }
 
 /* Ends a slice, emitting a marker that closes any range tombstone open at the far bound. */
@@ -276,7 +277,7 @@ static int leave_slice(struct lsmi_sst_cursor *c, struct base_item *out, bool *e
                        struct base_err *err)
 {
     bool reversed = c->cmd->reversed;
-    struct base_slice far = reversed ? slice_of(c)->lo : slice_of(c)->hi;
+    struct base_slice far = reversed ? current_slice(c)->lo : current_slice(c)->hi;
     struct base_deletion open = c->open;
     *emitted = !base_deletion_is_none(open);
     c->open = BASE_DELETION_NONE;
@@ -285,8 +286,8 @@ static int leave_slice(struct lsmi_sst_cursor *c, struct base_item *out, bool *e
         return BASE_OK;
     if (far.len == 0)
         return fail_corrupt(c, "unterminated range tombstone", err);
-    return reversed ? bound_marker(c, far, true, BASE_DELETION_NONE, open, out, err)
-                    : bound_marker(c, far, false, open, BASE_DELETION_NONE, out, err);
+    return reversed ? make_bound_marker(c, far, true, BASE_DELETION_NONE, open, out, err)
+                    : make_bound_marker(c, far, false, open, BASE_DELETION_NONE, out, err);
 }
 
 /* Updates the open range tombstone for a marker inside the slice. At the far bound, only the
@@ -294,7 +295,7 @@ static int leave_slice(struct lsmi_sst_cursor *c, struct base_item *out, bool *e
 static bool track_marker(struct lsmi_sst_cursor *c, struct base_item *item)
 {
     bool reversed = c->cmd->reversed;
-    struct base_slice far = reversed ? slice_of(c)->lo : slice_of(c)->hi;
+    struct base_slice far = reversed ? current_slice(c)->lo : current_slice(c)->hi;
     if (far.len && base_slice_equal(item->ckey, far)) {
         *(reversed ? &item->before : &item->after) = BASE_DELETION_NONE;
         c->open = BASE_DELETION_NONE;
@@ -307,14 +308,14 @@ static bool track_marker(struct lsmi_sst_cursor *c, struct base_item *item)
 /* Returns the next row or marker of the current partition, or BASE_ITEM_END. */
 static int source_next(struct base_source *src, struct base_item *out, struct base_err *err)
 {
-    struct lsmi_sst_cursor *c = self(src)->cursor;
+    struct lsmi_sst_cursor *c = to_sst_source(src)->cursor;
     bool emitted = false;
     int rc = BASE_OK;
     while (c->state == LSMI_SST_PARTITION && !c->failed) {
         if (BASE_LIKELY(c->phase == LSMI_SLICE_ROWS)) {
             if (BASE_LIKELY(c->row != c->stop && (c->row < c->stop) == !c->cmd->reversed)) {
                 uint32_t row = c->cmd->reversed ? --c->row : c->row++;
-                lsmi_block_item(c->data, row, c->ckey, c->prefix_len, out);
+                lsmi_block_get_item(c->data, row, c->ckey, c->prefix_len, out);
                 if (BASE_LIKELY(out->kind == BASE_ITEM_ROW) || track_marker(c, out))
                     return BASE_OK;
                 continue;
@@ -339,14 +340,14 @@ static int source_next(struct base_source *src, struct base_item *out, struct ba
             return BASE_OK;
     }
     *out = (struct base_item){.kind = BASE_ITEM_END};
-    return c->failed ? failed_before(c, err) : BASE_OK;
+    return c->failed ? fail_after_earlier_error(c, err) : BASE_OK;
 }
 
 /* Partitions. */
 
 /* Returns the current partition's static row, fetching the partition's first block if necessary.
  * The block that holds the row stays pinned. */
-static int static_row_of(struct lsmi_sst_cursor *c, struct base_slice *out, struct base_err *err)
+static int load_static_row(struct lsmi_sst_cursor *c, struct base_slice *out, struct base_err *err)
 {
     *out = c->head.static_row;
     lsmi_block_unpin(c->static_block);
@@ -357,7 +358,7 @@ static int static_row_of(struct lsmi_sst_cursor *c, struct base_slice *out, stru
     }
     if (!c->head.static_elsewhere)
         return BASE_OK;
-    int rc = lsmi_cursor_fetch_for(c, base_buf_view(&c->pkey), &c->static_block, err);
+    int rc = lsmi_cursor_fetch_by_key(c, base_buf_view(&c->pkey), &c->static_block, err);
     if (rc)
         return rc;
     bool equal;
@@ -374,7 +375,7 @@ static int static_row_of(struct lsmi_sst_cursor *c, struct base_slice *out, stru
 static int open_partition(struct lsmi_sst_cursor *c, uint32_t part, struct base_partition *out,
                           struct base_err *err)
 {
-    int rc = enter_part(c, part, err);
+    int rc = select_partition(c, part, err);
     if (rc)
         return rc;
     c->state = LSMI_SST_PARTITION;
@@ -382,7 +383,7 @@ static int open_partition(struct lsmi_sst_cursor *c, uint32_t part, struct base_
     c->phase = c->cmd->slices.count ? LSMI_SLICE_ENTER : LSMI_SLICE_NONE;
     c->slice = c->cmd->reversed && c->cmd->slices.count ? c->cmd->slices.count - 1 : 0;
     struct base_slice static_row;
-    rc = static_row_of(c, &static_row, err);
+    rc = load_static_row(c, &static_row, err);
     if (rc)
         return rc;
     *out = (struct base_partition){base_buf_view(&c->pkey), c->head.deletion, static_row};
@@ -391,7 +392,8 @@ static int open_partition(struct lsmi_sst_cursor *c, uint32_t part, struct base_
 
 /* Opens the partition of a single-partition read, seeking directly to the start of its first slice
  * in reading order. */
-static int find_single(struct lsmi_sst_cursor *c, struct base_partition *out, struct base_err *err)
+static int open_single_partition(struct lsmi_sst_cursor *c, struct base_partition *out,
+                                 struct base_err *err)
 {
     const struct base_read *cmd = c->cmd;
     struct base_slice near = {0};
@@ -401,9 +403,9 @@ static int find_single(struct lsmi_sst_cursor *c, struct base_partition *out, st
     base_buf_reset(&c->pkey);
     int rc = base_buf_put_slice(&c->pkey, cmd->pkey);
     if (!rc)
-        rc = lsmi_cursor_target(c, cmd->pkey, near, cmd->reversed && near.len == 0);
+        rc = lsmi_cursor_set_target(c, cmd->pkey, near, cmd->reversed && near.len == 0);
     if (rc)
-        return out_of_memory(c, rc, err);
+        return fail_no_memory(c, rc, err);
     if ((rc = lsmi_cursor_seek(c, err)))
         return rc;
     bool equal;
@@ -416,7 +418,7 @@ static int find_single(struct lsmi_sst_cursor *c, struct base_partition *out, st
         c->state = LSMI_SST_END;
         return BASE_OK;
     }
-    c->sought = true;
+    c->is_at_start_block = true;
     return open_partition(c, at, out, err);
 }
 
@@ -431,9 +433,9 @@ static int seek_range(struct lsmi_sst_cursor *c, uint32_t *part, struct base_err
     struct base_slice start = base_slice(first, sizeof first);
     if (cmd->start_pkey.len && base_slice_compare(cmd->start_pkey, start) > 0)
         start = cmd->start_pkey;
-    int rc = lsmi_cursor_target(c, start, (struct base_slice){0}, false);
+    int rc = lsmi_cursor_set_target(c, start, (struct base_slice){0}, false);
     if (rc)
-        return out_of_memory(c, rc, err);
+        return fail_no_memory(c, rc, err);
     if ((rc = lsmi_cursor_seek(c, err)))
         return rc;
     *part = lsmi_block_find_partition(c->data, start, &equal);
@@ -445,7 +447,7 @@ static int seek_range(struct lsmi_sst_cursor *c, uint32_t *part, struct base_err
 static bool range_continues(const struct lsmi_sst_cursor *c)
 {
     for (uint32_t level = 1; level <= c->sst->footer.levels; level++) {
-        const struct lsmi_sst_step *step = &c->path[level - 1];
+        const struct lsmi_sst_path_entry *step = &c->path[level - 1];
         if (step->at + 1 < step->block->keys.count)
             return lsmi_index_token(step->block, step->at + 1) <= c->cmd->token_upto;
     }
@@ -454,8 +456,8 @@ static bool range_continues(const struct lsmi_sst_cursor *c)
 
 /* Opens the next partition of a token range scan, skipping the rest of the current one. Sets the
  * state to LSMI_SST_END if there is none. */
-static int next_in_range(struct lsmi_sst_cursor *c, struct base_partition *out,
-                         struct base_err *err)
+static int open_next_in_range(struct lsmi_sst_cursor *c, struct base_partition *out,
+                              struct base_err *err)
 {
     uint32_t part = 0;
     int rc = BASE_OK;
@@ -467,7 +469,7 @@ static int next_in_range(struct lsmi_sst_cursor *c, struct base_partition *out,
         rc = seek_range(c, &part, err);
     } else {
         if (continues_in_next_block(c))
-            rc = seek_within(c, (struct base_slice){0}, true, err);
+            rc = seek_within_partition(c, (struct base_slice){0}, true, err);
         part = c->part + 1;
     }
     if (rc)
@@ -484,13 +486,13 @@ static int next_in_range(struct lsmi_sst_cursor *c, struct base_partition *out,
         }
         part = 0;
     }
-    if ((rc = lsmi_block_pkey(c->data, part, &c->pkey)))
-        return out_of_memory(c, rc, err);
+    if ((rc = lsmi_block_copy_pkey(c->data, part, &c->pkey)))
+        return fail_no_memory(c, rc, err);
     if (base_token_get(c->pkey.data) > c->cmd->token_upto) {
         c->state = LSMI_SST_END;
         return BASE_OK;
     }
-    c->sought = false;
+    c->is_at_start_block = false;
     rc = open_partition(c, part, out, err);
     if (!rc && continues_from_previous_block(c))
         rc = fail_corrupt(c, "the start of a partition is missing", err);
@@ -501,17 +503,18 @@ static int next_in_range(struct lsmi_sst_cursor *c, struct base_partition *out,
 static int source_partition(struct base_source *src, struct base_partition *out,
                             struct base_err *err)
 {
-    struct lsmi_sst_cursor *c = self(src)->cursor;
+    struct lsmi_sst_cursor *c = to_sst_source(src)->cursor;
     *out = (struct base_partition){.deletion = BASE_DELETION_NONE};
     if (c->failed)
-        return failed_before(c, err);
+        return fail_after_earlier_error(c, err);
     if (c->state == LSMI_SST_END)
         return BASE_OK;
     if (c->sst->root->keys.count == 0 || (c->cmd->pkey.len && c->state == LSMI_SST_PARTITION)) {
         c->state = LSMI_SST_END;
         return BASE_OK;
     }
-    int rc = c->cmd->pkey.len ? find_single(c, out, err) : next_in_range(c, out, err);
+    int rc =
+        c->cmd->pkey.len ? open_single_partition(c, out, err) : open_next_in_range(c, out, err);
     if (rc) {
         *out = (struct base_partition){.deletion = BASE_DELETION_NONE};
         return record_failure(c, rc);
@@ -523,15 +526,15 @@ static int source_partition(struct base_source *src, struct base_partition *out,
 
 static void source_close(struct base_source *src)
 {
-    struct lsmi_sst_source *s = self(src);
+    struct lsmi_sst_source *s = to_sst_source(src);
     if (s->cursor)
         lsmi_cursor_detach(s->cursor);
     s->sst = NULL;
 }
 
 static const struct base_source_ops source_ops = {source_partition, source_next, source_close};
-static int init(struct lsmi_sst_source *src, struct lsm_sstable *sst, const struct base_read *cmd,
-                bool scan, struct base_err *err)
+static int init_source(struct lsmi_sst_source *src, struct lsm_sstable *sst,
+                       const struct base_read *cmd, bool scan, struct base_err *err)
 {
     if (!src->cursor) {
         int rc = lsmi_cursor_new(&src->cursor);
@@ -543,7 +546,7 @@ static int init(struct lsmi_sst_source *src, struct lsm_sstable *sst, const stru
     c->cmd = cmd;
     c->failed = 0;
     c->state = LSMI_SST_START;
-    c->sought = false;
+    c->is_at_start_block = false;
     src->source.ops = &source_ops;
     src->sst = sst;
     src->cmd = cmd;
@@ -553,13 +556,13 @@ static int init(struct lsmi_sst_source *src, struct lsm_sstable *sst, const stru
 int lsmi_sst_source_init(struct lsmi_sst_source *src, struct lsm_sstable *sst,
                          const struct base_read *cmd, struct base_err *err)
 {
-    return init(src, sst, cmd, false, err);
+    return init_source(src, sst, cmd, false, err);
 }
 
 int lsmi_sst_source_init_scan(struct lsmi_sst_source *src, struct lsm_sstable *sst,
                               const struct base_read *cmd, struct base_err *err)
 {
-    return init(src, sst, cmd, true, err);
+    return init_source(src, sst, cmd, true, err);
 }
 
 void lsmi_sst_source_fini(struct lsmi_sst_source *src)

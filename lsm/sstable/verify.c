@@ -12,8 +12,8 @@ struct verify {
     struct lsm_sstable *sst;
     struct lsmi_sst_cursor *cursor;
     const struct lsm_wait *wait;
-    struct lsm_sstable_info found; /* statistics recomputed from the data */
-    struct lsmi_count count;       /* accumulates `found` */
+    struct lsm_sstable_info recomputed; /* statistics recomputed from the data */
+    struct lsmi_stats_collector count;  /* accumulates `recomputed` */
     struct lsmi_filter *filter;
     uint64_t data_end;                     /* end of the data blocks seen so far */
     uint64_t index_begin[LSMI_LEVELS_MAX]; /* offset of each level's first block */
@@ -30,12 +30,12 @@ struct verify {
 
 static int fail_corrupt_block(const struct verify *v, const char *what, struct base_err *err)
 {
-    return lsmi_sst_corrupt(v->sst, "data block", v->cursor->data->offset, what, err);
+    return lsmi_sst_fail_corrupt(v->sst, "data block", v->cursor->data->offset, what, err);
 }
 
-static int no_memory(const struct verify *v, int rc, struct base_err *err)
+static int fail_no_memory(const struct verify *v, int rc, struct base_err *err)
 {
-    return base_err_set(err, rc, "sstable %s: verify: %s", v->sst->path, base_err_words(rc));
+    return base_err_set(err, rc, "sstable %s: verify: %s", v->sst->path, base_err_describe(rc));
 }
 
 static int set_buffer(const struct verify *v, struct base_buf *buf, struct base_slice s,
@@ -43,7 +43,7 @@ static int set_buffer(const struct verify *v, struct base_buf *buf, struct base_
 {
     base_buf_reset(buf);
     int rc = base_buf_put_slice(buf, s);
-    return rc ? no_memory(v, rc, err) : BASE_OK;
+    return rc ? fail_no_memory(v, rc, err) : BASE_OK;
 }
 
 /* Index. */
@@ -52,30 +52,31 @@ static int set_buffer(const struct verify *v, struct base_buf *buf, struct base_
  * separators must ascend, and the first must equal the separator in its parent. */
 static int check_index_block(struct verify *v, uint32_t level, struct base_err *err)
 {
-    const struct lsmi_sst_step *step = &v->cursor->path[level - 1];
+    const struct lsmi_sst_path_entry *step = &v->cursor->path[level - 1];
     const struct lsmi_block *b = step->block;
     if (v->index_seen[level - 1] && b->offset != v->index_end[level - 1])
-        return lsmi_sst_corrupt(v->sst, "index block", b->offset, "unexpected gap before the block",
-                                err);
+        return lsmi_sst_fail_corrupt(v->sst, "index block", b->offset,
+                                     "unexpected gap before the block", err);
     if (!v->index_seen[level - 1])
         v->index_begin[level - 1] = b->offset;
     v->index_seen[level - 1] = true;
     v->index_end[level - 1] = b->offset + b->frame_len;
-    if (!lsmi_block_heads_padded(b))
-        return lsmi_sst_corrupt(v->sst, "index block", b->offset, "invalid padding in key heads",
-                                err);
+    if (!lsmi_block_has_padded_heads(b))
+        return lsmi_sst_fail_corrupt(v->sst, "index block", b->offset,
+                                     "invalid padding in key heads", err);
     for (uint32_t i = 0; i < b->keys.count; i++) {
-        int rc = lsmi_block_pkey(b, i, &v->key);
+        int rc = lsmi_block_copy_pkey(b, i, &v->key);
         if (rc)
-            return no_memory(v, rc, err);
+            return fail_no_memory(v, rc, err);
         if (i > 0 && lsmi_index_compare(b, i - 1, base_buf_view(&v->key)) >= 0)
-            return lsmi_sst_corrupt(v->sst, "index block", b->offset, "separators out of order",
-                                    err);
+            return lsmi_sst_fail_corrupt(v->sst, "index block", b->offset,
+                                         "separators out of order", err);
         if (i == 0 && level < v->sst->footer.levels) {
-            const struct lsmi_sst_step *parent = &v->cursor->path[level];
+            const struct lsmi_sst_path_entry *parent = &v->cursor->path[level];
             if (lsmi_index_compare(parent->block, parent->at, base_buf_view(&v->key)) != 0)
-                return lsmi_sst_corrupt(v->sst, "index block", b->offset,
-                                        "first separator does not match the parent block", err);
+                return lsmi_sst_fail_corrupt(v->sst, "index block", b->offset,
+                                             "first separator does not match the parent block",
+                                             err);
         }
     }
     return BASE_OK;
@@ -88,12 +89,13 @@ static int check_index_extent(const struct verify *v, struct base_err *err)
     uint64_t at = f->index_offset;
     for (uint32_t level = 1; level <= f->levels; level++) {
         if (v->index_seen[level - 1] && v->index_begin[level - 1] != at)
-            return lsmi_sst_corrupt(v->sst, "index", at, "found bytes outside any block", err);
+            return lsmi_sst_fail_corrupt(v->sst, "index", at, "found bytes outside any block", err);
         at = v->index_seen[level - 1] ? v->index_end[level - 1] : at;
     }
-    return v->data_end == f->index_offset ? BASE_OK
-                                          : lsmi_sst_corrupt(v->sst, "data", v->data_end,
-                                                             "found bytes outside any block", err);
+    return v->data_end == f->index_offset
+               ? BASE_OK
+               : lsmi_sst_fail_corrupt(v->sst, "data", v->data_end, "found bytes outside any block",
+                                       err);
 }
 
 /* Data. */
@@ -103,27 +105,28 @@ static int check_index_extent(const struct verify *v, struct base_err *err)
 static int check_separator(struct verify *v, const struct lsmi_block_partition *first,
                            struct base_err *err)
 {
-    const struct lsmi_sst_step *leaf = &v->cursor->path[0];
+    const struct lsmi_sst_path_entry *leaf = &v->cursor->path[0];
     struct lsmi_sst_cursor *c = v->cursor;
     struct base_slice ckey = {0};
     struct base_item item;
     int rc;
-    if (v->found.block_count > 1) {
-        if ((rc = lsmi_cursor_target(c, base_buf_view(&v->pkey), base_buf_view(&v->ckey), false)))
-            return no_memory(v, rc, err);
+    if (v->recomputed.block_count > 1) {
+        if ((rc = lsmi_cursor_set_target(c, base_buf_view(&v->pkey), base_buf_view(&v->ckey),
+                                         false)))
+            return fail_no_memory(v, rc, err);
         if (lsmi_index_compare(leaf->block, leaf->at, base_buf_view(&c->target)) <= 0)
             return fail_corrupt_block(v, "separator does not sort after the previous block", err);
     }
     if (first->continued) {
         memcpy(c->ckey, first->ckey_prefix.data, first->ckey_prefix.len);
-        lsmi_block_item(c->data, 0, c->ckey, first->ckey_prefix.len, &item);
+        lsmi_block_get_item(c->data, 0, c->ckey, first->ckey_prefix.len, &item);
         ckey = item.ckey;
     }
-    rc = lsmi_block_pkey(c->data, 0, &v->key);
+    rc = lsmi_block_copy_pkey(c->data, 0, &v->key);
     if (!rc)
-        rc = lsmi_cursor_target(c, base_buf_view(&v->key), ckey, false);
+        rc = lsmi_cursor_set_target(c, base_buf_view(&v->key), ckey, false);
     if (rc)
-        return no_memory(v, rc, err);
+        return fail_no_memory(v, rc, err);
     if (lsmi_index_compare(leaf->block, leaf->at, base_buf_view(&c->target)) > 0)
         return fail_corrupt_block(v, "separator sorts after the first key of the block", err);
     return BASE_OK;
@@ -135,7 +138,7 @@ static int end_partition(struct verify *v, struct base_err *err)
         return BASE_OK;
     if (!base_deletion_is_none(v->open))
         return fail_corrupt_block(v, "unterminated range tombstone", err);
-    lsmi_count_partition_end(&v->count);
+    lsmi_collector_end_partition(&v->count);
     return BASE_OK;
 }
 
@@ -169,9 +172,9 @@ static int check_new_partition(struct verify *v, const struct lsmi_block_partiti
         return fail_corrupt_block(v, "partitions out of order", err);
     if (base_pkey_len(pkey) != pkey.len)
         return fail_corrupt_block(v, "malformed partition key", err);
-    if (v->filter->bytes && !lsmi_bloom_test(&v->filter->bloom, base_token_get(pkey.data)))
-        return lsmi_sst_corrupt(v->sst, "filter", v->sst->footer.filter_offset,
-                                "a partition is missing from the Bloom filter", err);
+    if (v->filter->bytes && !lsmi_bloom_may_contain(&v->filter->bloom, base_token_get(pkey.data)))
+        return lsmi_sst_fail_corrupt(v->sst, "filter", v->sst->footer.filter_offset,
+                                     "a partition is missing from the Bloom filter", err);
     if ((rc = set_buffer(v, &v->pkey, pkey, err)) ||
         (rc = set_buffer(v, &v->static_buf, head->static_row, err)))
         return rc;
@@ -179,14 +182,15 @@ static int check_new_partition(struct verify *v, const struct lsmi_block_partiti
     v->deletion = head->deletion;
     v->open = BASE_DELETION_NONE;
     base_buf_reset(&v->ckey);
-    if (v->found.partition_count == 0 && !base_slice_equal(pkey, v->sst->pkey_min))
-        return lsmi_sst_corrupt(v->sst, "metadata", v->sst->footer.metadata_offset,
-                                "pkey_min is not the first partition", err);
+    if (v->recomputed.partition_count == 0 && !base_slice_equal(pkey, v->sst->pkey_min))
+        return lsmi_sst_fail_corrupt(v->sst, "metadata", v->sst->footer.metadata_offset,
+                                     "pkey_min is not the first partition", err);
     struct base_partition p = {pkey, head->deletion, v->static_row};
     if (p.static_row.len && !base_row_check(p.static_row))
         return fail_corrupt_block(v, "malformed static row", err);
-    return lsmi_count_partition(&v->count, &p) ? BASE_OK
-                                               : fail_corrupt_block(v, "malformed static row", err);
+    return lsmi_collector_add_partition(&v->count, &p)
+               ? BASE_OK
+               : fail_corrupt_block(v, "malformed static row", err);
 }
 
 static int check_item(struct verify *v, const struct base_item *item, struct base_err *err)
@@ -207,7 +211,7 @@ static int check_item(struct verify *v, const struct base_item *item, struct bas
             return fail_corrupt_block(v, "invalid position byte in range tombstone marker", err);
         v->open = item->after;
     }
-    if (!lsmi_count_item(&v->count, item))
+    if (!lsmi_collector_add_item(&v->count, item))
         return fail_corrupt_block(v, "malformed row", err);
     return set_buffer(v, &v->ckey, item->ckey, err);
 }
@@ -220,10 +224,10 @@ static int check_data_block(struct verify *v, struct base_err *err)
         return fail_corrupt_block(v, "unexpected gap before the block", err);
     int reserve_rc = lsmi_cursor_reserve_key(c);
     if (reserve_rc)
-        return no_memory(v, reserve_rc, err);
+        return fail_no_memory(v, reserve_rc, err);
     v->data_end = b->offset + b->frame_len;
-    v->found.block_count++;
-    v->found.data_bytes_uncompressed += b->size;
+    v->recomputed.block_count++;
+    v->recomputed.data_bytes_uncompressed += b->size;
     for (uint32_t i = 0; i < b->keys.count; i++) {
         struct lsmi_block_partition head;
         struct base_item item;
@@ -232,8 +236,8 @@ static int check_data_block(struct verify *v, struct base_err *err)
         lsmi_block_get_partition(b, i, &head);
         if (i == 0 && (rc = check_separator(v, &head, err)))
             return rc;
-        if ((rc = lsmi_block_pkey(b, i, &v->key)))
-            return no_memory(v, rc, err);
+        if ((rc = lsmi_block_copy_pkey(b, i, &v->key)))
+            return fail_no_memory(v, rc, err);
         if (head.continued != (i == 0 && v->continues))
             return fail_corrupt_block(v, "inconsistent partition continuation flags", err);
         if ((rc = head.continued ? check_continued(v, &head, err)
@@ -241,7 +245,7 @@ static int check_data_block(struct verify *v, struct base_err *err)
             return rc;
         memcpy(c->ckey, head.ckey_prefix.data, head.ckey_prefix.len);
         for (uint32_t row = head.row_begin; row < head.row_end; row++) {
-            lsmi_block_item(b, row, c->ckey, head.ckey_prefix.len, &item);
+            lsmi_block_get_item(b, row, c->ckey, head.ckey_prefix.len, &item);
             any_marker |= item.kind == BASE_ITEM_MARKER;
             if ((rc = check_item(v, &item, err)))
                 return rc;
@@ -256,13 +260,13 @@ static int check_data_block(struct verify *v, struct base_err *err)
 /* Traversal. */
 
 /* Checks every data block in file order, and each index block when the cursor enters it. */
-static int walk(struct verify *v, struct base_err *err)
+static int check_all_blocks(struct verify *v, struct base_err *err)
 {
     struct lsmi_sst_cursor *c = v->cursor;
     const struct lsmi_footer *f = &v->sst->footer;
-    int rc = lsmi_cursor_target(c, (struct base_slice){0}, (struct base_slice){0}, false);
+    int rc = lsmi_cursor_set_target(c, (struct base_slice){0}, (struct base_slice){0}, false);
     if (rc)
-        return no_memory(v, rc, err);
+        return fail_no_memory(v, rc, err);
     bool moved = v->sst->root->keys.count > 0;
     if (moved && (rc = lsmi_cursor_seek(c, err)))
         return rc;
@@ -292,7 +296,7 @@ static int walk(struct verify *v, struct base_err *err)
 
 static int compare_statistics(const struct verify *v, struct base_err *err)
 {
-    const char *name = lsmi_metadata_difference(&v->sst->info, &v->found);
+    const char *name = lsmi_metadata_difference(&v->sst->info, &v->recomputed);
     if (!name && !base_slice_equal(base_buf_view(&v->pkey), v->sst->pkey_max))
         name = "pkey_max";
     if (!name)
@@ -308,18 +312,18 @@ int lsm_sstable_verify(struct lsm_sstable *sst, const struct lsm_wait *wait, str
     struct base_buf *bufs[] = {&v.pkey, &v.ckey, &v.key, &v.static_buf};
     for (size_t i = 0; i < BASE_COUNT(bufs); i++)
         base_buf_init(bufs[i], (size_t)4 << 30);
-    lsmi_count_begin(&v.count, &v.found);
+    lsmi_collector_begin(&v.count, &v.recomputed);
     int rc = lsmi_sst_open(sst->fs, sst->path, NULL, &v.sst, err);
     if (!rc)
         rc = lsmi_sst_read_filter(v.sst, &v.filter, err);
     if (!rc && (rc = lsmi_cursor_new(&v.cursor)))
-        rc = no_memory(&v, rc, err);
+        rc = fail_no_memory(&v, rc, err);
     if (!rc) {
         lsmi_cursor_attach(v.cursor, v.sst, true);
-        rc = walk(&v, err);
+        rc = check_all_blocks(&v, err);
     }
     if (!rc) {
-        lsmi_count_end(&v.count);
+        lsmi_collector_finish(&v.count);
         rc = compare_statistics(&v, err);
     }
     if (v.cursor)

@@ -18,12 +18,12 @@ struct visit {
 
 /* Passes a CORRUPT or VERSION error to the visitor's fault callback, which decides whether to
  * continue. Any other error, or a missing callback, ends the traversal. */
-static int report_fault(const struct visit *v, int rc, const struct base_err *what,
+static int report_fault(const struct visit *v, int rc, const struct base_err *cause,
                         struct base_err *err)
 {
     if (v->visitor->fault && (rc == BASE_E_CORRUPT || rc == BASE_E_VERSION))
-        return v->visitor->fault(v->visitor->ctx, what);
-    return base_err_set(err, rc, "%s", base_err_message(what, rc));
+        return v->visitor->fault(v->visitor->ctx, cause);
+    return base_err_set(err, rc, "%s", base_err_message(cause, rc));
 }
 
 /* Blocks. */
@@ -51,14 +51,14 @@ static int visit_data(struct visit *v, struct lsmi_block *b)
         struct lsmi_block_partition head;
         struct base_item item;
         lsmi_block_get_partition(b, i, &head);
-        rc = lsmi_block_pkey(b, i, &v->pkey);
+        rc = lsmi_block_copy_pkey(b, i, &v->pkey);
         struct base_partition p = {base_buf_view(&v->pkey), head.deletion, head.static_row};
         if (rc == BASE_OK)
             rc = v->visitor->partition(v->visitor->ctx, &p, head.continued);
         if (rc == BASE_OK && head.ckey_prefix.len)
             memcpy(c->ckey, head.ckey_prefix.data, head.ckey_prefix.len);
         for (uint32_t row = head.row_begin; row < head.row_end && rc == BASE_OK; row++) {
-            lsmi_block_item(b, row, c->ckey, head.ckey_prefix.len, &item);
+            lsmi_block_get_item(b, row, c->ckey, head.ckey_prefix.len, &item);
             rc = v->visitor->item(v->visitor->ctx, &item);
         }
     }
@@ -71,14 +71,14 @@ static int visit_index(struct visit *v, const struct lsmi_block *b, struct base_
 {
     int rc = report_block(v, b);
     for (uint32_t i = 0; i < b->keys.count && rc == BASE_OK; i++) {
-        struct base_err what = {0};
+        struct base_err cause = {0};
         struct lsmi_block *child;
         uint64_t offset;
         uint32_t len;
         lsmi_index_child(b, i, &offset, &len);
-        rc = lsmi_cursor_fetch_other(v->cursor, b->level - 1, offset, len, &child, &what);
+        rc = lsmi_cursor_fetch_by_offset(v->cursor, b->level - 1, offset, len, &child, &cause);
         if (rc != BASE_OK) {
-            rc = report_fault(v, rc, &what, err);
+            rc = report_fault(v, rc, &cause, err);
             continue;
         }
         rc = child->level ? visit_index(v, child, err) : visit_data(v, child);
@@ -91,7 +91,7 @@ static int visit_index(struct visit *v, const struct lsmi_block *b, struct base_
 
 /* Returns true for a secondary index file, whose keys begin with the term's first bytes instead of
  * a token (lsm/core/index_key.h). */
-static bool is_index(const struct lsm_sstable *sst)
+static bool is_secondary_index_file(const struct lsm_sstable *sst)
 {
     struct base_buf term;
     base_buf_init(&term, BASE_PKEY_LEN_MAX);
@@ -110,10 +110,10 @@ static int visit_filter(const struct visit *v, struct lsm_sstable_section *secti
                         struct base_err *err)
 {
     struct lsmi_filter *filter;
-    struct base_err what = {0};
-    int rc = lsmi_sst_read_filter(v->sst, &filter, &what);
+    struct base_err cause = {0};
+    int rc = lsmi_sst_read_filter(v->sst, &filter, &cause);
     if (rc != BASE_OK)
-        return report_fault(v, rc, &what, err);
+        return report_fault(v, rc, &cause, err);
     size_t len = (size_t)filter->bloom.line_count * LSMI_BLOOM_LINE;
     uint64_t set = 0;
     for (size_t i = 0; i < len && filter->bytes; i++)
@@ -156,7 +156,7 @@ int lsm_sstable_visit(struct base_fs *fs, const char *path,
     if (metadata.code)
         rc = report_fault(&v, metadata.code, &metadata, err);
     else if (visitor->info)
-        rc = visitor->info(visitor->ctx, &v.sst->info, is_index(v.sst));
+        rc = visitor->info(visitor->ctx, &v.sst->info, is_secondary_index_file(v.sst));
     if (rc == BASE_OK && visitor->section)
         rc = visit_sections(&v, err);
     if (rc == BASE_OK && root.code)

@@ -29,13 +29,13 @@ enum {
 
 /* One level of the index while it is held in memory. */
 struct level {
-    struct lsmi_index_builder open; /* the block being built */
-    struct base_buf bytes;          /* finished blocks, not yet framed */
-    struct block_note *notes;       /* one per finished block */
+    struct lsmi_index_builder open;  /* the block being built */
+    struct base_buf bytes;           /* finished blocks, not yet framed */
+    struct finished_block *finished; /* one per finished block */
     size_t count, cap;
 };
 /* The location of a finished index block. */
-struct block_note {
+struct finished_block {
     size_t at; /* offset of the block in `bytes`; it ends where the next begins */
     size_t separator_at, separator_len; /* its first separator, in `separators` */
 };
@@ -48,7 +48,7 @@ struct lsmi_sst_writer {
     uint32_t block_size;
     struct lsmi_footer footer;
     struct lsm_sstable_info info;
-    struct lsmi_count count; /* accumulates the statistics in `info` */
+    struct lsmi_stats_collector count; /* accumulates the statistics in `info` */
     struct lsmi_bloom_builder bloom;
 
     uint8_t *chunk; /* write buffer of CHUNK_SIZE bytes */
@@ -71,11 +71,11 @@ struct lsmi_sst_writer {
     struct base_buf separators; /* first separators of the finished index blocks */
 };
 
-static int fail(struct lsmi_sst_writer *w, int rc, const char *what, struct base_err *err)
+static int fail_write(struct lsmi_sst_writer *w, int rc, const char *what, struct base_err *err)
 {
     char text[160];
     snprintf(text, sizeof text, "%s at offset %llu", what, (unsigned long long)w->offset);
-    return base_err_set(err, rc, "write sstable %s: %s: %s", w->path, text, base_err_words(rc));
+    return base_err_set(err, rc, "write sstable %s: %s: %s", w->path, text, base_err_describe(rc));
 }
 
 /* File output. */
@@ -111,7 +111,7 @@ static int append_frame(struct lsmi_sst_writer *w, struct base_slice raw, int co
                         uint32_t *frame_len, struct base_err *err)
 {
     if (raw.len > INT32_MAX)
-        return fail(w, BASE_E_LIMIT, "section of 2 GiB or more", err);
+        return fail_write(w, BASE_E_LIMIT, "section of 2 GiB or more", err);
     base_buf_reset(&w->packed);
     int rc = BASE_OK;
     if (compressor != BASE_COMPRESS_NONE)
@@ -124,10 +124,10 @@ static int append_frame(struct lsmi_sst_writer *w, struct base_slice raw, int co
         rc = base_buf_put_slice(&w->packed, raw);
     }
     if (!rc)
-        rc = lsmi_frame_seal(&w->packed, 0, compressor, (uint32_t)raw.len, w->footer.salt,
-                             w->offset);
+        rc = lsmi_frame_append_trailer(&w->packed, 0, compressor, (uint32_t)raw.len, w->footer.salt,
+                                       w->offset);
     if (rc)
-        return fail(w, rc, "block", err);
+        return fail_write(w, rc, "block", err);
     *frame_len = (uint32_t)w->packed.len;
     return append(w, base_buf_view(&w->packed), err);
 }
@@ -135,50 +135,52 @@ static int append_frame(struct lsmi_sst_writer *w, struct base_slice raw, int co
 /* Index. */
 
 /* Finishes the open index block of a level and adds it to the level's finished blocks. */
-static int close_index_block(struct level *level, uint32_t number, struct base_buf *separators)
+static int close_index_block(struct level *level, uint32_t level_number,
+                             struct base_buf *separators)
 {
-    int rc = base_array_reserve((void **)&level->notes, &level->cap, level->count + 1,
-                                sizeof *level->notes);
+    int rc = base_array_reserve((void **)&level->finished, &level->cap, level->count + 1,
+                                sizeof *level->finished);
     if (rc != BASE_OK)
         return rc;
     const struct lsmi_index_entry *first = &level->open.entries[0];
-    struct block_note note = {level->bytes.len, separators->len, first->key_len};
+    struct finished_block note = {level->bytes.len, separators->len, first->key_len};
     rc = base_buf_put(separators, level->open.keys.data + first->key_at, first->key_len);
     if (!rc)
-        rc = lsmi_index_builder_finish(&level->open, number, &level->bytes);
+        rc = lsmi_index_builder_finish(&level->open, level_number, &level->bytes);
     if (!rc)
-        level->notes[level->count++] = note;
+        level->finished[level->count++] = note;
     return rc;
 }
 
-static int add_index_entry(struct lsmi_sst_writer *w, uint32_t number, struct base_slice separator,
-                           uint64_t offset, uint32_t len, struct base_err *err)
+static int add_index_entry(struct lsmi_sst_writer *w, uint32_t level_number,
+                           struct base_slice separator, uint64_t offset, uint32_t len,
+                           struct base_err *err)
 {
-    struct level *level = &w->levels[number - 1];
+    struct level *level = &w->levels[level_number - 1];
     /* Inner blocks are larger than leaves, so that usually a single one suffices. That block is the
      * root, which stays in memory. */
-    size_t target = number == 1 ? LEAF_SIZE : INNER_SIZE;
+    size_t target = level_number == 1 ? LEAF_SIZE : INNER_SIZE;
     /* Inner blocks need several entries even if the separators are long. With one entry per block,
      * the levels would never converge to a root. */
-    size_t least = number == 1 ? 1 : INNER_ENTRIES_MIN;
+    size_t least = level_number == 1 ? 1 : INNER_ENTRIES_MIN;
     int rc = BASE_OK;
     if (level->open.count && (!lsmi_index_builder_fits(&level->open, len) ||
                               (level->open.count >= least &&
                                lsmi_index_builder_size(&level->open) + separator.len > target)))
-        rc = close_index_block(level, number, &w->separators);
+        rc = close_index_block(level, level_number, &w->separators);
     if (!rc)
         rc = lsmi_index_builder_add(&level->open, separator, offset, len);
-    return rc ? fail(w, rc, "index entry", err) : BASE_OK;
+    return rc ? fail_write(w, rc, "index entry", err) : BASE_OK;
 }
 
 /* Writes a level's finished blocks and adds an entry for each to the level above. The separator is
  * copied first, because closing a block of that level may reallocate w->separators. */
-static int write_level(struct lsmi_sst_writer *w, uint32_t number, struct base_err *err)
+static int write_level(struct lsmi_sst_writer *w, uint32_t level_number, struct base_err *err)
 {
-    struct level *level = &w->levels[number - 1];
+    struct level *level = &w->levels[level_number - 1];
     for (size_t i = 0; i < level->count; i++) {
-        const struct block_note *note = &level->notes[i];
-        size_t end = i + 1 < level->count ? level->notes[i + 1].at : level->bytes.len;
+        const struct finished_block *note = &level->finished[i];
+        size_t end = i + 1 < level->count ? level->finished[i + 1].at : level->bytes.len;
         uint64_t offset = w->offset;
         uint32_t len;
         int rc = append_frame(w, base_slice(level->bytes.data + note->at, end - note->at),
@@ -188,8 +190,8 @@ static int write_level(struct lsmi_sst_writer *w, uint32_t number, struct base_e
         base_buf_reset(&w->key);
         if ((rc = base_buf_put(&w->key, w->separators.data + note->separator_at,
                                note->separator_len)))
-            return fail(w, rc, "index entry", err);
-        if ((rc = add_index_entry(w, number + 1, base_buf_view(&w->key), offset, len, err)))
+            return fail_write(w, rc, "index entry", err);
+        if ((rc = add_index_entry(w, level_number + 1, base_buf_view(&w->key), offset, len, err)))
             return rc;
     }
     return BASE_OK;
@@ -199,25 +201,25 @@ static int write_level(struct lsmi_sst_writer *w, uint32_t number, struct base_e
 static int write_index(struct lsmi_sst_writer *w, struct base_err *err)
 {
     w->footer.index_offset = w->offset;
-    for (uint32_t number = 1;; number++) {
-        struct level *level = &w->levels[number - 1];
+    for (uint32_t level_number = 1;; level_number++) {
+        struct level *level = &w->levels[level_number - 1];
         bool root = level->count == 0;
-        if (!root && number == LSMI_LEVELS_MAX)
-            return fail(w, BASE_E_LIMIT, "index too deep", err);
+        if (!root && level_number == LSMI_LEVELS_MAX)
+            return fail_write(w, BASE_E_LIMIT, "index too deep", err);
         int rc = root && level->open.count == 0
-                     ? lsmi_index_builder_finish(&level->open, number, &level->bytes)
-                     : close_index_block(level, number, &w->separators);
+                     ? lsmi_index_builder_finish(&level->open, level_number, &level->bytes)
+                     : close_index_block(level, level_number, &w->separators);
         if (rc)
-            return fail(w, rc, "index block", err);
+            return fail_write(w, rc, "index block", err);
         if (root) {
             uint32_t len;
-            w->footer.levels = number;
+            w->footer.levels = level_number;
             w->footer.root_offset = w->offset;
             rc = append_frame(w, base_buf_view(&level->bytes), BASE_COMPRESS_NONE, &len, err);
             w->footer.root_len = len;
             return rc;
         }
-        if ((rc = write_level(w, number, err)))
+        if ((rc = write_level(w, level_number, err)))
             return rc;
     }
 }
@@ -226,7 +228,7 @@ static int write_index(struct lsmi_sst_writer *w, struct base_err *err)
 
 /* Sets w->key to the first key of the block about to be written: the first pkey, followed by the
  * first row's ckey if the partition continues from the previous block. */
-static int first_key(struct lsmi_sst_writer *w)
+static int set_first_key(struct lsmi_sst_writer *w)
 {
     const struct lsmi_builder_partition *p = &w->block.partitions[0];
     base_buf_reset(&w->key);
@@ -253,7 +255,7 @@ static void shorten_separator(struct lsmi_sst_writer *w)
 }
 
 /* Sets w->last_key to the last pkey and ckey of the block about to be written. */
-static int note_last_key(struct lsmi_sst_writer *w)
+static int set_last_key(struct lsmi_sst_writer *w)
 {
     const struct lsmi_block_builder *b = &w->block;
     const struct lsmi_builder_partition *p = &b->partitions[b->partition_count - 1];
@@ -270,18 +272,18 @@ static int note_last_key(struct lsmi_sst_writer *w)
  * specifies that its last partition continues in the next block. */
 static int write_block(struct lsmi_sst_writer *w, bool continues, struct base_err *err)
 {
-    if (lsmi_builder_empty(&w->block))
+    if (lsmi_builder_is_empty(&w->block))
         return BASE_OK;
-    int rc = first_key(w);
+    int rc = set_first_key(w);
     if (!rc) {
         shorten_separator(w);
-        rc = note_last_key(w);
+        rc = set_last_key(w);
     }
     base_buf_reset(&w->raw);
     if (!rc)
         rc = lsmi_builder_finish(&w->block, continues, &w->raw);
     if (rc)
-        return fail(w, rc, "data block", err);
+        return fail_write(w, rc, "data block", err);
     uint64_t offset = w->offset;
     uint32_t len;
     rc = append_frame(w, base_buf_view(&w->raw), w->compressor, &len, err);
@@ -295,9 +297,9 @@ static int write_block(struct lsmi_sst_writer *w, bool continues, struct base_er
 }
 
 /* Returns true if the block should be written before an entry of `extra` bytes is added. */
-static bool block_is_full(const struct lsmi_sst_writer *w, size_t extra)
+static bool is_block_full(const struct lsmi_sst_writer *w, size_t extra)
 {
-    if (lsmi_builder_empty(&w->block))
+    if (lsmi_builder_is_empty(&w->block))
         return false;
     size_t size = lsmi_builder_size(&w->block), with = size + extra;
     return with > w->block_size && (size >= w->block_size / 2 || with > 4 * (size_t)w->block_size);
@@ -319,7 +321,7 @@ static int enter_partition(struct lsmi_sst_writer *w, bool continued, struct bas
         .static_elsewhere = continued && has_static,
     };
     int rc = lsmi_builder_add_partition(&w->block, &head);
-    return rc ? fail(w, rc, "partition", err) : BASE_OK;
+    return rc ? fail_write(w, rc, "partition", err) : BASE_OK;
 }
 
 /* Counts the current partition and adds it to the block, now that it is known to be non-empty.
@@ -328,19 +330,19 @@ static int enter_partition(struct lsmi_sst_writer *w, bool continued, struct bas
 static int begin_partition(struct lsmi_sst_writer *w, size_t item_size, struct base_err *err)
 {
     int rc = BASE_OK;
-    if (block_is_full(w, w->pkey.len + w->static_row.len + 32 + item_size))
+    if (is_block_full(w, w->pkey.len + w->static_row.len + 32 + item_size))
         rc = write_block(w, false, err);
     if (!rc)
         rc = enter_partition(w, false, err);
     if (rc)
         return rc;
     struct base_partition p = {base_buf_view(&w->pkey), w->deletion, base_buf_view(&w->static_row)};
-    if (!lsmi_count_partition(&w->count, &p))
-        return fail(w, BASE_E_CORRUPT, "static row", err);
+    if (!lsmi_collector_add_partition(&w->count, &p))
+        return fail_write(w, BASE_E_CORRUPT, "static row", err);
     if (w->info.partition_count == 1 && base_buf_put_slice(&w->pkey_min, p.pkey))
-        return fail(w, BASE_E_NOMEM, "partition", err);
+        return fail_write(w, BASE_E_NOMEM, "partition", err);
     if (lsmi_bloom_builder_add(&w->bloom, base_token_get(p.pkey.data)))
-        return fail(w, BASE_E_NOMEM, "Bloom filter", err);
+        return fail_write(w, BASE_E_NOMEM, "Bloom filter", err);
     w->partition_begun = true;
     return BASE_OK;
 }
@@ -352,13 +354,13 @@ static int end_partition(struct lsmi_sst_writer *w, struct base_err *err)
     if (!w->in_partition)
         return BASE_OK;
     if (w->expects_continuation)
-        return fail(w, BASE_E_CORRUPT, "incomplete partition", err);
+        return fail_write(w, BASE_E_CORRUPT, "incomplete partition", err);
     if (!base_deletion_is_none(w->open))
-        return fail(w, BASE_E_CORRUPT, "unterminated range tombstone", err);
+        return fail_write(w, BASE_E_CORRUPT, "unterminated range tombstone", err);
     bool has_content = w->static_row.len || !base_deletion_is_none(w->deletion);
     int rc = !w->partition_begun && has_content ? begin_partition(w, 0, err) : BASE_OK;
     if (w->partition_begun)
-        lsmi_count_partition_end(&w->count);
+        lsmi_collector_end_partition(&w->count);
     w->in_partition = false;
     return rc;
 }
@@ -372,7 +374,7 @@ int lsmi_sst_writer_partition(struct lsmi_sst_writer *w, const struct base_parti
     struct base_slice pkey = partition->pkey;
     if (pkey.len < LSMI_PKEY_LEN_MIN || pkey.len > BASE_PKEY_LEN_MAX ||
         base_slice_compare(pkey, base_buf_view(&w->pkey)) <= 0)
-        return fail(w, BASE_E_CORRUPT, "partition out of order", err);
+        return fail_write(w, BASE_E_CORRUPT, "partition out of order", err);
     base_buf_reset(&w->pkey);
     base_buf_reset(&w->static_row);
     base_buf_reset(&w->ckey);
@@ -380,7 +382,7 @@ int lsmi_sst_writer_partition(struct lsmi_sst_writer *w, const struct base_parti
     if (!rc)
         rc = base_buf_put_slice(&w->static_row, partition->static_row);
     if (rc)
-        return fail(w, rc, "partition", err);
+        return fail_write(w, rc, "partition", err);
     w->deletion = partition->deletion;
     w->open = BASE_DELETION_NONE;
     w->in_partition = true;
@@ -410,17 +412,17 @@ int lsmi_sst_writer_item(struct lsmi_sst_writer *w, const struct base_item *item
                          struct base_err *err)
 {
     BASE_ASSERT(w->in_partition);
-    const char *wrong = check_item(w, item);
-    if (wrong)
-        return fail(w, BASE_E_CORRUPT, wrong, err);
+    const char *problem = check_item(w, item);
+    if (problem)
+        return fail_write(w, BASE_E_CORRUPT, problem, err);
     int rc = BASE_OK;
     size_t size = item->ckey.len + item->row.len + 8;
     if (!w->partition_begun) {
         rc = begin_partition(w, size, err);
-    } else if (lsmi_builder_empty(&w->block)) { /* the previous block was copied whole */
+    } else if (lsmi_builder_is_empty(&w->block)) { /* the previous block was copied whole */
         rc = enter_partition(w, true, err);
         w->expects_continuation = false;
-    } else if (block_is_full(w, size)) {
+    } else if (is_block_full(w, size)) {
         rc = write_block(w, true, err);
         if (!rc)
             rc = enter_partition(w, true, err);
@@ -428,14 +430,14 @@ int lsmi_sst_writer_item(struct lsmi_sst_writer *w, const struct base_item *item
     if (rc)
         return rc;
     if ((rc = lsmi_builder_add(&w->block, item)))
-        return fail(w, rc, "row", err);
-    if (!lsmi_count_item(&w->count, item))
-        return fail(w, BASE_E_CORRUPT, "row", err);
+        return fail_write(w, rc, "row", err);
+    if (!lsmi_collector_add_item(&w->count, item))
+        return fail_write(w, BASE_E_CORRUPT, "row", err);
     if (item->kind == BASE_ITEM_MARKER)
         w->open = item->after;
     base_buf_reset(&w->ckey);
     rc = base_buf_put_slice(&w->ckey, item->ckey);
-    return rc ? fail(w, rc, "row", err) : BASE_OK;
+    return rc ? fail_write(w, rc, "row", err) : BASE_OK;
 }
 
 /* Copying whole blocks. */
@@ -450,18 +452,18 @@ static int count_rows(struct lsmi_sst_writer *w, const struct lsmi_block *b,
         struct base_item item;
         base_buf_reset(key);
         if (base_buf_reserve(key, lsmi_block_key_capacity(b)))
-            return fail(w, BASE_E_NOMEM, "row", err);
+            return fail_write(w, BASE_E_NOMEM, "row", err);
         if (head->ckey_prefix.len)
             memcpy(key->data, head->ckey_prefix.data, head->ckey_prefix.len);
-        lsmi_block_item(b, row, key->data, head->ckey_prefix.len, &item);
+        lsmi_block_get_item(b, row, key->data, head->ckey_prefix.len, &item);
         key->len = item.ckey.len;
         struct base_buf last = w->ckey;
         if (row > head->row_begin)
             w->ckey = w->row_keys[~row & 1]; /* borrowed, to avoid a copy per row */
-        const char *wrong = check_item(w, &item);
+        const char *problem = check_item(w, &item);
         w->ckey = last;
-        if (wrong || !lsmi_count_item(&w->count, &item))
-            return fail(w, BASE_E_CORRUPT, wrong ? wrong : "a row", err);
+        if (problem || !lsmi_collector_add_item(&w->count, &item))
+            return fail_write(w, BASE_E_CORRUPT, problem ? problem : "a row", err);
         if (item.kind == BASE_ITEM_MARKER)
             w->open = item.after;
     }
@@ -469,7 +471,7 @@ static int count_rows(struct lsmi_sst_writer *w, const struct lsmi_block *b,
         return BASE_OK;
     base_buf_reset(&w->ckey);
     int rc = base_buf_put_slice(&w->ckey, base_buf_view(&w->row_keys[(head->row_end - 1) & 1]));
-    return rc ? fail(w, rc, "row", err) : BASE_OK;
+    return rc ? fail_write(w, rc, "row", err) : BASE_OK;
 }
 
 /* Returns true if the block's first partition is a valid continuation of the current partition. */
@@ -493,12 +495,12 @@ static int enter_copied_partition(struct lsmi_sst_writer *w,
     int rc = lsmi_sst_writer_partition(w, &p, err);
     if (rc)
         return rc;
-    if (!lsmi_count_partition(&w->count, &p))
-        return fail(w, BASE_E_CORRUPT, "static row", err);
+    if (!lsmi_collector_add_partition(&w->count, &p))
+        return fail_write(w, BASE_E_CORRUPT, "static row", err);
     if (w->info.partition_count == 1 && base_buf_put_slice(&w->pkey_min, pkey))
-        return fail(w, BASE_E_NOMEM, "partition", err);
+        return fail_write(w, BASE_E_NOMEM, "partition", err);
     if (lsmi_bloom_builder_add(&w->bloom, base_token_get(pkey.data)))
-        return fail(w, BASE_E_NOMEM, "Bloom filter", err);
+        return fail_write(w, BASE_E_NOMEM, "Bloom filter", err);
     w->partition_begun = true;
     return BASE_OK;
 }
@@ -511,13 +513,13 @@ static int count_copied_block(struct lsmi_sst_writer *w, const struct lsmi_block
     for (uint32_t i = 0; i < b->keys.count; i++) {
         struct lsmi_block_partition head;
         lsmi_block_get_partition(b, i, &head);
-        int rc = lsmi_block_pkey(b, i, &w->raw);
+        int rc = lsmi_block_copy_pkey(b, i, &w->raw);
         if (rc)
-            return fail(w, rc, "partition", err);
+            return fail_write(w, rc, "partition", err);
         if (!head.continued)
             rc = enter_copied_partition(w, &head, base_buf_view(&w->raw), err);
         else if (i || !is_valid_continuation(w, &head, base_buf_view(&w->raw)))
-            return fail(w, BASE_E_CORRUPT, "invalid partition continuation", err);
+            return fail_write(w, BASE_E_CORRUPT, "invalid partition continuation", err);
         w->expects_continuation = false;
         if (!rc)
             rc = count_rows(w, b, &head, err);
@@ -534,7 +536,7 @@ static int set_copied_block_separator(struct lsmi_sst_writer *w, const struct ls
 {
     struct lsmi_block_partition head;
     lsmi_block_get_partition(b, 0, &head);
-    int rc = lsmi_block_pkey(b, 0, &w->key);
+    int rc = lsmi_block_copy_pkey(b, 0, &w->key);
     if (!rc && head.continued && head.row_begin < head.row_end) {
         struct base_item item;
         struct base_buf *key = &w->row_keys[0];
@@ -542,20 +544,20 @@ static int set_copied_block_separator(struct lsmi_sst_writer *w, const struct ls
         if (!(rc = base_buf_reserve(key, lsmi_block_key_capacity(b)))) {
             if (head.ckey_prefix.len)
                 memcpy(key->data, head.ckey_prefix.data, head.ckey_prefix.len);
-            lsmi_block_item(b, head.row_begin, key->data, head.ckey_prefix.len, &item);
+            lsmi_block_get_item(b, head.row_begin, key->data, head.ckey_prefix.len, &item);
             rc = base_buf_put_slice(&w->key, item.ckey);
         }
     }
     if (rc)
-        return fail(w, rc, "data block", err);
+        return fail_write(w, rc, "data block", err);
     if (base_slice_compare(base_buf_view(&w->key), base_buf_view(&w->last_key)) <= 0)
-        return fail(w, BASE_E_CORRUPT, "block out of order", err);
+        return fail_write(w, BASE_E_CORRUPT, "block out of order", err);
     shorten_separator(w);
     return BASE_OK;
 }
 
-int lsmi_sst_writer_block(struct lsmi_sst_writer *w, const struct lsmi_block *b,
-                          const struct lsmi_frame *frame, struct base_err *err)
+int lsmi_sst_writer_copy_block(struct lsmi_sst_writer *w, const struct lsmi_block *b,
+                               const struct lsmi_frame *frame, struct base_err *err)
 {
     struct lsmi_block_partition head;
     lsmi_block_get_partition(b, 0, &head);
@@ -578,9 +580,10 @@ int lsmi_sst_writer_block(struct lsmi_sst_writer *w, const struct lsmi_block *b,
         rc = base_buf_put_slice(&w->packed, frame->payload);
     uint64_t offset = w->offset;
     if (!rc)
-        rc = lsmi_frame_seal(&w->packed, 0, frame->compressor, frame->size, w->footer.salt, offset);
+        rc = lsmi_frame_append_trailer(&w->packed, 0, frame->compressor, frame->size,
+                                       w->footer.salt, offset);
     if (rc)
-        return fail(w, rc, "data block", err);
+        return fail_write(w, rc, "data block", err);
     uint32_t len = (uint32_t)w->packed.len;
     rc = append(w, base_buf_view(&w->packed), err);
     if (!rc)
@@ -608,7 +611,7 @@ static void free_writer(struct lsmi_sst_writer *w)
     for (uint32_t i = 0; w->levels && i < LSMI_LEVELS_MAX; i++) {
         lsmi_index_builder_fini(&w->levels[i].open);
         base_buf_fini(&w->levels[i].bytes);
-        free(w->levels[i].notes);
+        free(w->levels[i].finished);
     }
     free(w->levels);
     free(w->chunk);
@@ -641,7 +644,7 @@ static void set_info(struct lsmi_sst_writer *w, const struct lsmi_sst_params *pa
     info->compressor = params->compressor;
     info->level = params->level;
     w->footer.salt = lsmi_sst_salt(info);
-    lsmi_count_begin(&w->count, info);
+    lsmi_collector_begin(&w->count, info);
 }
 
 int lsmi_sst_writer_open(const struct lsmi_sst_params *params, struct lsmi_sst_writer **out,
@@ -701,7 +704,7 @@ static int write_filter_and_metadata(struct lsmi_sst_writer *w, struct base_err 
     uint32_t len;
     int rc = lsmi_bloom_builder_finish(&w->bloom, &filter);
     if (rc)
-        return fail(w, rc, "Bloom filter", err);
+        return fail_write(w, rc, "Bloom filter", err);
     w->footer.filter_offset = w->offset;
     if (filter.len) {
         if ((rc = append_frame(w, filter, BASE_COMPRESS_NONE, &len, err)))
@@ -715,7 +718,7 @@ static int write_filter_and_metadata(struct lsmi_sst_writer *w, struct base_err 
     w->footer.metadata_offset = w->offset;
     base_buf_reset(&w->raw);
     if ((rc = lsmi_metadata_encode(&m, &w->raw)))
-        return fail(w, rc, "metadata", err);
+        return fail_write(w, rc, "metadata", err);
     rc = append_frame(w, base_buf_view(&w->raw), BASE_COMPRESS_NONE, &len, err);
     w->footer.metadata_len = len;
     return rc;
@@ -728,7 +731,7 @@ int lsmi_sst_writer_finish(struct lsmi_sst_writer *w, struct lsm_sstable_info *i
     int rc = end_partition(w, err);
     if (!rc)
         rc = write_block(w, false, err);
-    lsmi_count_end(&w->count);
+    lsmi_collector_finish(&w->count);
     if (!rc)
         rc = write_index(w, err);
     if (!rc)

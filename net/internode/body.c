@@ -20,14 +20,14 @@
 #include "base/compress.h"
 #include "net/internode/internode_private.h"
 
-#define LZ4_WORTH_SIZE 512u /* smaller payloads are not compressed */
+#define COMPRESS_SIZE_MIN 512u /* smaller payloads are not compressed */
 
 /* Compresses everything after the first `head` bytes in place, if that makes it smaller. */
-static int pack(struct base_buf *buf, size_t head, bool *packed)
+static int compress_payload(struct base_buf *buf, size_t head, bool *is_compressed)
 {
     struct base_buf smaller;
-    *packed = false;
-    if (buf->len - head < LZ4_WORTH_SIZE)
+    *is_compressed = false;
+    if (buf->len - head < COMPRESS_SIZE_MIN)
         return BASE_OK;
     base_buf_init(&smaller, buf->len_max);
     int rc = base_buf_put(&smaller, buf->data, head);
@@ -37,7 +37,7 @@ static int pack(struct base_buf *buf, size_t head, bool *packed)
     if (rc == BASE_OK && smaller.len < buf->len) {
         base_buf_reset(buf);
         rc = base_buf_put_slice(buf, base_buf_view(&smaller));
-        *packed = rc == BASE_OK;
+        *is_compressed = rc == BASE_OK;
     } else if (rc == BASE_E_LIMIT) {
         rc = BASE_OK; /* incompressible */
     }
@@ -45,8 +45,8 @@ static int pack(struct base_buf *buf, size_t head, bool *packed)
     return rc;
 }
 
-int neti_payload_open(struct base_slice payload, bool lz4, size_t raw_size, struct base_buf *raw,
-                      struct base_slice *frames, struct base_err *err)
+int neti_payload_decompress(struct base_slice payload, bool lz4, size_t raw_size,
+                            struct base_buf *raw, struct base_slice *frames, struct base_err *err)
 {
     *frames = payload;
     if (!lz4)
@@ -77,9 +77,9 @@ int neti_payload_open(struct base_slice payload, bool lz4, size_t raw_size, stru
  * several times faster than HMAC-SHA256. It requires a unique nonce per key. A session has one key
  * per direction, and the nonce holds the lane, sequence number and chunk number. It also has a flag
  * for refusals, because a refused POST may arrive again. */
-static void sign(void *mac, int lane, uint64_t sequence, uint32_t chunk, bool refused,
-                 const uint8_t *head, size_t head_len, struct base_slice payload,
-                 uint8_t out[NETI_MAC_LEN])
+static void compute_mac(void *mac, int lane, uint64_t sequence, uint32_t chunk, bool refused,
+                        const uint8_t *head, size_t head_len, struct base_slice payload,
+                        uint8_t out[NETI_MAC_LEN])
 {
     uint8_t nonce[16] = {0};
     base_put_le64(nonce, sequence);
@@ -100,20 +100,20 @@ int neti_body_seal(struct base_buf *body, struct neti_session *session, int lane
     BASE_ASSERT(body->len >= NETI_BODY_HEADER);
     BASE_ASSERT(body->len - NETI_BODY_HEADER <= UINT32_MAX);
     size_t raw_size = body->len - NETI_BODY_HEADER;
-    bool packed = false;
-    int rc = compress ? pack(body, NETI_BODY_HEADER, &packed) : BASE_OK;
+    bool is_compressed = false;
+    int rc = compress ? compress_payload(body, NETI_BODY_HEADER, &is_compressed) : BASE_OK;
     if (rc != BASE_OK)
         return rc;
     uint8_t *p = body->data;
     p[0] = NETI_VERSION;
-    p[1] = (uint8_t)((packed ? NETI_BODY_LZ4 : 0) | (compress ? NETI_BODY_WANTS_LZ4 : 0));
+    p[1] = (uint8_t)((is_compressed ? NETI_BODY_LZ4 : 0) | (compress ? NETI_BODY_WANTS_LZ4 : 0));
     p[2] = (uint8_t)lane;
     p[3] = 0;
     base_put_le32(p + 4, (uint32_t)raw_size);
     memcpy(p + 8, session->id, NETI_SESSION_ID_LEN);
     base_put_le64(p + 24, sequence);
-    sign(session->mac_to_server, lane, sequence, 0, false, p, 32,
-         base_slice(p + NETI_BODY_HEADER, body->len - NETI_BODY_HEADER), p + 32);
+    compute_mac(session->mac_to_server, lane, sequence, 0, false, p, 32,
+                base_slice(p + NETI_BODY_HEADER, body->len - NETI_BODY_HEADER), p + 32);
     return BASE_OK;
 }
 
@@ -149,9 +149,9 @@ bool neti_body_verify(struct base_slice bytes, struct neti_session *session)
 {
     uint8_t mac[NETI_MAC_LEN];
     BASE_ASSERT(bytes.len >= NETI_BODY_HEADER);
-    sign(session->mac_to_server, bytes.data[2], base_get_le64(bytes.data + 24), 0, false,
-         bytes.data, 32, base_slice(bytes.data + NETI_BODY_HEADER, bytes.len - NETI_BODY_HEADER),
-         mac);
+    compute_mac(session->mac_to_server, bytes.data[2], base_get_le64(bytes.data + 24), 0, false,
+                bytes.data, 32,
+                base_slice(bytes.data + NETI_BODY_HEADER, bytes.len - NETI_BODY_HEADER), mac);
     return gnutls_memcmp(mac, bytes.data + 32, NETI_MAC_LEN) == 0;
 }
 
@@ -164,9 +164,9 @@ static void sign_chunk(struct neti_session *session, int lane, uint64_t sequence
     base_put_le64(signed_head, (uint64_t)lane);
     base_put_le64(signed_head + 8, sequence);
     memcpy(signed_head + 16, head, 16);
-    sign(session->mac_to_client, lane, sequence, base_get_le32(head + 8),
-         base_get_le32(head + 12) & NETI_CHUNK_REFUSED, signed_head, sizeof signed_head, payload,
-         out);
+    compute_mac(session->mac_to_client, lane, sequence, base_get_le32(head + 8),
+                base_get_le32(head + 12) & NETI_CHUNK_REFUSED, signed_head, sizeof signed_head,
+                payload, out);
 }
 
 int neti_chunk_seal(struct base_buf *chunk, struct neti_session *session, int lane,
@@ -175,23 +175,23 @@ int neti_chunk_seal(struct base_buf *chunk, struct neti_session *session, int la
     BASE_ASSERT(chunk->len >= NETI_CHUNK_HEADER);
     BASE_ASSERT((flags & NETI_CHUNK_LZ4) == 0);
     size_t raw_size = chunk->len - NETI_CHUNK_HEADER;
-    bool packed = false;
-    int rc = compress ? pack(chunk, NETI_CHUNK_HEADER, &packed) : BASE_OK;
+    bool is_compressed = false;
+    int rc = compress ? compress_payload(chunk, NETI_CHUNK_HEADER, &is_compressed) : BASE_OK;
     if (rc != BASE_OK)
         return rc;
     uint8_t *p = chunk->data;
     base_put_le32(p, (uint32_t)(chunk->len - NETI_CHUNK_HEADER));
     base_put_le32(p + 4, (uint32_t)raw_size);
     base_put_le32(p + 8, number);
-    base_put_le32(p + 12, flags | (packed ? NETI_CHUNK_LZ4 : 0));
+    base_put_le32(p + 12, flags | (is_compressed ? NETI_CHUNK_LZ4 : 0));
     sign_chunk(session, lane, sequence, p,
                base_slice(p + NETI_CHUNK_HEADER, chunk->len - NETI_CHUNK_HEADER), p + 16);
     return BASE_OK;
 }
 
-int neti_chunk_get(struct base_reader *in, struct neti_session *session, int lane,
-                   uint64_t sequence, uint32_t number, size_t raw_size_max, struct neti_chunk *out,
-                   struct base_err *err)
+int neti_chunk_decode(struct base_reader *in, struct neti_session *session, int lane,
+                      uint64_t sequence, uint32_t number, size_t raw_size_max,
+                      struct neti_chunk *out, struct base_err *err)
 {
     memset(out, 0, sizeof *out);
     if (base_reader_left(in) < NETI_CHUNK_HEADER)

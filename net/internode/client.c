@@ -2,9 +2,9 @@
  * ("hello"), and batching.
  *
  * At the end of a loop iteration, each lane's queue is sent as one POST. The exception is a queue
- * below gather_bytes whose lane started a POST less than GATHER_NS ago; it waits until that POST
+ * below gather_bytes whose lane started a POST less than BATCH_DELAY_NS ago; it waits until that POST
  * finishes or reaches that age. Batches therefore grow with load, a single message is sent
- * immediately, and a slow reply delays other messages by at most GATHER_NS.
+ * immediately, and a slow reply delays other messages by at most BATCH_DELAY_NS.
  *
  * Invariants:
  *  1. A request is either in its lane's queue or in one POST in flight. The code that removes it
@@ -20,7 +20,7 @@
 #include "base/checksum.h"
 #include "base/log.h"
 
-#define GATHER_NS 500000u
+#define BATCH_DELAY_NS 500000u
 #define HANDSHAKE_INTERVAL_NS 250000000u
 #define DNS_CACHE_S 2L /* short, so that a node's new address is picked up quickly */
 
@@ -28,18 +28,18 @@ enum { ERROR_TEXT_MAX = 300 };
 
 /* Queues. */
 
-static size_t queued_size(const struct neti_queued *q)
+static size_t queued_size(const struct neti_outbound_request *q)
 {
     return sizeof *q + q->message.body.len;
 }
 
-static struct neti_queued *queued_new(const struct base_message *message)
+static struct neti_outbound_request *queued_new(const struct base_message *message)
 {
     size_t copied = message->shared ? 0 : message->body.len;
-    struct neti_queued *q = malloc(sizeof *q + copied);
+    struct neti_outbound_request *q = malloc(sizeof *q + copied);
     if (!q)
         return NULL;
-    *q = (struct neti_queued){.message = *message};
+    *q = (struct neti_outbound_request){.message = *message};
     base_shared_acquire(message->shared);
     if (copied) {
         memcpy(q->body, message->body.data, copied);
@@ -48,15 +48,15 @@ static struct neti_queued *queued_new(const struct base_message *message)
     return q;
 }
 
-void neti_queued_free(struct neti_queued *q)
+void neti_outbound_request_free(struct neti_outbound_request *q)
 {
     base_shared_release(q->message.shared);
     free(q);
 }
 
-struct neti_queued *neti_lane_take(struct neti_lane *lane)
+struct neti_outbound_request *neti_lane_dequeue(struct neti_lane *lane)
 {
-    struct neti_queued *q = neti_queue_take(&lane->queue);
+    struct neti_outbound_request *q = neti_queue_pop(&lane->queue);
     size_t size = queued_size(q);
     BASE_ASSERT(lane->queue_bytes >= size && lane->queue_count > 0);
     lane->queue_bytes -= size;
@@ -65,7 +65,7 @@ struct neti_queued *neti_lane_take(struct neti_lane *lane)
     return q;
 }
 
-void neti_lane_count(struct neti_lane *lane, const struct neti_queued *q)
+void neti_lane_account_request(struct neti_lane *lane, const struct neti_outbound_request *q)
 {
     size_t size = queued_size(q);
     lane->queue_bytes += size;
@@ -73,24 +73,24 @@ void neti_lane_count(struct neti_lane *lane, const struct neti_queued *q)
     lane->peer->internode->stats.queued_bytes += size;
 }
 
-void neti_lane_undelivered(struct neti_lane *lane, struct neti_queued *q)
+void neti_lane_report_undelivered(struct neti_lane *lane, struct neti_outbound_request *q)
 {
     struct net_internode *internode = lane->peer->internode;
     internode->stats.undelivered++;
     lane->dropped++;
     uint64_t id = q->message.id;
     bool one_way = (q->message.flags & BASE_MESSAGE_ONE_WAY) != 0;
-    neti_queued_free(q);
+    neti_outbound_request_free(q);
     if (!one_way)
         internode->config.on_undelivered(internode->config.ctx, id);
 }
 
-void neti_lane_unanswered(struct neti_lane *lane, struct neti_queued *q)
+void neti_lane_report_unanswered(struct neti_lane *lane, struct neti_outbound_request *q)
 {
     struct net_internode *internode = lane->peer->internode;
     uint64_t id = q->message.id;
     bool one_way = (q->message.flags & BASE_MESSAGE_ONE_WAY) != 0;
-    neti_queued_free(q);
+    neti_outbound_request_free(q);
     if (!one_way)
         internode->config.on_unanswered(internode->config.ctx, id);
 }
@@ -101,18 +101,18 @@ static void drop_expired(struct neti_lane *lane, uint64_t now_ns)
     struct neti_queue kept;
     neti_queue_init(&kept);
     while (lane->queue.first) {
-        struct neti_queued *q = neti_lane_take(lane);
+        struct neti_outbound_request *q = neti_lane_dequeue(lane);
         if (q->deadline_ns <= now_ns) {
             lane->peer->internode->stats.expired++;
             lane->dropped++;
-            neti_queued_free(q);
+            neti_outbound_request_free(q);
         } else {
             neti_queue_append(&kept, q);
         }
     }
     while (kept.first) {
-        struct neti_queued *q = neti_queue_take(&kept);
-        neti_lane_count(lane, q);
+        struct neti_outbound_request *q = neti_queue_pop(&kept);
+        neti_lane_account_request(lane, q);
         neti_queue_append(&lane->queue, q);
     }
 }
@@ -127,28 +127,28 @@ static void fail_queues(struct neti_peer *peer)
         struct neti_queue failed = lane->queue;
         if (!failed.first)
             continue;
-        for (struct neti_queued *q = failed.first; q; q = q->next)
+        for (struct neti_outbound_request *q = failed.first; q; q = q->next)
             peer->internode->stats.queued_bytes -= queued_size(q);
         neti_queue_init(&lane->queue);
         lane->queue_bytes = lane->queue_count = 0;
-        for (struct neti_queued *q = failed.first, *next; q; q = next) {
+        for (struct neti_outbound_request *q = failed.first, *next; q; q = next) {
             next = q->next;
-            neti_lane_undelivered(lane, q);
+            neti_lane_report_undelivered(lane, q);
         }
     }
 }
 
 /* Handshake. */
 
-int neti_peer_options(struct neti_transfer *transfer, struct neti_peer *peer, const char *url,
-                      char *message)
+int neti_peer_configure_transfer(struct neti_transfer *transfer, struct neti_peer *peer,
+                                 const char *url, char *message)
 {
     CURL *easy = transfer->easy;
     const struct net_internode_config *config = &peer->internode->config;
-    neti_transfer_options(easy);
+    neti_transfer_set_defaults(easy);
     bool ok = curl_easy_setopt(easy, CURLOPT_URL, url) == CURLE_OK;
     ok = ok && curl_easy_setopt(easy, CURLOPT_HTTPHEADER, peer->headers) == CURLE_OK;
-    ok = ok && neti_transfer_tls(easy, url, &config->tls) == BASE_OK;
+    ok = ok && neti_transfer_configure_tls(easy, url, &config->tls) == BASE_OK;
     curl_easy_setopt(easy, CURLOPT_POST, 1L);
     curl_easy_setopt(easy, CURLOPT_ERRORBUFFER, message);
     curl_easy_setopt(easy, CURLOPT_DNS_CACHE_TIMEOUT, DNS_CACHE_S);
@@ -165,7 +165,7 @@ static size_t on_hello_body(char *data, size_t one, size_t len, void *ctx)
 }
 
 /* Logs and records a failed handshake, and reports the queued requests as undelivered. */
-static void hello_failed(struct neti_peer *peer, const struct base_err *err)
+static void fail_handshake(struct neti_peer *peer, const struct base_err *err)
 {
     base_logf(peer->internode->config.log, peer->failed ? BASE_LOG_DEBUG : BASE_LOG_WARN,
               "internode: %s: %s", peer->address, base_err_text(err));
@@ -179,7 +179,7 @@ static void hello_failed(struct neti_peer *peer, const struct base_err *err)
 
 /* Builds an error from the peer's rejection. Its text is untrusted, so it is truncated and
  * unprintable bytes are replaced. */
-static int refused_hello(const struct neti_peer *peer, long status, struct base_err *err)
+static int describe_rejection(const struct neti_peer *peer, long status, struct base_err *err)
 {
     char text[ERROR_TEXT_MAX + 1];
     size_t len =
@@ -210,13 +210,13 @@ static void on_hello_done(struct neti_transfer *transfer, CURLcode code)
             &err, code == CURLE_PEER_FAILED_VERIFICATION ? BASE_E_UNAUTHORIZED : BASE_E_UNAVAILABLE,
             "%s", peer->message[0] ? peer->message : curl_easy_strerror(code));
     else if (status != 200)
-        rc = refused_hello(peer, status, &err);
+        rc = describe_rejection(peer, status, &err);
     else
         rc = neti_hello_end(&peer->hello, &internode->config, base_buf_view(&peer->response_body),
                             &session, &err);
     base_buf_fini(&peer->response_body);
     if (rc != BASE_OK) {
-        hello_failed(peer, &err);
+        fail_handshake(peer, &err);
         return;
     }
     if (peer->failed)
@@ -225,8 +225,8 @@ static void on_hello_done(struct neti_transfer *transfer, CURLcode code)
     peer->failed = false;
     BASE_ASSERT(!peer->session);
     peer->session = session;
-    peer->greeted_ns = neti_now(internode);
-    peer->wants_other = false;
+    peer->established_ns = neti_now(internode);
+    peer->has_host_id_mismatch = false;
     neti_peer_schedule_flush(peer);
 }
 
@@ -257,7 +257,8 @@ static void start_handshake(struct neti_peer *peer)
     if (!peer->transfer.easy) {
         peer->transfer.easy = curl_easy_init();
         if (!peer->transfer.easy ||
-            neti_peer_options(&peer->transfer, peer, peer->hello_url, peer->message) != BASE_OK) {
+            neti_peer_configure_transfer(&peer->transfer, peer, peer->hello_url, peer->message) !=
+                BASE_OK) {
             rc = base_err_no_memory(&err, NULL);
             goto out;
         }
@@ -273,11 +274,11 @@ static void start_handshake(struct neti_peer *peer)
     internode->stats.hellos++;
     rc = neti_transfer_start(internode->http, &peer->transfer);
     if (rc != BASE_OK)
-        base_err_set(&err, rc, "%s", base_err_words(rc));
+        base_err_set(&err, rc, "%s", base_err_describe(rc));
 out:
     if (rc != BASE_OK) {
         peer->rejected = false;
-        hello_failed(peer, &err);
+        fail_handshake(peer, &err);
     }
 }
 
@@ -287,10 +288,10 @@ out:
 static uint64_t get_batch_delay_ns(const struct neti_lane *lane, uint64_t now_ns)
 {
     const struct net_internode_config *config = &lane->peer->internode->config;
-    if (!lane->flying || lane->queue_bytes >= config->gather_bytes)
+    if (!lane->in_flight || lane->queue_bytes >= config->gather_bytes)
         return 0;
-    uint64_t age_ns = now_ns - lane->flying->started_ns; /* of the newest POST */
-    return age_ns < GATHER_NS ? GATHER_NS - age_ns : 0;
+    uint64_t age_ns = now_ns - lane->in_flight->started_ns; /* of the newest POST */
+    return age_ns < BATCH_DELAY_NS ? BATCH_DELAY_NS - age_ns : 0;
 }
 
 /* Sends the POSTs that are due and returns true if there were any. Lowers *wait_ns to the delay
@@ -299,14 +300,14 @@ static bool flush_lane(struct neti_lane *lane, uint64_t now_ns, uint64_t *wait_n
 {
     const struct net_internode_config *config = &lane->peer->internode->config;
     bool sent = false;
-    while (lane->queue.first && lane->flying_count < config->posts_max) {
+    while (lane->queue.first && lane->in_flight_count < config->posts_max) {
         uint64_t wait = get_batch_delay_ns(lane, now_ns);
         if (wait == 0 && neti_post_send(lane, now_ns)) {
             sent = true;
             continue;
         }
-        if (wait == 0 && lane->queue.first && !lane->flying)
-            wait = GATHER_NS; /* out of memory; retry later */
+        if (wait == 0 && lane->queue.first && !lane->in_flight)
+            wait = BATCH_DELAY_NS; /* out of memory; retry later */
         if (wait > 0 && wait < *wait_ns)
             *wait_ns = wait;
         break;
@@ -331,7 +332,8 @@ static bool flush_peer(struct neti_peer *peer, uint64_t now_ns, uint64_t *wait_n
         sent |= flush_lane(&peer->lanes[i], now_ns, wait_ns);
     /* A different node may have this address now, so repeat the handshake to identify it. This is
      * rate-limited, because messages may be addressed to both the old and the new node. */
-    if (peer->session && peer->wants_other && now_ns - peer->greeted_ns >= HANDSHAKE_INTERVAL_NS) {
+    if (peer->session && peer->has_host_id_mismatch &&
+        now_ns - peer->established_ns >= HANDSHAKE_INTERVAL_NS) {
         neti_session_release(peer->session); /* POSTs in flight hold their own reference */
         peer->session = NULL;
     }
@@ -346,7 +348,7 @@ void neti_peer_schedule_flush(struct neti_peer *peer)
         peer->next_pending = internode->pending;
         internode->pending = peer;
     }
-    net_loop_at_end(internode->config.loop, &internode->flush);
+    net_loop_schedule_hook(internode->config.loop, &internode->flush);
 }
 
 void neti_peers_flush(struct net_internode *internode)
@@ -374,12 +376,12 @@ void neti_peers_flush(struct net_internode *internode)
         waiting = next;
     }
     if (wait_ns != UINT64_MAX)
-        net_loop_arm(internode->config.loop, &internode->gather, wait_ns);
+        net_loop_arm(internode->config.loop, &internode->batch_timer, wait_ns);
     if (sent)
-        neti_client_kick(internode->http);
-    if (internode->peer_is_new && internode->peers_by_address.count > NETI_PEERS_KEPT)
+        neti_client_run_transfers(internode->http);
+    if (internode->has_new_peer && internode->peers_by_address.count > NETI_PEER_EVICTION_THRESHOLD)
         neti_peers_evict_idle(internode, now_ns);
-    internode->peer_is_new = false;
+    internode->has_new_peer = false;
 }
 
 /* Peers. */
@@ -390,15 +392,15 @@ static void peer_free(struct neti_peer *peer)
     neti_transfer_cancel(internode->http, &peer->transfer);
     for (int i = 0; i < NET_INTERNODE_LANES; i++) {
         struct neti_lane *lane = &peer->lanes[i];
-        while (lane->flying) {
-            struct neti_post *post = lane->flying;
+        while (lane->in_flight) {
+            struct neti_post *post = lane->in_flight;
             neti_transfer_cancel(internode->http, &post->transfer);
             while (post->frames.first)
-                neti_queued_free(neti_queue_take(&post->frames));
+                neti_outbound_request_free(neti_queue_pop(&post->frames));
             neti_post_recycle(post);
         }
         while (lane->queue.first)
-            neti_queued_free(neti_lane_take(lane));
+            neti_outbound_request_free(neti_lane_dequeue(lane));
         for (struct neti_post *post = lane->idle, *next; post; post = next) {
             next = post->next;
             neti_post_free(post);
@@ -440,7 +442,7 @@ static bool is_idle(const struct neti_peer *peer, uint64_t now_ns)
     bool busy =
         peer->pending || peer->transfer.active || now_ns - peer->used_ns < NETI_PEER_IDLE_NS;
     for (int i = 0; i < NET_INTERNODE_LANES; i++)
-        busy = busy || peer->lanes[i].queue.first || peer->lanes[i].flying;
+        busy = busy || peer->lanes[i].queue.first || peer->lanes[i].in_flight;
     return !busy;
 }
 
@@ -507,8 +509,8 @@ static int peer_init(struct neti_peer *peer, struct net_internode *internode,
 }
 
 /* Returns the peer with this address, creating it if necessary. Fails with NOMEM or INVALID. */
-static int find_peer(struct net_internode *internode, struct base_slice address,
-                     struct neti_peer **out)
+static int get_or_create_peer(struct net_internode *internode, struct base_slice address,
+                              struct neti_peer **out)
 {
     *out = look_up_peer(internode, address);
     if (*out)
@@ -526,7 +528,7 @@ static int find_peer(struct net_internode *internode, struct base_slice address,
     internode->peers = peer;
     base_hash_insert(&internode->peers_by_address, &peer->by_address,
                      base_checksum(address.data, address.len));
-    internode->peer_is_new = true;
+    internode->has_new_peer = true;
     *out = peer;
     return BASE_OK;
 }
@@ -541,29 +543,30 @@ int net_internode_send(struct net_internode *internode, struct base_slice addres
     BASE_ASSERT((message->flags & BASE_MESSAGE_REPLY) == 0);
     if (message->body.len > config->frame_size_max)
         return BASE_E_LIMIT;
-    int rc = find_peer(internode, address, &peer);
+    int rc = get_or_create_peer(internode, address, &peer);
     if (rc != BASE_OK)
         return rc;
     struct neti_lane *lane = &peer->lanes[lane_number];
     uint64_t now_ns = neti_now(internode);
-    struct neti_queued *q = queued_new(message);
+    struct neti_outbound_request *q = queued_new(message);
     if (!q)
         return BASE_E_NOMEM;
     q->to = to;
-    q->deadline_ns = now_ns + (message->timeout_ms ? message->timeout_ms : NETI_NO_DEADLINE_MS) *
-                                  UINT64_C(1000000);
+    q->deadline_ns =
+        now_ns +
+        (message->timeout_ms ? message->timeout_ms : NETI_DEFAULT_TIMEOUT_MS) * UINT64_C(1000000);
     if (lane->queue_bytes + queued_size(q) > config->queue_bytes_max && lane->queue.first &&
         lane->queue.first->deadline_ns <= now_ns)
         drop_expired(lane, now_ns);
     if (lane->queue.first && lane->queue_bytes + queued_size(q) > config->queue_bytes_max) {
         internode->stats.overloaded++;
         lane->dropped++;
-        neti_queued_free(q);
+        neti_outbound_request_free(q);
         return BASE_E_OVERLOADED;
     }
     peer->compress = compress;
     peer->used_ns = now_ns;
-    neti_lane_count(lane, q);
+    neti_lane_account_request(lane, q);
     neti_queue_append(&lane->queue, q);
     neti_peer_schedule_flush(peer);
     return BASE_OK;

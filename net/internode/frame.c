@@ -10,17 +10,23 @@
  * Invariants:
  * 1. net_frame_get() accepts what net_frame_put() writes and nothing else. Unused bits are zero.
  * 2. Items are extension fields, which let later versions add data outside the body. An unknown
- *    item is skipped if its number is below ITEM_MUST. Otherwise the message is decoded but marked,
+ *    item is skipped if its number is below ITEM_REQUIRED_MIN. Otherwise the message is decoded but marked,
  *    so that it is rejected. */
 #include "base/checksum.h"
 #include "net/internode/internode_private.h"
 
 #define FLAGS_ALL (BASE_MESSAGE_REPLY | BASE_MESSAGE_FAILED | BASE_MESSAGE_ONE_WAY)
 
-enum { ITEM_TIMES = 1, ITEM_ENTRY_HASH = 2, ITEM_MUST = 0x80, TIMES_LEN = 16, ENTRY_HASH_LEN = 4 };
+enum {
+    ITEM_TIMES = 1,
+    ITEM_ENTRY_HASH = 2,
+    ITEM_REQUIRED_MIN = 0x80,
+    TIMES_LEN = 16,
+    ENTRY_HASH_LEN = 4
+};
 
 /* Returns the checksum of a frame whose items and body have `len` bytes in total. */
-static uint64_t checksum(const uint8_t *header, size_t len)
+static uint64_t frame_checksum(const uint8_t *header, size_t len)
 {
     return base_checksum_seeded(header + NETI_FRAME_HEADER, len,
                                 base_checksum(header, NETI_FRAME_HEADER - 8));
@@ -46,7 +52,7 @@ static bool get_items(struct base_slice items, struct base_message *out)
             out->sent_us = (int64_t)base_get_le64(bytes.data + 8);
         } else if (number == ITEM_ENTRY_HASH && len >= ENTRY_HASH_LEN) {
             out->entry_hash = base_get_le32(bytes.data);
-        } else if (number >= ITEM_MUST) {
+        } else if (number >= ITEM_REQUIRED_MIN) {
             out->unknown = number;
         }
     }
@@ -90,7 +96,7 @@ int net_frame_put(const struct base_message *message, struct base_buf *out)
     }
     if (message->body.len)
         memcpy(p + NETI_FRAME_HEADER + items, message->body.data, message->body.len);
-    base_put_le64(p + 56, checksum(p, len));
+    base_put_le64(p + 56, frame_checksum(p, len));
     out->len += NETI_FRAME_HEADER + len;
     return BASE_OK;
 }
@@ -113,7 +119,7 @@ int net_frame_get(struct base_reader *in, size_t frame_size_max, struct base_mes
     size_t items = p[3];
     if (left - NETI_FRAME_HEADER < items + size)
         return base_err_set(err, BASE_E_BUSY, "frame: truncated body");
-    if (checksum(p, items + size) != base_get_le64(p + 56))
+    if (frame_checksum(p, items + size) != base_get_le64(p + 56))
         return base_err_set(err, BASE_E_CORRUPT, "frame: checksum mismatch");
     if ((p[1] & ~FLAGS_ALL) != 0)
         return base_err_set(err, BASE_E_CORRUPT, "frame: unknown flags %#x", p[1]);

@@ -12,18 +12,18 @@
 static void on_flush(struct net_hook *hook)
 {
     struct net_internode *internode = BASE_CONTAINER(hook, struct net_internode, flush);
-    neti_inposts_flush(internode);
+    neti_inbound_posts_flush(internode);
     neti_peers_flush(internode);
 }
 
-static void on_gather(struct net_timer *timer)
+static void on_batch_timer(struct net_timer *timer)
 {
-    neti_peers_flush(BASE_CONTAINER(timer, struct net_internode, gather));
+    neti_peers_flush(BASE_CONTAINER(timer, struct net_internode, batch_timer));
 }
 
-static void on_stream(struct net_timer *timer)
+static void on_reply_timer(struct net_timer *timer)
 {
-    neti_inposts_flush(BASE_CONTAINER(timer, struct net_internode, stream));
+    neti_inbound_posts_flush(BASE_CONTAINER(timer, struct net_internode, reply_timer));
 }
 
 uint64_t neti_now(const struct net_internode *internode)
@@ -34,18 +34,18 @@ uint64_t neti_now(const struct net_internode *internode)
 void neti_warn_rate_limited(struct net_internode *internode, const char *what, const char *detail)
 {
     uint64_t now_ns = neti_now(internode);
-    if (internode->complained_ns && now_ns - internode->complained_ns < NETI_WARN_INTERVAL_NS) {
-        internode->complaints++;
+    if (internode->last_warning_ns && now_ns - internode->last_warning_ns < NETI_WARN_INTERVAL_NS) {
+        internode->suppressed_warnings++;
         return;
     }
-    if (internode->complaints)
+    if (internode->suppressed_warnings)
         base_logf(internode->config.log, BASE_LOG_WARN,
                   "internode: %s: %s (%llu earlier warnings suppressed)", what, detail,
-                  (unsigned long long)internode->complaints);
+                  (unsigned long long)internode->suppressed_warnings);
     else
         base_logf(internode->config.log, BASE_LOG_WARN, "internode: %s: %s", what, detail);
-    internode->complained_ns = now_ns;
-    internode->complaints = 0;
+    internode->last_warning_ns = now_ns;
+    internode->suppressed_warnings = 0;
 }
 
 void net_internode_config_init(struct net_internode_config *config)
@@ -114,8 +114,8 @@ int net_internode_open(const struct net_internode_config *config, struct net_int
     base_buf_init(&internode->token, NET_CREDENTIAL_LEN_MAX);
     neti_sessions_init(&internode->sessions);
     internode->flush.run = on_flush;
-    internode->gather.fired = on_gather;
-    internode->stream.fired = on_stream;
+    internode->batch_timer.fired = on_batch_timer;
+    internode->reply_timer.fired = on_reply_timer;
     rc = copy_bytes(&own->token, &internode->token);
     const char **strings[] = {&own->cluster_name, &own->tls.certificate, &own->tls.key,
                               &own->tls.ca};
@@ -135,22 +135,22 @@ int net_internode_open(const struct net_internode_config *config, struct net_int
 
 void net_internode_reject_inbound(struct net_internode *internode)
 {
-    internode->leaving = true;
+    internode->rejects_inbound = true;
 }
 
 void net_internode_close(struct net_internode *internode)
 {
     if (!internode)
         return;
-    neti_inposts_flush(internode); /* send the last replies */
-    BASE_ASSERT(!internode->inposts);
+    neti_inbound_posts_flush(internode); /* send the last replies */
+    BASE_ASSERT(!internode->inbound_posts);
     if (internode->http) {
         neti_peers_free(internode);
         net_http_client_free(internode->http);
     }
     net_loop_cancel_hook(internode->config.loop, &internode->flush);
-    net_loop_disarm(internode->config.loop, &internode->gather);
-    net_loop_disarm(internode->config.loop, &internode->stream);
+    net_loop_disarm(internode->config.loop, &internode->batch_timer);
+    net_loop_disarm(internode->config.loop, &internode->reply_timer);
     neti_sessions_fini(&internode->sessions);
     base_buf_fini(&internode->token);
     for (size_t i = 0; i < BASE_COUNT(internode->strings); i++)

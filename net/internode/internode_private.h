@@ -25,18 +25,19 @@ enum {
     NETI_MAC_LEN = 32,
     NETI_SESSION_ID_LEN = 16,
     NETI_NONCE_LEN = 32,
-    NETI_BODY_HEADER = 64,  /* header size of a POST body */
-    NETI_CHUNK_HEADER = 48, /* header size of a response chunk */
-    NETI_WINDOW = 8192,     /* how far the sequence numbers of a lane may be reordered */
+    NETI_BODY_HEADER = 64,          /* header size of a POST body */
+    NETI_CHUNK_HEADER = 48,         /* header size of a response chunk */
+    NETI_REPLAY_WINDOW_SIZE = 8192, /* how far the sequence numbers of a lane may be reordered */
     NETI_HELLO_SIZE_MAX = 1024,
-    NETI_PEERS_KEPT = 64,     /* above this count, peers idle for NETI_PEER_IDLE_NS are evicted */
+    NETI_PEER_EVICTION_THRESHOLD =
+        64,                   /* above this count, peers idle for NETI_PEER_IDLE_NS are evicted */
     NETI_SESSIONS_MAX = 1024, /* limit on sessions whose client has proven that it has the key */
     NETI_SESSIONS_UNPROVEN_MAX = 256,
 };
 #define NETI_SESSION_IDLE_NS 600000000000u /* 10 minutes */
 #define NETI_PEER_IDLE_NS 600000000000u
 #define NETI_WARN_INTERVAL_NS 1000000000u /* misbehaving peers are logged at most once a second */
-#define NETI_NO_DEADLINE_MS 10000u        /* timeout of a request whose timeout_ms is 0 */
+#define NETI_DEFAULT_TIMEOUT_MS 10000u    /* timeout of a request whose timeout_ms is 0 */
 
 /* Flags of a POST body: its payload is compressed; the sender wants compressed replies. */
 enum neti_body_flag { NETI_BODY_LZ4 = 0x01, NETI_BODY_WANTS_LZ4 = 0x02 };
@@ -44,25 +45,25 @@ enum neti_body_flag { NETI_BODY_LZ4 = 0x01, NETI_BODY_WANTS_LZ4 = 0x02 };
  * without dispatching any message. */
 enum neti_chunk_flag { NETI_CHUNK_LZ4 = 0x01, NETI_CHUNK_END = 0x02, NETI_CHUNK_REFUSED = 0x04 };
 /* The type of credential that authenticates a handshake. */
-enum neti_kind { NETI_KIND_SECRET = 1, NETI_KIND_TOKEN = 2, NETI_KIND_CERTIFICATE = 3 };
+enum neti_credential_kind { NETI_KIND_SECRET = 1, NETI_KIND_TOKEN = 2, NETI_KIND_CERTIFICATE = 3 };
 
 /* peer_session.c. */
 
 struct neti_credential {
     uint8_t bytes[NET_CREDENTIAL_LEN_MAX];
     size_t len;
-    enum neti_kind kind;
+    enum neti_credential_kind kind;
 };
 
-/* Anti-replay window. Records which of the NETI_WINDOW sequence numbers up to `top` have been
+/* Anti-replay window. Records which of the NETI_REPLAY_WINDOW_SIZE sequence numbers up to `top` have been
  * received. */
-struct neti_window {
+struct neti_replay_window {
     uint64_t top;
-    uint64_t bits[NETI_WINDOW / 64];
+    uint64_t bits[NETI_REPLAY_WINDOW_SIZE / 64];
 };
 /* Marks `sequence` as received and returns true if it is new. Returns false if it is a duplicate or
  * older than the window. */
-bool neti_window_take(struct neti_window *window, uint64_t sequence);
+bool neti_replay_window_accept(struct neti_replay_window *window, uint64_t sequence);
 
 struct neti_session {
     uint8_t id[NETI_SESSION_ID_LEN];
@@ -74,7 +75,7 @@ struct neti_session {
     /* Client side: the sequence number of the last POST on each lane. */
     uint64_t sequence[NET_INTERNODE_LANES];
     /* Server side: */
-    struct neti_window *windows[NET_INTERNODE_LANES];
+    struct neti_replay_window *windows[NET_INTERNODE_LANES];
     bool proven;      /* a body with a valid MAC has arrived, so the client has the key */
     uint64_t used_ns; /* time of the last use, for expiry */
     struct base_hash_entry by_id;
@@ -122,8 +123,8 @@ BASE_MUST int neti_hello_respond(struct neti_sessions *sessions,
 struct neti_session *neti_sessions_find(struct neti_sessions *sessions,
                                         const uint8_t id[NETI_SESSION_ID_LEN], uint64_t now_ns);
 /* Returns true if a session has this id. Expires nothing. */
-bool neti_sessions_known(const struct neti_sessions *sessions,
-                         const uint8_t id[NETI_SESSION_ID_LEN]);
+bool neti_sessions_contain(const struct neti_sessions *sessions,
+                           const uint8_t id[NETI_SESSION_ID_LEN]);
 /* Marks the session as proven and recently used, after a body with a valid MAC has arrived. */
 void neti_session_mark_used(struct neti_session *session, uint64_t now_ns);
 
@@ -149,9 +150,9 @@ BASE_MUST int neti_body_parse(struct base_slice bytes, size_t raw_size_max, stru
 bool neti_body_verify(struct base_slice bytes, struct neti_session *session);
 /* Sets `frames` to the uncompressed payload. It points into `raw` if the payload was compressed,
  * and into `payload` otherwise. */
-BASE_MUST int neti_payload_open(struct base_slice payload, bool lz4, size_t raw_size,
-                                struct base_buf *raw, struct base_slice *frames,
-                                struct base_err *err);
+BASE_MUST int neti_payload_decompress(struct base_slice payload, bool lz4, size_t raw_size,
+                                      struct base_buf *raw, struct base_slice *frames,
+                                      struct base_err *err);
 
 struct neti_chunk {
     unsigned flags;  /* enum neti_chunk_flag */
@@ -163,24 +164,24 @@ BASE_MUST int neti_chunk_seal(struct base_buf *chunk, struct neti_session *sessi
                               uint64_t sequence, uint32_t number, unsigned flags, bool compress);
 /* Decodes and verifies the next chunk and advances the reader. Returns BUSY if the chunk is
  * incomplete, CORRUPT or LIMIT. If `session` is NULL, the MAC is not checked (for fuzzing). */
-BASE_MUST int neti_chunk_get(struct base_reader *in, struct neti_session *session, int lane,
-                             uint64_t sequence, uint32_t number, size_t raw_size_max,
-                             struct neti_chunk *out, struct base_err *err);
+BASE_MUST int neti_chunk_decode(struct base_reader *in, struct neti_session *session, int lane,
+                                uint64_t sequence, uint32_t number, size_t raw_size_max,
+                                struct neti_chunk *out, struct base_err *err);
 
 /* client.c, post.c: peers, lanes, queues. */
 
 /* An outbound request, either queued or in a POST in flight. */
-struct neti_queued {
-    struct neti_queued *next;
+struct neti_outbound_request {
+    struct neti_outbound_request *next;
     struct base_uuid to; /* expected host id of the peer; zero accepts any */
     uint64_t deadline_ns;
-    bool again; /* already requeued once after a "no session" response */
+    bool was_requeued; /* already requeued once after a "no session" response */
     struct base_message message;
     uint8_t body[]; /* copy of the message body, unless that is shared */
 };
 
 struct neti_queue {
-    struct neti_queued *first, **end;
+    struct neti_outbound_request *first, **end;
 };
 
 struct neti_lane;
@@ -198,8 +199,8 @@ struct neti_post {
     uint32_t chunk_number; /* number of the next expected chunk */
     /* Respectively: the last chunk arrived, the peer sent an authenticated 503, and the response
      * was invalid. */
-    bool ended, refused, bad;
-    size_t awaited;                 /* requests that still expect a reply */
+    bool ended, refused, is_invalid;
+    size_t pending_replies;         /* requests that still expect a reply */
     char message[CURL_ERROR_SIZE];  /* libcurl's error buffer */
     struct neti_post *next, **prev; /* list of POSTs in flight, newest first */
 };
@@ -211,9 +212,9 @@ struct neti_lane {
     struct neti_queue queue;
     size_t queue_bytes;
     uint64_t queue_count;
-    struct neti_post *flying; /* POSTs in flight, newest first */
-    struct neti_post *idle;   /* pooled POSTs, linked by `next` */
-    unsigned flying_count;
+    struct neti_post *in_flight; /* POSTs in flight, newest first */
+    struct neti_post *idle;      /* pooled POSTs, linked by `next` */
+    unsigned in_flight_count;
     uint64_t completed, dropped; /* replies received, and requests dropped, in total */
 };
 
@@ -234,8 +235,8 @@ struct neti_peer {
     bool rejected;     /* the peer responded to the handshake with 401 or 403 */
     char failure[400]; /* error text of the last failed handshake */
     struct neti_session *session;
-    uint64_t greeted_ns; /* when the session was established */
-    bool wants_other;    /* a message was addressed to a host id other than the session's */
+    uint64_t established_ns;   /* when the session was established */
+    bool has_host_id_mismatch; /* a message was addressed to a host id other than the session's */
     /* State of the handshake in progress: */
     struct neti_transfer transfer;
     struct neti_hello hello;
@@ -251,34 +252,34 @@ static inline void neti_queue_init(struct neti_queue *queue)
     queue->end = &queue->first;
 }
 
-static inline void neti_queue_append(struct neti_queue *queue, struct neti_queued *q)
+static inline void neti_queue_append(struct neti_queue *queue, struct neti_outbound_request *q)
 {
     q->next = NULL;
     *queue->end = q;
     queue->end = &q->next;
 }
 
-static inline struct neti_queued *neti_queue_take(struct neti_queue *queue)
+static inline struct neti_outbound_request *neti_queue_pop(struct neti_queue *queue)
 {
-    struct neti_queued *q = queue->first;
+    struct neti_outbound_request *q = queue->first;
     queue->first = q->next;
     if (!queue->first)
         queue->end = &queue->first;
     return q;
 }
 
-void neti_queued_free(struct neti_queued *q);
+void neti_outbound_request_free(struct neti_outbound_request *q);
 /* Removes and returns the first request of the lane's queue, which must not be empty. */
-struct neti_queued *neti_lane_take(struct neti_lane *lane);
+struct neti_outbound_request *neti_lane_dequeue(struct neti_lane *lane);
 /* Adds `q` to the lane's counters. The caller then appends it to the queue. */
-void neti_lane_count(struct neti_lane *lane, const struct neti_queued *q);
+void neti_lane_account_request(struct neti_lane *lane, const struct neti_outbound_request *q);
 /* Free `q` and, unless it is one-way, call on_undelivered or on_unanswered, respectively. */
-void neti_lane_undelivered(struct neti_lane *lane, struct neti_queued *q);
-void neti_lane_unanswered(struct neti_lane *lane, struct neti_queued *q);
+void neti_lane_report_undelivered(struct neti_lane *lane, struct neti_outbound_request *q);
+void neti_lane_report_unanswered(struct neti_lane *lane, struct neti_outbound_request *q);
 /* Sets the common options of an easy handle for `peer`. `message` is an error buffer of
  * CURL_ERROR_SIZE bytes. */
-BASE_MUST int neti_peer_options(struct neti_transfer *transfer, struct neti_peer *peer,
-                                const char *url, char *message);
+BASE_MUST int neti_peer_configure_transfer(struct neti_transfer *transfer, struct neti_peer *peer,
+                                           const char *url, char *message);
 /* Sends queued requests as one POST. Returns false if nothing was sent and nothing more can be sent
  * now. */
 bool neti_post_send(struct neti_lane *lane, uint64_t now_ns);
@@ -287,27 +288,27 @@ void neti_post_free(struct neti_post *post);
 
 /* internode.c. */
 
-struct neti_inpost;
+struct neti_inbound_post;
 
 struct net_internode {
     struct net_internode_config config; /* its strings and token are private copies */
     struct base_buf token;
     char *strings[4]; /* cluster name, certificate, key, ca */
     struct net_http_client *http;
-    struct net_hook flush;   /* sends requests and replies at the end of the loop iteration */
-    struct net_timer gather; /* fires when queued requests stop waiting for a POST in flight */
-    struct net_timer stream; /* fires when delayed replies must be sent */
-    struct neti_peer *peers; /* list of all peers */
+    struct net_hook flush;        /* sends requests and replies at the end of the loop iteration */
+    struct net_timer batch_timer; /* fires when queued requests stop waiting for a POST in flight */
+    struct net_timer reply_timer; /* fires when delayed replies must be sent */
+    struct neti_peer *peers;      /* list of all peers */
     struct base_hash_table peers_by_address; /* the same peers */
     struct neti_peer *pending;               /* peers to flush, linked by `next_pending` */
-    bool peer_is_new;                        /* a peer has been added since the last flush */
+    bool has_new_peer;                       /* a peer has been added since the last flush */
     struct neti_sessions sessions;
-    struct neti_inpost *inposts; /* inbound POSTs with dispatched messages */
-    struct neti_inpost *ready;   /* inbound POSTs with replies to send */
+    struct neti_inbound_post *inbound_posts; /* inbound POSTs with dispatched messages */
+    struct neti_inbound_post *ready;         /* inbound POSTs with replies to send */
     struct net_internode_stats stats;
     /* Time of the last neti_warn_rate_limited() log line, and the number suppressed since. */
-    uint64_t complained_ns, complaints;
-    bool leaving; /* incoming messages are rejected unread */
+    uint64_t last_warning_ns, suppressed_warnings;
+    bool rejects_inbound; /* incoming messages are rejected unread */
 };
 
 uint64_t neti_now(const struct net_internode *internode);
@@ -324,6 +325,6 @@ void neti_peer_schedule_flush(struct neti_peer *peer);
 void neti_peers_evict_idle(struct net_internode *internode, uint64_t now_ns);
 void neti_peers_free(struct net_internode *internode);
 /* Sends the replies that are due and frees the inbound POSTs that have completed. */
-void neti_inposts_flush(struct net_internode *internode);
+void neti_inbound_posts_flush(struct net_internode *internode);
 
 #endif

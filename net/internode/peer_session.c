@@ -23,7 +23,7 @@
 #include "net/internode/internode_private.h"
 
 enum {
-    HELLO_HEAD = 57, /* bytes of a hello before the cluster name */
+    HELLO_HEADER_LEN = 57, /* bytes of a hello before the cluster name */
     RESPONSE_LEN = 104,
     KEY_LEN = 32,
     UMAC_KEY_LEN = 16, /* UMAC uses this prefix of a session key */
@@ -61,8 +61,8 @@ static gnutls_datum_t datum(const void *data, size_t len)
 }
 
 /* Derives a key from the credential with HKDF-SHA256. */
-static bool derive(const struct neti_credential *credential, struct base_slice salt,
-                   const char *label, struct base_slice info, uint8_t key[KEY_LEN])
+static bool derive_key(const struct neti_credential *credential, struct base_slice salt,
+                       const char *label, struct base_slice info, uint8_t key[KEY_LEN])
 {
     uint8_t prk[KEY_LEN], text[64 + 2 * KEY_LEN];
     size_t label_len = strlen(label);
@@ -71,10 +71,10 @@ static bool derive(const struct neti_credential *credential, struct base_slice s
     if (info.len)
         memcpy(text + label_len, info.data, info.len);
     gnutls_datum_t secret = datum(credential->bytes, credential->len),
-                   with = datum(salt.data, salt.len);
-    gnutls_datum_t out = datum(prk, sizeof prk), about = datum(text, label_len + info.len);
-    bool ok = gnutls_hkdf_extract(GNUTLS_MAC_SHA256, &secret, &with, prk) == 0 &&
-              gnutls_hkdf_expand(GNUTLS_MAC_SHA256, &out, &about, key, KEY_LEN) == 0;
+                   salt_datum = datum(salt.data, salt.len);
+    gnutls_datum_t out = datum(prk, sizeof prk), info_datum = datum(text, label_len + info.len);
+    bool ok = gnutls_hkdf_extract(GNUTLS_MAC_SHA256, &secret, &salt_datum, prk) == 0 &&
+              gnutls_hkdf_expand(GNUTLS_MAC_SHA256, &out, &info_datum, key, KEY_LEN) == 0;
     gnutls_memset(prk, 0, sizeof prk);
     return ok;
 }
@@ -87,8 +87,8 @@ static bool hello_mac(const struct neti_credential *credential, const char *labe
 {
     uint8_t key[KEY_LEN];
     gnutls_hmac_hd_t handle;
-    bool ok = derive(credential, BASE_SLICE_LIT("ringlet internode 1 hello"), label,
-                     (struct base_slice){0}, key) &&
+    bool ok = derive_key(credential, BASE_SLICE_LIT("ringlet internode 1 hello"), label,
+                         (struct base_slice){0}, key) &&
               gnutls_hmac_init(&handle, GNUTLS_MAC_SHA256, key, sizeof key) == 0;
     gnutls_memset(key, 0, sizeof key);
     if (!ok)
@@ -102,8 +102,9 @@ static bool hello_mac(const struct neti_credential *credential, const char *labe
 
 /* Derives the key of each direction and creates the session's MAC handles. Returns false on
  * failure. */
-static bool session_keys(struct neti_session *session, const struct neti_credential *credential,
-                         struct base_slice hello, struct base_slice response_body)
+static bool derive_session_keys(struct neti_session *session,
+                                const struct neti_credential *credential, struct base_slice hello,
+                                struct base_slice response_body)
 {
     uint8_t transcript[2 * KEY_LEN], salt[2 * NETI_NONCE_LEN], key[KEY_LEN];
     gnutls_hmac_hd_t handle = NULL;
@@ -113,8 +114,9 @@ static bool session_keys(struct neti_session *session, const struct neti_credent
               gnutls_hash_fast(GNUTLS_DIG_SHA256, response_body.data, response_body.len,
                                transcript + KEY_LEN) == 0;
     for (int i = 0; ok && i < 2; i++) {
-        ok = derive(credential, base_slice(salt, sizeof salt), i == 0 ? "to server" : "to client",
-                    base_slice(transcript, sizeof transcript), key) &&
+        ok = derive_key(credential, base_slice(salt, sizeof salt),
+                        i == 0 ? "to server" : "to client",
+                        base_slice(transcript, sizeof transcript), key) &&
              gnutls_hmac_init(&handle, GNUTLS_MAC_UMAC_128, key, UMAC_KEY_LEN) == 0;
         if (ok && i == 0)
             session->mac_to_server = handle;
@@ -127,7 +129,7 @@ static bool session_keys(struct neti_session *session, const struct neti_credent
 
 /* Sets `credential` to `bytes`. A certificate uses a fixed text instead, because TLS has already
  * authenticated the peer. */
-static void set_credential(struct neti_credential *credential, enum neti_kind kind,
+static void set_credential(struct neti_credential *credential, enum neti_credential_kind kind,
                            struct base_slice bytes)
 {
     static const char none[] = "by certificate";
@@ -165,20 +167,21 @@ void neti_session_release(struct neti_session *session)
     free(session);
 }
 
-bool neti_window_take(struct neti_window *window, uint64_t sequence)
+bool neti_replay_window_accept(struct neti_replay_window *window, uint64_t sequence)
 {
     if (sequence > window->top) {
-        if (sequence - window->top >= NETI_WINDOW)
+        if (sequence - window->top >= NETI_REPLAY_WINDOW_SIZE)
             memset(window->bits, 0, sizeof window->bits);
         else
             for (uint64_t s = window->top + 1; s < sequence; s++)
-                window->bits[s % NETI_WINDOW / 64] &= ~(UINT64_C(1) << (s % 64));
+                window->bits[s % NETI_REPLAY_WINDOW_SIZE / 64] &= ~(UINT64_C(1) << (s % 64));
         window->top = sequence;
-    } else if (window->top - sequence >= NETI_WINDOW ||
-               (window->bits[sequence % NETI_WINDOW / 64] >> (sequence % 64) & 1) != 0) {
+    } else if (window->top - sequence >= NETI_REPLAY_WINDOW_SIZE ||
+               (window->bits[sequence % NETI_REPLAY_WINDOW_SIZE / 64] >> (sequence % 64) & 1) !=
+                   0) {
         return false;
     }
-    window->bits[sequence % NETI_WINDOW / 64] |= UINT64_C(1) << (sequence % 64);
+    window->bits[sequence % NETI_REPLAY_WINDOW_SIZE / 64] |= UINT64_C(1) << (sequence % 64);
     return true;
 }
 
@@ -187,7 +190,7 @@ bool neti_window_take(struct neti_window *window, uint64_t sequence)
 int neti_hello_begin(struct neti_hello *hello, const struct net_internode_config *config,
                      struct base_err *err)
 {
-    size_t name_len = strlen(config->cluster_name), len = HELLO_HEAD + name_len;
+    size_t name_len = strlen(config->cluster_name), len = HELLO_HEADER_LEN + name_len;
     uint8_t *p = hello->request;
     BASE_ASSERT(name_len <= CLUSTER_NAME_LEN_MAX);
     if (hello->credential.kind == NETI_KIND_CERTIFICATE)
@@ -201,7 +204,7 @@ int neti_hello_begin(struct neti_hello *hello, const struct net_internode_config
     memcpy(p + 8, config->host_id.b, 16);
     config->random->ops->fill(config->random, p + 24, NETI_NONCE_LEN);
     p[56] = (uint8_t)name_len;
-    memcpy(p + HELLO_HEAD, config->cluster_name, name_len);
+    memcpy(p + HELLO_HEADER_LEN, config->cluster_name, name_len);
     if (!hello_mac(&hello->credential, "client", base_slice(p, len), (struct base_slice){0},
                    p + len))
         return base_err_no_memory(err, "handshake");
@@ -242,7 +245,7 @@ int neti_hello_end(struct neti_hello *hello, const struct net_internode_config *
     if (rc != BASE_OK)
         goto out;
     session = session_new();
-    if (!session || !session_keys(session, &hello->credential, request, response_body)) {
+    if (!session || !derive_session_keys(session, &hello->credential, request, response_body)) {
         rc = base_err_no_memory(err, "handshake");
         goto out;
     }
@@ -288,8 +291,8 @@ static void remove_session(struct neti_sessions *sessions, struct neti_session *
 
 /* Removes the least recently used sessions of `list` while it has more than `count_max` or they
  * have been idle too long. */
-static void expire(struct neti_sessions *sessions, struct neti_session_list *list,
-                   unsigned count_max, uint64_t now_ns)
+static void expire_sessions(struct neti_sessions *sessions, struct neti_session_list *list,
+                            unsigned count_max, uint64_t now_ns)
 {
     struct neti_session *oldest;
     while ((oldest = TAILQ_FIRST(&list->lru)) &&
@@ -326,12 +329,12 @@ static struct neti_session *look_up_session(const struct neti_sessions *sessions
 struct neti_session *neti_sessions_find(struct neti_sessions *sessions,
                                         const uint8_t id[NETI_SESSION_ID_LEN], uint64_t now_ns)
 {
-    expire(sessions, &sessions->proven, NETI_SESSIONS_MAX, now_ns);
+    expire_sessions(sessions, &sessions->proven, NETI_SESSIONS_MAX, now_ns);
     return look_up_session(sessions, id);
 }
 
-bool neti_sessions_known(const struct neti_sessions *sessions,
-                         const uint8_t id[NETI_SESSION_ID_LEN])
+bool neti_sessions_contain(const struct neti_sessions *sessions,
+                           const uint8_t id[NETI_SESSION_ID_LEN])
 {
     return look_up_session(sessions, id) != NULL;
 }
@@ -344,7 +347,7 @@ void neti_session_mark_used(struct neti_session *session, uint64_t now_ns)
     session->proven = true;
     session->used_ns = now_ns;
     list_append(&sessions->proven, session);
-    expire(sessions, &sessions->proven, NETI_SESSIONS_MAX, now_ns);
+    expire_sessions(sessions, &sessions->proven, NETI_SESSIONS_MAX, now_ns);
 }
 
 /* Server side of the handshake. */
@@ -358,7 +361,7 @@ static int find_credential(const struct net_internode_config *config, bool certi
     static const char *const names[] = {[NETI_KIND_SECRET] = "cluster secret",
                                         [NETI_KIND_TOKEN] = "token",
                                         [NETI_KIND_CERTIFICATE] = "certificate"};
-    const enum neti_kind kind = request.data[1];
+    const enum neti_credential_kind kind = request.data[1];
     const struct base_slice transcript = base_slice(request.data, request.len - NETI_MAC_LEN);
     bool has_any = false;
     for (size_t i = 0; i < (kind == NETI_KIND_SECRET ? NET_SECRETS : 1); i++) {
@@ -396,8 +399,8 @@ static int check_hello(const struct net_internode_config *config, bool certified
     if (request.len > 0 && request.data[0] != NETI_VERSION)
         return base_err_set(err, BASE_E_VERSION, "handshake: unsupported version %u (expected %u)",
                             request.data[0], NETI_VERSION);
-    if (request.len < HELLO_HEAD ||
-        request.len < (size_t)HELLO_HEAD + request.data[56] + NETI_MAC_LEN)
+    if (request.len < HELLO_HEADER_LEN ||
+        request.len < (size_t)HELLO_HEADER_LEN + request.data[56] + NETI_MAC_LEN)
         return base_err_set(err, BASE_E_CORRUPT, "handshake: truncated request (%zu bytes)",
                             request.len);
     if (request.data[1] < NETI_KIND_SECRET || request.data[1] > NETI_KIND_CERTIFICATE)
@@ -406,7 +409,7 @@ static int check_hello(const struct net_internode_config *config, bool certified
     int rc = find_credential(config, certified, request, credential, err);
     if (rc != BASE_OK)
         return rc;
-    struct base_slice cluster = base_slice(request.data + HELLO_HEAD, request.data[56]);
+    struct base_slice cluster = base_slice(request.data + HELLO_HEADER_LEN, request.data[56]);
     /* The token admits only this user's clients. A hello that names a cluster comes from a node,
      * which needs the secret. A coordinator-only node sends no cluster name. */
     if (cluster.len && credential->kind != NETI_KIND_SECRET && config->secrets &&
@@ -449,7 +452,7 @@ int neti_hello_respond(struct neti_sessions *sessions, const struct net_internod
         (!session ||
          !hello_mac(&credential, "server", request, base_slice(p, RESPONSE_LEN - NETI_MAC_LEN),
                     response_body->data + RESPONSE_LEN - NETI_MAC_LEN) ||
-         !session_keys(session, &credential, request, base_buf_view(response_body))))
+         !derive_session_keys(session, &credential, request, base_buf_view(response_body))))
         rc = BASE_E_NOMEM;
     if (rc != BASE_OK) {
         neti_session_release(session);
@@ -465,7 +468,7 @@ int neti_hello_respond(struct neti_sessions *sessions, const struct net_internod
     session->table = sessions;
     base_hash_insert(&sessions->by_id, &session->by_id, base_get_le64(session->id));
     list_append(&sessions->unproven, session);
-    expire(sessions, &sessions->unproven, NETI_SESSIONS_UNPROVEN_MAX, now_ns);
+    expire_sessions(sessions, &sessions->unproven, NETI_SESSIONS_UNPROVEN_MAX, now_ns);
 out:
     gnutls_memset(&credential, 0, sizeof credential);
     return rc;

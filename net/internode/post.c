@@ -19,14 +19,15 @@ enum { FRAMES_PER_POST_MAX = 4096 };
 /* Replies. */
 
 /* Decodes the replies in a verified chunk and passes each to on_reply. */
-static int deliver(struct neti_post *post, const struct neti_chunk *chunk, struct base_err *err)
+static int deliver_replies(struct neti_post *post, const struct neti_chunk *chunk,
+                           struct base_err *err)
 {
     struct net_internode *internode = post->lane->peer->internode;
     struct base_buf raw;
     struct base_slice frames;
     base_buf_init(&raw, 0);
-    int rc = neti_payload_open(chunk->payload, (chunk->flags & NETI_CHUNK_LZ4) != 0,
-                               chunk->raw_size, &raw, &frames, err);
+    int rc = neti_payload_decompress(chunk->payload, (chunk->flags & NETI_CHUNK_LZ4) != 0,
+                                     chunk->raw_size, &raw, &frames, err);
     struct base_reader in = base_reader(frames);
     while (rc == BASE_OK && base_reader_left(&in) > 0) {
         struct base_message message;
@@ -41,7 +42,7 @@ static int deliver(struct neti_post *post, const struct neti_chunk *chunk, struc
         }
         internode->stats.frames_received++;
         post->lane->completed++;
-        post->awaited -= post->awaited > 0;
+        post->pending_replies -= post->pending_replies > 0;
         internode->config.on_reply(internode->config.ctx, &message);
     }
     base_buf_fini(&raw);
@@ -50,21 +51,21 @@ static int deliver(struct neti_post *post, const struct neti_chunk *chunk, struc
 
 /* Verifies and delivers the complete chunks in post->in, and keeps the bytes of an incomplete
  * one. */
-static int take_chunks(struct neti_post *post, struct base_err *err)
+static int process_chunks(struct neti_post *post, struct base_err *err)
 {
     struct net_internode *internode = post->lane->peer->internode;
     struct base_reader in = base_reader(base_buf_view(&post->in));
     int rc = BASE_OK;
     while (rc == BASE_OK && !post->ended) {
         struct neti_chunk chunk;
-        rc = neti_chunk_get(&in, post->session, post->lane->number, post->sequence,
-                            post->chunk_number, internode->config.body_size_max, &chunk, err);
+        rc = neti_chunk_decode(&in, post->session, post->lane->number, post->sequence,
+                               post->chunk_number, internode->config.body_size_max, &chunk, err);
         if (rc != BASE_OK)
             break;
         post->chunk_number++;
         post->ended = (chunk.flags & NETI_CHUNK_END) != 0;
         post->refused = (chunk.flags & NETI_CHUNK_REFUSED) != 0;
-        rc = deliver(post, &chunk, err);
+        rc = deliver_replies(post, &chunk, err);
     }
     if (rc == BASE_OK && base_reader_left(&in) > 0)
         rc = base_err_set(err, BASE_E_CORRUPT, "response: unexpected data after the last chunk");
@@ -88,12 +89,12 @@ static size_t on_body(char *data, size_t one, size_t len, void *ctx)
         return len; /* only the status matters */
     int rc = base_buf_put(&post->in, data, len);
     if (rc == BASE_OK)
-        rc = take_chunks(post, &err);
+        rc = process_chunks(post, &err);
     else
         base_err_set(&err, rc, "response: too large, or out of memory");
     if (rc == BASE_OK)
         return len;
-    post->bad = true;
+    post->is_invalid = true;
     if (status == 200) {
         internode->stats.refused++;
         neti_warn_rate_limited(internode, post->lane->peer->address, err.text);
@@ -113,7 +114,7 @@ void neti_post_free(struct neti_post *post)
 }
 
 /* Completes a POST, and reports its requests according to invariants 1 and 2. */
-static void on_posted(struct neti_transfer *transfer, CURLcode code);
+static void on_post_done(struct neti_transfer *transfer, CURLcode code);
 
 static struct neti_post *post_new(struct neti_lane *lane)
 {
@@ -125,11 +126,11 @@ static struct neti_post *post_new(struct neti_lane *lane)
     neti_queue_init(&post->frames);
     base_buf_init(&post->body, config->body_size_max + NETI_BODY_HEADER);
     base_buf_init(&post->in, config->body_size_max + 2 * NETI_CHUNK_HEADER + CURL_MAX_WRITE_SIZE);
-    post->transfer.done = on_posted;
+    post->transfer.done = on_post_done;
     post->transfer.easy = curl_easy_init();
     if (!post->transfer.easy ||
-        neti_peer_options(&post->transfer, lane->peer, lane->peer->messages_url, post->message) !=
-            BASE_OK) {
+        neti_peer_configure_transfer(&post->transfer, lane->peer, lane->peer->messages_url,
+                                     post->message) != BASE_OK) {
         neti_post_free(post);
         return NULL;
     }
@@ -139,7 +140,7 @@ static struct neti_post *post_new(struct neti_lane *lane)
 }
 
 /* Empties `buf`, and frees its memory if a large POST grew it beyond `kept_max`. */
-static void shrink(struct base_buf *buf, size_t kept_max)
+static void reset_and_shrink(struct base_buf *buf, size_t kept_max)
 {
     if (buf->cap > kept_max)
         base_buf_fini(buf);
@@ -153,34 +154,34 @@ void neti_post_recycle(struct neti_post *post)
     *post->prev = post->next;
     if (post->next)
         post->next->prev = post->prev;
-    lane->flying_count--;
+    lane->in_flight_count--;
     neti_session_release(post->session);
     post->session = NULL;
-    shrink(&post->body, kept_max);
-    shrink(&post->in, kept_max);
+    reset_and_shrink(&post->body, kept_max);
+    reset_and_shrink(&post->in, kept_max);
     post->next = lane->idle;
     lane->idle = post;
 }
 
 /* Handles a "no session" response. Requeues the requests and drops the session, which forces a new
  * handshake. */
-static void send_again(struct neti_post *post)
+static void requeue_for_new_session(struct neti_post *post)
 {
     struct neti_lane *lane = post->lane;
-    struct neti_queue again = post->frames;
+    struct neti_queue was_requeued = post->frames;
     base_trace(lane->peer->internode->config.log,
                "%s no longer has this session: repeating the handshake", lane->peer->address);
     neti_queue_init(&post->frames);
     struct neti_queue old = lane->queue;
     neti_queue_init(&lane->queue);
-    for (struct neti_queued *q = again.first, *next; q; q = next) {
+    for (struct neti_outbound_request *q = was_requeued.first, *next; q; q = next) {
         next = q->next;
-        if (q->again) {
-            neti_lane_undelivered(lane, q);
+        if (q->was_requeued) {
+            neti_lane_report_undelivered(lane, q);
             continue;
         }
-        q->again = true;
-        neti_lane_count(lane, q);
+        q->was_requeued = true;
+        neti_lane_account_request(lane, q);
         neti_queue_append(&lane->queue, q);
     }
     /* Append the requests that were already queued. Message order is not guaranteed. */
@@ -194,7 +195,7 @@ static void send_again(struct neti_post *post)
     }
 }
 
-static void on_posted(struct neti_transfer *transfer, CURLcode code)
+static void on_post_done(struct neti_transfer *transfer, CURLcode code)
 {
     struct neti_post *post = BASE_CONTAINER(transfer, struct neti_post, transfer);
     struct neti_lane *lane = post->lane;
@@ -203,9 +204,9 @@ static void on_posted(struct neti_transfer *transfer, CURLcode code)
     curl_easy_getinfo(transfer->easy, CURLINFO_RESPONSE_CODE, &status);
     curl_easy_getinfo(transfer->easy, CURLINFO_REQUEST_SIZE, &sent);
     bool not_sent = code != CURLE_OK && sent == 0;
-    bool refused = status == 503 && post->refused && !post->bad;
+    bool refused = status == 503 && post->refused && !post->is_invalid;
     if (not_sent || (code == CURLE_OK && status != 200) ||
-        (code != CURLE_OK && !post->bad && !post->ended))
+        (code != CURLE_OK && !post->is_invalid && !post->ended))
         base_logf(internode->config.log, BASE_LOG_DEBUG, "internode: POST to %s: status %ld: %s",
                   lane->peer->address, status,
                   code == CURLE_OK   ? "refused"
@@ -214,19 +215,19 @@ static void on_posted(struct neti_transfer *transfer, CURLcode code)
     if (status == 503)
         internode->stats.overloaded++;
     if (code == CURLE_OK && status == 401)
-        send_again(post);
+        requeue_for_new_session(post);
     struct neti_queue frames = post->frames;
-    bool responded = post->awaited == 0;
+    bool responded = post->pending_replies == 0;
     neti_queue_init(&post->frames);
     neti_post_recycle(post);
-    for (struct neti_queued *q = frames.first, *next; q; q = next) {
+    for (struct neti_outbound_request *q = frames.first, *next; q; q = next) {
         next = q->next;
         if (not_sent || refused)
-            neti_lane_undelivered(lane, q);
+            neti_lane_report_undelivered(lane, q);
         else if (!responded)
-            neti_lane_unanswered(lane, q);
+            neti_lane_report_unanswered(lane, q);
         else
-            neti_queued_free(q);
+            neti_outbound_request_free(q);
     }
     neti_peer_schedule_flush(lane->peer);
 }
@@ -241,18 +242,18 @@ static int fill_post(struct neti_post *post, uint64_t now_ns, uint64_t *deadline
     size_t count = 0;
     uint64_t left = lane->queue_count; /* requests sent by on_undelivered wait for the next POST */
     base_buf_reset(&post->body);
-    post->awaited = 0;
+    post->pending_replies = 0;
     int rc = base_buf_put(&post->body, header_space, sizeof header_space);
     for (; rc == BASE_OK && left > 0 && count < FRAMES_PER_POST_MAX; left--) {
-        struct neti_queued *q = lane->queue.first;
+        struct neti_outbound_request *q = lane->queue.first;
         if (count > 0 && post->body.len + NETI_FRAME_HEADER + q->message.body.len >
                              internode->config.gather_bytes + NETI_BODY_HEADER)
             break;
-        neti_lane_take(lane);
+        neti_lane_dequeue(lane);
         if (q->deadline_ns <= now_ns) {
             internode->stats.expired++;
             lane->dropped++;
-            neti_queued_free(q);
+            neti_outbound_request_free(q);
             continue;
         }
         static const struct base_uuid any_host;
@@ -260,20 +261,20 @@ static int fill_post(struct neti_post *post, uint64_t now_ns, uint64_t *deadline
             !base_uuid_equal(q->to, lane->peer->session->peer)) {
             neti_warn_rate_limited(internode, lane->peer->address,
                                    "the node at this address has an unexpected host id");
-            lane->peer->wants_other = true;
-            neti_lane_undelivered(lane, q);
+            lane->peer->has_host_id_mismatch = true;
+            neti_lane_report_undelivered(lane, q);
             continue;
         }
         q->message.timeout_ms = (uint32_t)((q->deadline_ns - now_ns + 999999) / 1000000u);
         rc = net_frame_put(&q->message, &post->body);
         if (rc != BASE_OK) {
-            neti_lane_undelivered(lane, q);
+            neti_lane_report_undelivered(lane, q);
             break;
         }
         if (q->deadline_ns > *deadline_ns)
             *deadline_ns = q->deadline_ns;
         neti_queue_append(&post->frames, q);
-        post->awaited += !(q->message.flags & BASE_MESSAGE_ONE_WAY);
+        post->pending_replies += !(q->message.flags & BASE_MESSAGE_ONE_WAY);
         count++;
     }
     internode->stats.frames_sent += count;
@@ -281,16 +282,16 @@ static int fill_post(struct neti_post *post, uint64_t now_ns, uint64_t *deadline
 }
 
 /* Returns a POST that could not be started to the pool, and reports its requests as undelivered. */
-static void post_fail(struct neti_post *post)
+static void fail_unsent_post(struct neti_post *post)
 {
     struct neti_queue frames = post->frames;
     neti_queue_init(&post->frames);
     struct neti_lane *lane = post->lane;
     post->next = lane->idle;
     lane->idle = post;
-    for (struct neti_queued *q = frames.first, *next; q; q = next) {
+    for (struct neti_outbound_request *q = frames.first, *next; q; q = next) {
         next = q->next;
-        neti_lane_undelivered(lane, q);
+        neti_lane_report_undelivered(lane, q);
     }
 }
 
@@ -308,7 +309,7 @@ bool neti_post_send(struct neti_lane *lane, uint64_t now_ns)
     if (fill_post(post, now_ns, &deadline_ns) != BASE_OK || !post->frames.first ||
         neti_body_seal(&post->body, peer->session, lane->number, sequence, peer->compress) !=
             BASE_OK) {
-        post_fail(post);
+        fail_unsent_post(post);
         return false;
     }
     peer->session->sequence[lane->number] = post->sequence = sequence;
@@ -319,20 +320,20 @@ bool neti_post_send(struct neti_lane *lane, uint64_t now_ns)
     curl_easy_setopt(easy, CURLOPT_TIMEOUT_MS, (long)timeout_ms);
     post->message[0] = 0;
     post->chunk_number = 0;
-    post->ended = post->refused = post->bad = false;
+    post->ended = post->refused = post->is_invalid = false;
     if (neti_transfer_start(internode->http, &post->transfer) != BASE_OK) {
-        post_fail(post);
+        fail_unsent_post(post);
         return false;
     }
     post->session = peer->session;
     post->session->refs++;
     post->started_ns = now_ns;
-    post->next = lane->flying;
-    post->prev = &lane->flying;
+    post->next = lane->in_flight;
+    post->prev = &lane->in_flight;
     if (post->next)
         post->next->prev = &post->next;
-    lane->flying = post;
-    lane->flying_count++;
+    lane->in_flight = post;
+    lane->in_flight_count++;
     internode->stats.posts_sent++;
     internode->stats.bytes_sent += post->body.len;
     return true;

@@ -1,6 +1,6 @@
 /* Inbound side of internode messaging: handshakes and POSTs of frames. The messages of a POST are
  * dispatched individually. Each reply is sent at the end of the loop iteration that produced it,
- * unless the previous chunk was sent less than STREAM_NS ago and more replies are outstanding. It
+ * unless the previous chunk was sent less than REPLY_DELAY_NS ago and more replies are outstanding. It
  * is then delayed briefly, so that replies that trickle in are batched.
  *
  * Invariants:
@@ -17,18 +17,18 @@
 
 enum { CHUNK_TARGET_SIZE = 256 * 1024 }; /* target size of a chunk of replies */
 
-#define STREAM_NS 150000u
+#define REPLY_DELAY_NS 150000u
 
 /* One received message. */
 struct inbound {
     struct net_inbound public;
-    struct neti_inpost *post;
-    bool one_way, out; /* `out`: dispatched and not yet released */
+    struct neti_inbound_post *post;
+    bool one_way, is_dispatched; /* `is_dispatched`: dispatched and not yet released */
 };
 
 /* An inbound POST, from its acceptance until its response has ended and all its messages are
  * released. */
-struct neti_inpost {
+struct neti_inbound_post {
     struct net_internode *internode;
     /* NULL once the response has ended or the connection is lost */
     struct net_http_request *request;
@@ -39,29 +39,30 @@ struct neti_inpost {
     struct base_buf body, raw; /* the POST's body, and its payload if that was decompressed */
     struct inbound *inbound;   /* its `count` messages */
     size_t count;
-    size_t unanswered, held; /* messages that still need a reply; all messages not yet released */
-    size_t bytes;            /* counted in stats.inbound_bytes */
-    struct base_buf chunk;   /* NETI_CHUNK_HEADER reserved bytes, then the unsent replies */
+    size_t unanswered,
+        unreleased;        /* messages that still need a reply; all messages not yet released */
+    size_t bytes;          /* counted in stats.inbound_bytes */
+    struct base_buf chunk; /* NETI_CHUNK_HEADER reserved bytes, then the unsent replies */
     uint32_t chunk_number;
     uint64_t sent_ns; /* when the last chunk was sent */
     /* a streaming response has begun; the POST is in the list of POSTs to flush */
-    bool streaming, in_ready;
-    struct neti_inpost *next, **prev, *next_ready;
+    bool streaming, is_flush_scheduled;
+    struct neti_inbound_post *next, **prev, *next_ready;
 };
 
 static const char content_type[] = "application/octet-stream";
 
 /* Completing a POST. */
 
-static void count_bytes(struct neti_inpost *post, size_t bytes)
+static void account_bytes(struct neti_inbound_post *post, size_t bytes)
 {
     post->bytes += bytes;
     post->internode->stats.inbound_bytes += bytes;
 }
 
-static void inpost_free(struct neti_inpost *post)
+static void inbound_post_free(struct neti_inbound_post *post)
 {
-    BASE_ASSERT(post->held == 0 && !post->request && !post->in_ready);
+    BASE_ASSERT(post->unreleased == 0 && !post->request && !post->is_flush_scheduled);
     BASE_ASSERT(post->internode->stats.inbound_bytes >= post->bytes);
     post->internode->stats.inbound_bytes -= post->bytes;
     *post->prev = post->next;
@@ -76,23 +77,23 @@ static void inpost_free(struct neti_inpost *post)
 }
 
 /* Schedules the POST to be flushed at the end of this loop iteration. */
-static void make_ready(struct neti_inpost *post)
+static void schedule_flush(struct neti_inbound_post *post)
 {
     struct net_internode *internode = post->internode;
-    if (post->in_ready)
+    if (post->is_flush_scheduled)
         return;
-    post->in_ready = true;
+    post->is_flush_scheduled = true;
     post->next_ready = internode->ready;
     internode->ready = post;
-    net_loop_at_end(internode->config.loop, &internode->flush);
+    net_loop_schedule_hook(internode->config.loop, &internode->flush);
 }
 
 /* Called when the peer's connection breaks during a streaming response. */
-static void on_gone(void *ctx)
+static void on_connection_lost(void *ctx)
 {
-    struct neti_inpost *post = ctx;
+    struct neti_inbound_post *post = ctx;
     post->request = NULL;
-    make_ready(post);
+    schedule_flush(post);
 }
 
 /* Sending replies. */
@@ -104,7 +105,7 @@ static int begin_chunk(struct base_buf *chunk)
     return base_buf_put(chunk, space, sizeof space);
 }
 
-static int seal(struct neti_inpost *post, unsigned flags)
+static int seal_chunk(struct neti_inbound_post *post, unsigned flags)
 {
     return neti_chunk_seal(&post->chunk, post->session, post->lane, post->sequence,
                            post->chunk_number++, flags, post->lz4);
@@ -112,7 +113,7 @@ static int seal(struct neti_inpost *post, unsigned flags)
 
 /* Aborts the response after an allocation failure. The final chunk is missing, so the peer can
  * detect that the response is incomplete. */
-static void abort_response(struct neti_inpost *post)
+static void abort_response(struct neti_inbound_post *post)
 {
     struct net_http_request *request = post->request;
     post->request = NULL;
@@ -123,12 +124,12 @@ static void abort_response(struct neti_inpost *post)
 }
 
 /* Sends the buffered replies as one chunk. If `end` is set, it is the final chunk. */
-static void send_chunk(struct neti_inpost *post, bool end)
+static void send_chunk(struct neti_inbound_post *post, bool end)
 {
     struct net_http_request *request = post->request;
     if (post->chunk.len == 0 && begin_chunk(&post->chunk) != BASE_OK)
         goto nomem;
-    if (seal(post, end ? NETI_CHUNK_END : 0) != BASE_OK)
+    if (seal_chunk(post, end ? NETI_CHUNK_END : 0) != BASE_OK)
         goto nomem;
     post->internode->stats.bytes_sent += post->chunk.len;
     if (end && !post->streaming) { /* common case: one write, no chunked encoding */
@@ -138,7 +139,8 @@ static void send_chunk(struct neti_inpost *post, bool end)
     }
     if (!post->streaming) {
         post->streaming = true;
-        if (net_http_stream_begin(request, 200, content_type, on_gone, post) != BASE_OK) {
+        if (net_http_stream_begin(request, 200, content_type, on_connection_lost, post) !=
+            BASE_OK) {
             post->request = NULL;
             return;
         }
@@ -157,53 +159,53 @@ nomem:
 
 /* Sends the POST's buffered replies and frees it if it is complete. Returns false if the replies
  * are being delayed for batching. */
-static bool flush(struct neti_inpost *post, uint64_t now_ns)
+static bool flush(struct neti_inbound_post *post, uint64_t now_ns)
 {
     if (post->request && post->unanswered == 0) {
         send_chunk(post, true);
     } else if (post->request && post->chunk.len > 0) {
-        if (post->sent_ns && now_ns - post->sent_ns < STREAM_NS)
+        if (post->sent_ns && now_ns - post->sent_ns < REPLY_DELAY_NS)
             return false;
         post->sent_ns = now_ns;
         send_chunk(post, false);
     }
-    if (post->held == 0 && !post->request)
-        inpost_free(post);
+    if (post->unreleased == 0 && !post->request)
+        inbound_post_free(post);
     return true;
 }
 
-void neti_inposts_flush(struct net_internode *internode)
+void neti_inbound_posts_flush(struct net_internode *internode)
 {
-    struct neti_inpost *post, *waiting = NULL;
+    struct neti_inbound_post *post, *waiting = NULL;
     uint64_t now_ns = neti_now(internode);
     while ((post = internode->ready)) {
         internode->ready = post->next_ready;
-        post->in_ready = false;
+        post->is_flush_scheduled = false;
         if (!flush(post, now_ns)) {
-            post->in_ready = true;
+            post->is_flush_scheduled = true;
             post->next_ready = waiting;
             waiting = post;
         }
     }
     internode->ready = waiting;
-    if (waiting && !internode->stream.armed)
-        net_loop_arm(internode->config.loop, &internode->stream, STREAM_NS);
+    if (waiting && !internode->reply_timer.armed)
+        net_loop_arm(internode->config.loop, &internode->reply_timer, REPLY_DELAY_NS);
 }
 
 /* Replying to and dropping requests. */
 
 static void release_inbound(struct inbound *in)
 {
-    struct neti_inpost *post = in->post;
-    BASE_ASSERT(in->out);
-    in->out = false;
-    BASE_ASSERT(post->held > 0);
-    post->held--;
+    struct neti_inbound_post *post = in->post;
+    BASE_ASSERT(in->is_dispatched);
+    in->is_dispatched = false;
+    BASE_ASSERT(post->unreleased > 0);
+    post->unreleased--;
     if (!in->one_way) {
         BASE_ASSERT(post->unanswered > 0);
         post->unanswered--;
     }
-    make_ready(post);
+    schedule_flush(post);
 }
 
 void net_internode_drop(struct net_internode *internode, struct net_inbound *in)
@@ -217,7 +219,7 @@ void net_internode_reply(struct net_internode *internode, struct net_inbound *in
                          const struct base_message *reply)
 {
     struct inbound *own = BASE_CONTAINER(in, struct inbound, public);
-    struct neti_inpost *post = own->post;
+    struct neti_inbound_post *post = own->post;
     BASE_ASSERT(post->internode == internode);
     BASE_ASSERT(reply->flags & BASE_MESSAGE_REPLY);
     BASE_ASSERT(reply->id == in->message.id);
@@ -230,9 +232,9 @@ void net_internode_reply(struct net_internode *internode, struct net_inbound *in
             rc = net_frame_put(reply, &post->chunk);
         if (rc == BASE_OK) {
             internode->stats.frames_sent++;
-            count_bytes(post, post->chunk.len - before);
+            account_bytes(post, post->chunk.len - before);
         } else {
-            neti_warn_rate_limited(internode, "cannot send a reply", base_err_words(rc));
+            neti_warn_rate_limited(internode, "cannot send a reply", base_err_describe(rc));
             post->chunk.len = before;
         }
     }
@@ -246,7 +248,8 @@ void net_internode_reply(struct net_internode *internode, struct net_inbound *in
 /* Decoding and dispatching. */
 
 /* Decodes all frames into post->inbound. Fails unless each is a request from the session's peer. */
-static int decode_frames(struct neti_inpost *post, struct base_slice frames, struct base_err *err)
+static int decode_frames(struct neti_inbound_post *post, struct base_slice frames,
+                         struct base_err *err)
 {
     struct net_internode *internode = post->internode;
     size_t space = frames.len / NETI_FRAME_HEADER;
@@ -277,7 +280,7 @@ static int decode_frames(struct neti_inpost *post, struct base_slice frames, str
 
 /* Dispatches the messages, except those that expired during the `took_ms` it took to receive the
  * body. */
-static void dispatch_messages(struct neti_inpost *post, uint64_t took_ms)
+static void dispatch_messages(struct neti_inbound_post *post, uint64_t took_ms)
 {
     struct net_internode *internode = post->internode;
     internode->stats.frames_received += post->count;
@@ -288,21 +291,22 @@ static void dispatch_messages(struct neti_inpost *post, uint64_t took_ms)
             internode->stats.expired++;
             continue;
         }
-        *timeout_ms = *timeout_ms ? *timeout_ms - (uint32_t)took_ms : NETI_NO_DEADLINE_MS;
-        own->out = true;
-        post->held++;
+        *timeout_ms = *timeout_ms ? *timeout_ms - (uint32_t)took_ms : NETI_DEFAULT_TIMEOUT_MS;
+        own->is_dispatched = true;
+        post->unreleased++;
         post->unanswered += own->one_way ? 0 : 1;
     }
-    make_ready(post); /* if no reply is expected, the response ends in this iteration */
+    schedule_flush(post); /* if no reply is expected, the response ends in this iteration */
     for (size_t i = 0; i < post->count; i++)
-        if (post->inbound[i].out)
+        if (post->inbound[i].is_dispatched)
             internode->config.on_request(internode->config.ctx, &post->inbound[i].public);
 }
 
-static struct neti_inpost *inpost_new(struct net_internode *internode, struct neti_session *session,
-                                      const struct neti_body *body)
+static struct neti_inbound_post *inbound_post_new(struct net_internode *internode,
+                                                  struct neti_session *session,
+                                                  const struct neti_body *body)
 {
-    struct neti_inpost *post = calloc(1, sizeof *post);
+    struct neti_inbound_post *post = calloc(1, sizeof *post);
     if (!post)
         return NULL;
     post->internode = internode;
@@ -314,11 +318,11 @@ static struct neti_inpost *inpost_new(struct net_internode *internode, struct ne
     base_buf_init(&post->body, 0);
     base_buf_init(&post->raw, 0);
     base_buf_init(&post->chunk, internode->config.body_size_max + NETI_CHUNK_HEADER);
-    post->next = internode->inposts;
-    post->prev = &internode->inposts;
+    post->next = internode->inbound_posts;
+    post->prev = &internode->inbound_posts;
     if (post->next)
         post->next->prev = &post->next;
-    internode->inposts = post;
+    internode->inbound_posts = post;
     return post;
 }
 
@@ -359,15 +363,16 @@ static void refuse_overload(struct net_internode *internode, struct net_http_req
 
 /* Records the POST's sequence number. Returns OK if it is new, UNAUTHORIZED if it is a replay, or
  * NOMEM. */
-static int take_sequence(struct neti_session *session, const struct neti_body *body)
+static int accept_sequence(struct neti_session *session, const struct neti_body *body)
 {
-    struct neti_window **window = &session->windows[body->lane];
+    struct neti_replay_window **window = &session->windows[body->lane];
     if (!*window)
         *window = calloc(1, sizeof **window);
     if (!*window)
         return BASE_E_NOMEM;
-    return body->sequence > 0 && neti_window_take(*window, body->sequence) ? BASE_OK
-                                                                           : BASE_E_UNAUTHORIZED;
+    return body->sequence > 0 && neti_replay_window_accept(*window, body->sequence)
+               ? BASE_OK
+               : BASE_E_UNAUTHORIZED;
 }
 
 /* Requests. */
@@ -379,7 +384,7 @@ static void handle_hello(struct net_internode *internode, struct net_http_reques
     base_buf_init(&response_body, NETI_HELLO_SIZE_MAX);
     internode->stats.hellos++;
     int rc = neti_hello_respond(&internode->sessions, &internode->config,
-                                net_http_peer_certified(request), net_http_body(request),
+                                net_http_has_trusted_certificate(request), net_http_body(request),
                                 neti_now(internode), &response_body, &err);
     if (rc == BASE_OK) {
         net_http_respond(request, 200, content_type, base_buf_view(&response_body));
@@ -411,7 +416,7 @@ static void handle_messages(struct net_internode *internode, struct net_http_req
         refuse(internode, request, 401, "no session\n"); /* the peer repeats the handshake */
         return;
     }
-    rc = neti_body_verify(bytes, session) ? take_sequence(session, &body) : BASE_E_UNAUTHORIZED;
+    rc = neti_body_verify(bytes, session) ? accept_sequence(session, &body) : BASE_E_UNAUTHORIZED;
     if (rc == BASE_E_UNAUTHORIZED) {
         log_refusal(internode, request, "invalid MAC or replayed request");
         refuse(internode, request, 403, "invalid MAC or replayed request\n");
@@ -422,17 +427,17 @@ static void handle_messages(struct net_internode *internode, struct net_http_req
     net_http_set_connection_kind(request, is_peer ? NET_HTTP_PEER : NET_HTTP_AUTHENTICATED);
     internode->stats.bytes_received += bytes.len;
     bool full =
-        internode->leaving || rc == BASE_E_NOMEM ||
+        internode->rejects_inbound || rc == BASE_E_NOMEM ||
         internode->stats.inbound_bytes + bytes.len + body.raw_size > config->inbound_bytes_max;
-    struct neti_inpost *post = full ? NULL : inpost_new(internode, session, &body);
+    struct neti_inbound_post *post = full ? NULL : inbound_post_new(internode, session, &body);
     if (!post) {
         refuse_overload(internode, request, session, &body);
         return;
     }
     net_http_take_body(request, &post->body);
-    rc = neti_payload_open(body.payload, (body.flags & NETI_BODY_LZ4) != 0, body.raw_size,
-                           &post->raw, &frames, &err);
-    count_bytes(post, post->body.len + post->raw.len);
+    rc = neti_payload_decompress(body.payload, (body.flags & NETI_BODY_LZ4) != 0, body.raw_size,
+                                 &post->raw, &frames, &err);
+    account_bytes(post, post->body.len + post->raw.len);
     if (rc == BASE_OK)
         rc = decode_frames(post, frames, &err);
     if (rc != BASE_OK) {
@@ -441,16 +446,16 @@ static void handle_messages(struct net_internode *internode, struct net_http_req
             refuse_overload(internode, request, session, &body);
         else
             refuse(internode, request, 400, err.text);
-        inpost_free(post);
+        inbound_post_free(post);
         return;
     }
     post->request = request;
-    dispatch_messages(post, (now_ns - net_http_arrived(request).ns) / 1000000u);
+    dispatch_messages(post, (now_ns - net_http_get_arrival_time(request).ns) / 1000000u);
 }
 
 /* Sets `path` to the part after /internode/v1/. Returns false if the path has a different
  * prefix. */
-static bool path_of(const struct net_http_request *request, struct base_slice *path)
+static bool strip_path_prefix(const struct net_http_request *request, struct base_slice *path)
 {
     static const char prefix[] = "/internode/v1/";
     *path = net_http_path(request);
@@ -465,18 +470,18 @@ size_t net_internode_body_limit(const struct net_internode *internode,
 {
     struct base_slice path;
     struct neti_body body;
-    if (!path_of(request, &path))
+    if (!strip_path_prefix(request, &path))
         return SIZE_MAX;
     bool known = base_slice_equal(path, BASE_SLICE_LIT("messages")) &&
                  neti_body_parse(so_far, internode->config.body_size_max, &body, NULL) == BASE_OK &&
-                 neti_sessions_known(&internode->sessions, body.session_id);
+                 neti_sessions_contain(&internode->sessions, body.session_id);
     return known ? internode->config.body_size_max + NETI_BODY_HEADER : NET_HTTP_PROBE_SIZE;
 }
 
 bool net_internode_handle(struct net_internode *internode, struct net_http_request *request)
 {
     struct base_slice path;
-    if (!path_of(request, &path))
+    if (!strip_path_prefix(request, &path))
         return false;
     if (!base_slice_equal(net_http_method(request), BASE_SLICE_LIT("POST")))
         refuse(internode, request, 405, "POST\n");

@@ -2,7 +2,7 @@
  * This file has the command table with its help, the dispatcher and shared helpers. The commands
  * are in tables.c, cluster.c, work.c and the other files of this directory.
  *
- * A command with the flag `TABLES` runs between nodei_enter() and nodei_leave(), so that no table
+ * A command with the flag `USES_TABLES` runs between nodei_enter_store() and nodei_leave_store(), so that no table
  * can be dropped while it is in use: DROP waits for a running flush or compaction of any table.
  * Commands that query or wait for the cluster run outside that section and therefore block nothing.
  *
@@ -21,42 +21,43 @@
 
 /* Shared helpers. */
 
-void nodei_admin_u64(struct nodei_admin *call, const char *key, uint64_t value)
+void nodei_admin_put_u64(struct nodei_admin *call, const char *key, uint64_t value)
 {
     base_json_key(&call->json, key);
     base_json_u64(&call->json, value);
 }
 
-void nodei_admin_str(struct nodei_admin *call, const char *key, const char *value)
+void nodei_admin_put_str(struct nodei_admin *call, const char *key, const char *value)
 {
     base_json_key(&call->json, key);
     base_json_str(&call->json, value);
 }
 
-void nodei_admin_slice(struct nodei_admin *call, const char *key, struct base_slice value)
+void nodei_admin_put_slice(struct nodei_admin *call, const char *key, struct base_slice value)
 {
     base_json_key(&call->json, key);
     base_json_string(&call->json, value);
 }
 
-void nodei_admin_bool(struct nodei_admin *call, const char *key, bool value)
+void nodei_admin_put_bool(struct nodei_admin *call, const char *key, bool value)
 {
     base_json_key(&call->json, key);
     base_json_bool(&call->json, value);
 }
 
-void nodei_admin_double(struct nodei_admin *call, const char *key, double value)
+void nodei_admin_put_double(struct nodei_admin *call, const char *key, double value)
 {
     base_json_key(&call->json, key);
     base_json_double(&call->json, value);
 }
 
-void nodei_admin_ratio(struct nodei_admin *call, const char *key, uint64_t part, uint64_t whole)
+void nodei_admin_put_ratio(struct nodei_admin *call, const char *key, uint64_t part, uint64_t whole)
 {
-    nodei_admin_double(call, key, whole ? (double)part / (double)whole : 0.0);
+    nodei_admin_put_double(call, key, whole ? (double)part / (double)whole : 0.0);
 }
 
-const struct base_keyspace *nodei_admin_keyspace(struct nodei_admin *call, struct base_slice name)
+const struct base_keyspace *nodei_admin_find_keyspace(struct nodei_admin *call,
+                                                      struct base_slice name)
 {
     const struct base_keyspace *keyspace = base_schema_keyspace(call->schema, name);
     if (!keyspace)
@@ -67,11 +68,11 @@ const struct base_keyspace *nodei_admin_keyspace(struct nodei_admin *call, struc
 
 /* The command table. */
 
-#define CHANGES 1u /* changes state; over HTTP, requires POST and authentication */
-#define TABLES 2u  /* uses the store's tables, so DROP must wait for it */
-#define LOCAL 4u   /* needs local files, which a coordinator-only node does not have */
-#define LONG 8u    /* may take hours; scheduled so that it does not block short commands */
-#define READ_ONLY_WITHOUT_ARGS 16u /* with `CHANGES`: read-only when it has no arguments */
+#define CHANGES_STATE 1u /* changes state; over HTTP, requires POST and authentication */
+#define USES_TABLES 2u   /* uses the store's tables, so DROP must wait for it */
+#define NEEDS_STORE 4u   /* needs local files, which a coordinator-only node does not have */
+#define LONG_RUNNING 8u  /* may take hours; scheduled so that it does not block short commands */
+#define READ_ONLY_WITHOUT_ARGS 16u /* with `CHANGES_STATE`: read-only when it has no arguments */
 #define IRREVERSIBLE 32u           /* cannot be undone; the dashboard asks for confirmation */
 
 /* Help texts that several commands share. */
@@ -95,7 +96,7 @@ static const struct command {
     unsigned flags;
     size_t arg_count_min, arg_count_max;
     int (*run)(struct nodei_admin *call);
-    void (*show)(struct nodei_layout *l, struct base_slice json); /* NULL: print the JSON */
+    void (*show)(struct nodei_renderer *l, struct base_slice json); /* NULL: print the JSON */
 } commands[] = {
     {{.name = "assassinate",
       .arguments = "ADDRESS",
@@ -106,7 +107,7 @@ static const struct command {
           "member is still running. Rows that no other replica has are lost. Prefer "
           "decommission for a live member and removenode for a dead one.\n" ADDRESS_HELP,
       .examples = "ringlet assassinate 127.0.0.3"},
-     CHANGES | IRREVERSIBLE,
+     CHANGES_STATE | IRREVERSIBLE,
      1,
      1,
      nodei_admin_assassinate,
@@ -120,7 +121,7 @@ static const struct command {
           "they are gone. Unlike in Cassandra, this is optional: a node cleans up "
           "automatically after ranges have moved.\n" TABLES_HELP,
       .examples = "ringlet cleanup lab"},
-     CHANGES | TABLES | LOCAL | LONG,
+     CHANGES_STATE | USES_TABLES | NEEDS_STORE | LONG_RUNNING,
      0,
      SIZE_MAX,
      nodei_admin_cleanup,
@@ -133,7 +134,7 @@ static const struct command {
           "Merges all SSTables of each table into one, and blocks until the compaction has "
           "finished. Use compactionstats to follow its progress.\n" TABLES_HELP,
       .examples = "ringlet compact lab readings"},
-     CHANGES | TABLES | LOCAL | LONG,
+     CHANGES_STATE | USES_TABLES | NEEDS_STORE | LONG_RUNNING,
      0,
      SIZE_MAX,
      nodei_admin_compact,
@@ -146,7 +147,7 @@ static const struct command {
           "Shows the compactions, index builds, verifications and scrubs that are running on "
           "the node, and how far each has progressed.",
       .examples = "ringlet compactionstats"},
-     TABLES | LOCAL,
+     USES_TABLES | NEEDS_STORE,
      0,
      0,
      nodei_admin_compactionstats,
@@ -163,7 +164,7 @@ static const struct command {
           {"-f, --force",
            "Proceed even if a keyspace would have fewer replicas than its replication factor"}),
       .examples = "ringlet --host 127.0.0.3 decommission"},
-     CHANGES | LOCAL | LONG | IRREVERSIBLE,
+     CHANGES_STATE | NEEDS_STORE | LONG_RUNNING | IRREVERSIBLE,
      0,
      1,
      nodei_admin_decommission,
@@ -190,7 +191,7 @@ static const struct command {
           "and flushes its memtables. The process keeps running, and acts as a replica, until "
           "it is terminated. SIGTERM also drains the node.",
       .examples = "ringlet --host 127.0.0.2 drain"},
-     CHANGES | LOCAL | IRREVERSIBLE,
+     CHANGES_STATE | NEEDS_STORE | IRREVERSIBLE,
      0,
      0,
      nodei_admin_drain,
@@ -203,7 +204,7 @@ static const struct command {
                      "disk.\n" TABLES_HELP,
       .examples = "ringlet flush\n"
                   "ringlet flush lab readings"},
-     CHANGES | TABLES | LOCAL,
+     CHANGES_STATE | USES_TABLES | NEEDS_STORE,
      0,
      SIZE_MAX,
      nodei_admin_flush,
@@ -270,7 +271,7 @@ static const struct command {
           "cache and commit log.",
       .examples = "ringlet info\n"
                   "ringlet --host 127.0.0.2 --json info"},
-     LOCAL,
+     NEEDS_STORE,
      0,
      0,
      nodei_admin_info,
@@ -283,7 +284,7 @@ static const struct command {
           "Lists the members for which this node stores hints. A hint is a write that a "
           "replica has missed. Hinted handoff delivers it when that replica is up again.",
       .examples = "ringlet listpendinghints"},
-     LOCAL,
+     NEEDS_STORE,
      0,
      0,
      nodei_admin_listpendinghints,
@@ -308,7 +309,7 @@ static const struct command {
       .description = "Stops delivering hints from this node until resumehandoff is run. The node "
                      "continues to store new hints.",
       .examples = "ringlet pausehandoff"},
-     CHANGES | LOCAL,
+     CHANGES_STATE | NEEDS_STORE,
      0,
      0,
      nodei_admin_pausehandoff,
@@ -341,7 +342,7 @@ static const struct command {
           {"--yes", "Perform the recovery instead of only reporting its effect"}),
       .examples = "ringlet recover\n"
                   "ringlet recover --yes 9297ccfa-c23d-4af0-bb28-0c3529c179db"},
-     CHANGES | LOCAL | LONG | IRREVERSIBLE,
+     CHANGES_STATE | NEEDS_STORE | LONG_RUNNING | IRREVERSIBLE,
      0,
      SIZE_MAX,
      nodei_admin_recover,
@@ -359,7 +360,7 @@ static const struct command {
            "Proceed even if a keyspace would have fewer replicas than its replication "
            "factor, or if rows have no other replica and would be lost"}),
       .examples = "ringlet removenode 127.0.0.3"},
-     CHANGES | IRREVERSIBLE,
+     CHANGES_STATE | IRREVERSIBLE,
      1,
      2,
      nodei_admin_removenode,
@@ -391,7 +392,7 @@ static const struct command {
           {"--without HOST", "Exclude HOST, which must be down, from this and later repairs"}),
       .examples = "ringlet repair -pr\n"
                   "ringlet repair -full lab readings"},
-     CHANGES | LOCAL | LONG,
+     CHANGES_STATE | NEEDS_STORE | LONG_RUNNING,
      0,
      SIZE_MAX,
      nodei_admin_repair,
@@ -405,7 +406,7 @@ static const struct command {
           "that is running on this node. \"cancel ID\" stops the repair with that id.",
       .examples = "ringlet repair_admin\n"
                   "ringlet repair_admin cancel 7"},
-     CHANGES | LOCAL | READ_ONLY_WITHOUT_ARGS,
+     CHANGES_STATE | NEEDS_STORE | READ_ONLY_WITHOUT_ARGS,
      0,
      2,
      nodei_admin_repair_admin,
@@ -416,7 +417,7 @@ static const struct command {
       .summary = "Resume the delivery of hints",
       .description = "Resumes the delivery of hints from this node after pausehandoff.",
       .examples = "ringlet resumehandoff"},
-     CHANGES | LOCAL,
+     CHANGES_STATE | NEEDS_STORE,
      0,
      0,
      nodei_admin_resumehandoff,
@@ -451,7 +452,7 @@ static const struct command {
           {"-ns, --no-snapshot", "Accepted as in nodetool; a snapshot is never taken"}),
       .examples = "ringlet scrub lab readings\n"
                   "ringlet scrub --data app.db-ringlet"},
-     CHANGES | LOCAL | LONG | IRREVERSIBLE,
+     CHANGES_STATE | NEEDS_STORE | LONG_RUNNING | IRREVERSIBLE,
      0,
      SIZE_MAX,
      nodei_admin_scrub,
@@ -468,7 +469,7 @@ static const struct command {
           "command restores the levels of the option logging_levels.",
       .examples = "ringlet setlogginglevel lsm.compaction DEBUG\n"
                   "ringlet setlogginglevel"},
-     CHANGES,
+     CHANGES_STATE,
      0,
      2,
      nodei_admin_setlogginglevel,
@@ -482,7 +483,7 @@ static const struct command {
           "per second (MiB/s). 0 removes the limit. After a restart, the option "
           "stream_throughput_outbound applies again (default 24 MiB/s).",
       .examples = "ringlet setstreamthroughput 100"},
-     CHANGES | LOCAL,
+     CHANGES_STATE | NEEDS_STORE,
      1,
      1,
      nodei_admin_setstreamthroughput,
@@ -508,7 +509,7 @@ static const struct command {
       .summary = "Show whether hints are being delivered",
       .description = "Shows whether hinted handoff is running on this node.",
       .examples = "ringlet statushandoff"},
-     LOCAL,
+     NEEDS_STORE,
      0,
      0,
      nodei_admin_statushandoff,
@@ -522,7 +523,7 @@ static const struct command {
           "pass of the background scrubber. Both arguments have the same effect. This command "
           "does not stop the node; send SIGTERM to do that.",
       .examples = "ringlet stop VERIFY"},
-     CHANGES | LOCAL,
+     CHANGES_STATE | NEEDS_STORE,
      1,
      1,
      nodei_admin_stop,
@@ -536,7 +537,7 @@ static const struct command {
           "node, including its secondary indexes. Without arguments, the command covers all "
           "tables.",
       .examples = "ringlet tablestats lab.readings"},
-     TABLES | LOCAL,
+     USES_TABLES | NEEDS_STORE,
      0,
      SIZE_MAX,
      nodei_admin_tablestats,
@@ -562,7 +563,7 @@ static const struct command {
           "Deletes the hints for the given members or, without arguments, all hints. Those "
           "members then receive the missed writes only through repair.\n" ADDRESS_HELP,
       .examples = "ringlet truncatehints 127.0.0.3"},
-     CHANGES | LOCAL | IRREVERSIBLE,
+     CHANGES_STATE | NEEDS_STORE | IRREVERSIBLE,
      0,
      SIZE_MAX,
      nodei_admin_truncatehints,
@@ -582,7 +583,7 @@ static const struct command {
           {"-f, --force", "Accepted as in nodetool; it is not required"}),
       .examples = "ringlet verify lab\n"
                   "ringlet verify --data app.db-ringlet"},
-     CHANGES | LOCAL | LONG,
+     CHANGES_STATE | NEEDS_STORE | LONG_RUNNING,
      0,
      SIZE_MAX,
      nodei_admin_verify,
@@ -606,7 +607,7 @@ static const struct command {
           "Asks every member whether it has finished building the materialized view from the "
           "existing rows of its base table.",
       .examples = "ringlet viewbuildstatus lab.readings_by_day"},
-     LONG,
+     LONG_RUNNING,
      1,
      2,
      nodei_admin_viewbuildstatus,
@@ -628,21 +629,21 @@ static const struct command *find_command(const char *name)
 
 bool node_admin_changes_state(const char *command)
 {
-    const struct command *known = find_command(command);
-    return known && (known->flags & CHANGES);
+    const struct command *entry = find_command(command);
+    return entry && (entry->flags & CHANGES_STATE);
 }
 
-bool nodei_admin_changes(const char *command, bool has_arguments)
+bool nodei_admin_call_changes_state(const char *command, bool has_arguments)
 {
-    const struct command *known = find_command(command);
-    return known && (known->flags & CHANGES) &&
-           (has_arguments || !(known->flags & READ_ONLY_WITHOUT_ARGS));
+    const struct command *entry = find_command(command);
+    return entry && (entry->flags & CHANGES_STATE) &&
+           (has_arguments || !(entry->flags & READ_ONLY_WITHOUT_ARGS));
 }
 
-bool nodei_admin_is_long(const char *command)
+bool nodei_admin_is_long_running(const char *command)
 {
-    const struct command *known = find_command(command);
-    return known && (known->flags & LONG);
+    const struct command *entry = find_command(command);
+    return entry && (entry->flags & LONG_RUNNING);
 }
 
 /* Writes the description of a command and one line for each of its flags as one JSON string. */
@@ -659,7 +660,7 @@ static int put_help(struct base_json_writer *w, const struct node_command_help *
 }
 
 /* The JSON key "final" stands for IRREVERSIBLE. */
-int nodei_admin_list(struct base_buf *json, struct base_err *err)
+int nodei_admin_list_commands(struct base_buf *json, struct base_err *err)
 {
     struct base_json_writer w;
     base_json_writer_init(&w, json);
@@ -675,8 +676,10 @@ int nodei_admin_list(struct base_buf *json, struct base_err *err)
         const struct {
             const char *key;
             unsigned flag;
-        } flags[] = {
-            {"changes", CHANGES}, {"local", LOCAL}, {"long", LONG}, {"final", IRREVERSIBLE}};
+        } flags[] = {{"changes", CHANGES_STATE},
+                     {"local", NEEDS_STORE},
+                     {"long", LONG_RUNNING},
+                     {"final", IRREVERSIBLE}};
         base_json_open_object(&w);
         for (size_t k = 0; k < BASE_COUNT(texts); k++) {
             base_json_key(&w, texts[k].key);
@@ -693,7 +696,7 @@ int nodei_admin_list(struct base_buf *json, struct base_err *err)
     base_json_close_array(&w);
     if (rc == BASE_OK)
         rc = base_json_finish(&w);
-    return rc == BASE_OK ? BASE_OK : base_err_set(err, rc, "%s", base_err_words(rc));
+    return rc == BASE_OK ? BASE_OK : base_err_set(err, rc, "%s", base_err_describe(rc));
 }
 
 static int report_unknown_command(const char *command, struct base_err *err)
@@ -713,17 +716,17 @@ static int run_command(struct nodei_admin *call, const struct command *command,
 {
     size_t start = json->len;
     base_json_writer_init(&call->json, json);
-    if (command->flags & TABLES)
-        nodei_enter(call->session);
+    if (command->flags & USES_TABLES)
+        nodei_enter_store(call->session);
     call->schema = node_schema(call->node);
     int rc = command->run(call);
-    if (command->flags & TABLES)
-        nodei_leave(call->session);
+    if (command->flags & USES_TABLES)
+        nodei_leave_store(call->session);
     base_schema_release(call->schema);
     if (rc == BASE_OK) {
         rc = base_json_finish(&call->json);
         if (rc != BASE_OK)
-            base_err_set(call->err, rc, "cannot encode the response: %s", base_err_words(rc));
+            base_err_set(call->err, rc, "cannot encode the response: %s", base_err_describe(rc));
     }
     if (rc != BASE_OK)
         json->len = start;
@@ -733,22 +736,22 @@ static int run_command(struct nodei_admin *call, const struct command *command,
 /* Validates the command and runs it in this process. Two kinds of handle cannot run every command:
  *  - A secondary instance (`is_secondary`) has opened the store read-only, so it rejects commands
  *    that change state.
- *  - A coordinator-only node stores no data, so it rejects commands with the flag `LOCAL`. If it is
+ *  - A coordinator-only node stores no data, so it rejects commands with the flag `NEEDS_STORE`. If it is
  *    merely a client of a cluster over the native protocol (`foreign`), it rejects all commands. */
 static int run_locally(struct node *node, const char *command, const char *const *args,
                        size_t arg_count, struct base_buf *json, struct base_err *err)
 {
-    const struct command *known = find_command(command);
-    if (!known)
+    const struct command *entry = find_command(command);
+    if (!entry)
         return report_unknown_command(command, err);
-    if (arg_count > 0 && known->arg_count_max == 0)
+    if (arg_count > 0 && entry->arg_count_max == 0)
         return base_err_set(err, BASE_E_INVALID, "%s takes no arguments", command);
-    if (arg_count < known->arg_count_min || arg_count > known->arg_count_max)
-        return base_err_set(err, BASE_E_INVALID, "usage: %s %s", command, known->about.arguments);
-    if (node->is_secondary && (known->flags & CHANGES))
+    if (arg_count < entry->arg_count_min || arg_count > entry->arg_count_max)
+        return base_err_set(err, BASE_E_INVALID, "usage: %s %s", command, entry->about.arguments);
+    if (node->is_secondary && (entry->flags & CHANGES_STATE))
         return base_err_set(err, BASE_E_READONLY, "cannot run %s: the store is open read-only",
                             command);
-    if (node->coordinator_only && (node->foreign || (known->flags & LOCAL)))
+    if (node->coordinator_only && (node->foreign || (entry->flags & NEEDS_STORE)))
         return base_err_set(
             err, BASE_E_INVALID,
             "cannot run %s: this connection stores no data; run it on a node: %s %s", command,
@@ -758,35 +761,35 @@ static int run_locally(struct node *node, const char *command, const char *const
      * starting or closing, and it stops before the node does. */
     int rc = nodei_check_usable(node, err);
     if (rc == BASE_OK)
-        rc = nodei_session_internal(node, &call.session, err);
+        rc = nodei_session_internal_new(node, &call.session, err);
     if (rc != BASE_OK)
         return rc;
-    rc = run_command(&call, known, json);
+    rc = run_command(&call, entry, json);
     nodei_session_internal_free(call.session);
     return rc == BASE_OK ? BASE_OK : base_err_wrap(err, rc, "%s", command);
 }
 
-/* If another process owns the data directory, `elsewhere` is set and the command is forwarded to
+/* If another process owns the data directory, `remote_owner` is set and the command is forwarded to
  * that process. */
 int node_admin(struct node *node, const char *command, const char *const *args, size_t arg_count,
                struct base_buf *json, struct base_err *err)
 {
     pthread_rwlock_rdlock(&node->owner_lock); /* keeps the store open during the command */
-    const struct nodei_remote_owner_ops *elsewhere = atomic_load(&node->elsewhere);
-    int rc = elsewhere ? BASE_OK : run_locally(node, command, args, arg_count, json, err);
+    const struct nodei_remote_owner_ops *remote_owner = atomic_load(&node->remote_owner);
+    int rc = remote_owner ? BASE_OK : run_locally(node, command, args, arg_count, json, err);
     pthread_rwlock_unlock(&node->owner_lock);
-    return elsewhere ? elsewhere->admin(node, command, args, arg_count, json, err) : rc;
+    return remote_owner ? remote_owner->admin(node, command, args, arg_count, json, err) : rc;
 }
 
 int node_admin_render(const char *command, struct base_slice json, struct base_buf *text,
                       struct base_err *err)
 {
-    struct nodei_layout l = {.out = text, .err = err};
-    const struct command *known = find_command(command);
+    struct nodei_renderer l = {.out = text, .err = err};
+    const struct command *entry = find_command(command);
     size_t start = text->len;
     base_err_clear(err);
-    if (known && known->show)
-        known->show(&l, json);
+    if (entry && entry->show)
+        entry->show(&l, json);
     else
         l.rc = base_buf_put_slice(text, json);
     if (l.rc == BASE_OK)

@@ -27,18 +27,20 @@ struct nodei_admin {
 };
 
 /* Each of these functions writes one key and its value to the open JSON object. */
-void nodei_admin_u64(struct nodei_admin *call, const char *key, uint64_t value);
-void nodei_admin_str(struct nodei_admin *call, const char *key, const char *value);
-void nodei_admin_slice(struct nodei_admin *call, const char *key, struct base_slice value);
-void nodei_admin_bool(struct nodei_admin *call, const char *key, bool value);
-void nodei_admin_double(struct nodei_admin *call, const char *key, double value);
+void nodei_admin_put_u64(struct nodei_admin *call, const char *key, uint64_t value);
+void nodei_admin_put_str(struct nodei_admin *call, const char *key, const char *value);
+void nodei_admin_put_slice(struct nodei_admin *call, const char *key, struct base_slice value);
+void nodei_admin_put_bool(struct nodei_admin *call, const char *key, bool value);
+void nodei_admin_put_double(struct nodei_admin *call, const char *key, double value);
 /* Writes part / whole, or 0 if `whole` is 0. */
-void nodei_admin_ratio(struct nodei_admin *call, const char *key, uint64_t part, uint64_t whole);
+void nodei_admin_put_ratio(struct nodei_admin *call, const char *key, uint64_t part,
+                           uint64_t whole);
 /* Returns the named keyspace. If there is none, sets BASE_E_NOTFOUND in call->err and returns
  * NULL. */
-const struct base_keyspace *nodei_admin_keyspace(struct nodei_admin *call, struct base_slice name);
+const struct base_keyspace *nodei_admin_find_keyspace(struct nodei_admin *call,
+                                                      struct base_slice name);
 
-/* One member of the cluster in a `nodei_view`. */
+/* One member of the cluster in a `nodei_snapshot`. */
 struct nodei_member {
     struct base_uuid host_id;
     struct base_slice address, dc, rack;
@@ -55,11 +57,11 @@ struct nodei_member {
 /* A snapshot of the cluster as this node sees it, copied on the event loop's thread and read on the
  * caller's. A standalone node appears as the only member, which owns everything and has no
  * tokens. */
-struct nodei_view {
+struct nodei_snapshot {
     bool clustered;               /* false on a standalone node */
     struct ring_state *ring;      /* holds a reference; NULL if standalone */
     struct nodei_member *members; /* sorted by data centre, then address (natural order) */
-    size_t *places;               /* maps an index in ring->members to one in `members` */
+    size_t *ring_to_sorted;       /* maps an index in ring->members to one in `members` */
     size_t member_count;
     /* this node's metadata log epoch, and the monotonic time of the snapshot */
     uint64_t epoch, now_ns;
@@ -74,11 +76,12 @@ struct nodei_view {
     size_t stream_count;
     char own_address[80]; /* storage for the member's address on a standalone node */
 };
-/* Takes a snapshot of the cluster. The caller releases it with nodei_view_close(), which is also
+/* Takes a snapshot of the cluster. The caller releases it with nodei_snapshot_close(), which is also
  * safe after a failure. */
-BASE_MUST int nodei_view_open(struct node *node, struct nodei_view *view, struct base_err *err);
-void nodei_view_close(struct nodei_view *view); /* also accepts a zeroed snapshot */
-/* The meaning of the values that nodei_view_owns() returns. */
+BASE_MUST int nodei_snapshot_open(struct node *node, struct nodei_snapshot *snapshot,
+                                  struct base_err *err);
+void nodei_snapshot_close(struct nodei_snapshot *snapshot); /* also accepts a zeroed snapshot */
+/* The meaning of the values that nodei_snapshot_get_ownership() returns. */
 enum nodei_ownership {
     NODEI_OWNS_TOKENS,    /* share of the token ring; there is no user keyspace */
     NODEI_OWNS_EFFECTIVE, /* effective ownership, which includes replication */
@@ -87,9 +90,10 @@ enum nodei_ownership {
 /* Sets owns[i] to the share of the data, from 0 to 1, that member i of the snapshot owns in
  * `keyspace`, and sets *kind to the meaning of these values. If `keyspace` is NULL, uses the
  * replication that all user keyspaces have in common; if they differ, every share is NaN. */
-BASE_MUST int nodei_view_owns(const struct nodei_view *view, const struct base_schema *schema,
-                              const struct base_keyspace *keyspace, double *owns,
-                              enum nodei_ownership *kind, struct base_err *err);
+BASE_MUST int nodei_snapshot_get_ownership(const struct nodei_snapshot *snapshot,
+                                           const struct base_schema *schema,
+                                           const struct base_keyspace *keyspace, double *owns,
+                                           enum nodei_ownership *kind, struct base_err *err);
 
 /* data_loss.c. A nodei_loss is the data that one keyspace loses when some members are permanently
  * lost. */

@@ -1,7 +1,7 @@
 /* The nodetool commands that describe the cluster: status, ring, describecluster, gossipinfo and
  * getendpoints.
  *
- * nodei_view_open() copies the cluster state in a single call on the event loop's thread, and the
+ * nodei_snapshot_open() copies the cluster state in a single call on the event loop's thread, and the
  * result is built on the caller's thread. A result is therefore a consistent snapshot, and building
  * it does not block the loop. */
 #include <inttypes.h>
@@ -23,19 +23,19 @@
 
 /* The cluster snapshot. */
 
-/* The arguments and the result of visit_cluster(). */
-struct visit {
-    struct nodei_view *view;
+/* The arguments and the result of copy_cluster_state(). */
+struct snapshot_task {
+    struct nodei_snapshot *snapshot;
     struct base_uuid self;
     int rc;
 };
 
-static void copy_members(struct nodei_view *view, const struct ring_state *ring,
+static void copy_members(struct nodei_snapshot *snapshot, const struct ring_state *ring,
                          struct base_uuid self)
 {
     for (size_t i = 0; i < ring->member_count; i++) {
         const struct ring_member *from = &ring->members[i];
-        view->members[i] = (struct nodei_member){
+        snapshot->members[i] = (struct nodei_member){
             .host_id = from->host_id,
             .address = from->address,
             .dc = from->dc,
@@ -51,60 +51,61 @@ static void copy_members(struct nodei_view *view, const struct ring_state *ring,
             .ring_index = i,
         };
     }
-    view->member_count = ring->member_count;
+    snapshot->member_count = ring->member_count;
 }
 
 /* Copies the cluster state into the snapshot. Runs on the event loop's thread. */
-static void visit_cluster(void *ctx, struct repl *repl)
+static void copy_cluster_state(void *ctx, struct repl *repl)
 {
-    struct visit *visit = ctx;
-    struct nodei_view *view = visit->view;
+    struct snapshot_task *snapshot_task = ctx;
+    struct nodei_snapshot *snapshot = snapshot_task->snapshot;
     struct ring_state *ring = repl_ring(repl);
-    view->members = calloc(ring->member_count + 1, sizeof *view->members);
-    if (!view->members) {
-        visit->rc = BASE_E_NOMEM;
+    snapshot->members = calloc(ring->member_count + 1, sizeof *snapshot->members);
+    if (!snapshot->members) {
+        snapshot_task->rc = BASE_E_NOMEM;
         return;
     }
-    view->ring = ring_state_acquire(ring);
-    copy_members(view, ring, visit->self);
+    snapshot->ring = ring_state_acquire(ring);
+    copy_members(snapshot, ring, snapshot_task->self);
     for (size_t i = 0; i < ring->member_count; i++)
-        repl_peer_get(repl, i, &view->members[i].info);
-    view->epoch = repl_epoch(repl);
-    view->version = repl_version(repl);
-    view->stage = repl_stage(repl);
-    snprintf(view->stage_text, sizeof view->stage_text, "%s", repl_stage_text(repl));
-    repl_get_degraded(repl, &view->degraded);
-    view->hints_enabled = repl_hints_enabled(repl);
-    view->hints_paused = repl_hints_paused(repl);
-    view->stats = *repl_get_stats(repl);
-    repl_streaming_get(repl, &view->streaming);
-    view->stream_count = repl_streams_get(repl, view->streams, BASE_COUNT(view->streams));
+        repl_peer_get(repl, i, &snapshot->members[i].info);
+    snapshot->epoch = repl_epoch(repl);
+    snapshot->version = repl_version(repl);
+    snapshot->stage = repl_stage(repl);
+    snprintf(snapshot->stage_text, sizeof snapshot->stage_text, "%s", repl_stage_text(repl));
+    repl_get_degraded(repl, &snapshot->degraded);
+    snapshot->hints_enabled = repl_hints_enabled(repl);
+    snapshot->hints_paused = repl_hints_paused(repl);
+    snapshot->stats = *repl_get_stats(repl);
+    repl_streaming_get(repl, &snapshot->streaming);
+    snapshot->stream_count =
+        repl_streams_get(repl, snapshot->streams, BASE_COUNT(snapshot->streams));
 }
 
 /* Fills the snapshot for a standalone node, which is its only member. */
-static int fill_standalone_view(struct node *node, struct nodei_view *view)
+static int fill_standalone_snapshot(struct node *node, struct nodei_snapshot *snapshot)
 {
-    view->members = calloc(1, sizeof *view->members);
-    if (!view->members)
+    snapshot->members = calloc(1, sizeof *snapshot->members);
+    if (!snapshot->members)
         return BASE_E_NOMEM;
-    view->stage = REPL_MEMBER;
+    snapshot->stage = REPL_MEMBER;
     if (!node->coordinator_only)
-        lsm_report_degraded(node->store, &view->degraded);
-    view->epoch = node_schema_epoch(node);
-    view->version = nodei_versions().greatest;
-    nodei_listen_address(node, view->own_address, sizeof view->own_address);
-    view->member_count = 1;
-    view->members[0] = (struct nodei_member){
+        lsm_report_degraded(node->store, &snapshot->degraded);
+    snapshot->epoch = node_schema_epoch(node);
+    snapshot->version = nodei_versions().greatest;
+    nodei_listen_address(node, snapshot->own_address, sizeof snapshot->own_address);
+    snapshot->member_count = 1;
+    snapshot->members[0] = (struct nodei_member){
         .host_id = node->identity.host_id,
-        .address = base_slice_str(view->own_address),
+        .address = base_slice_str(snapshot->own_address),
         .dc = base_slice_str(nodei_snitch_dc(&node->settings)),
         .rack = base_slice_str(nodei_snitch_rack(&node->settings)),
         .self = true,
-        .version = view->version,
+        .version = snapshot->version,
         .info = {.host_id = node->identity.host_id,
                  .alive = true,
                  .generation = node->identity.generation,
-                 .epoch = view->epoch},
+                 .epoch = snapshot->epoch},
     };
     return BASE_OK;
 }
@@ -143,61 +144,62 @@ static int compare_members(const void *a, const void *b)
 }
 
 /* Sorts the members for display, and builds the map from ring indexes to sorted positions. */
-static int sort_members(struct nodei_view *view)
+static int sort_members(struct nodei_snapshot *snapshot)
 {
-    view->places = calloc(view->member_count + 1, sizeof *view->places);
-    if (!view->places)
+    snapshot->ring_to_sorted = calloc(snapshot->member_count + 1, sizeof *snapshot->ring_to_sorted);
+    if (!snapshot->ring_to_sorted)
         return BASE_E_NOMEM;
-    qsort(view->members, view->member_count, sizeof *view->members, compare_members);
-    for (size_t i = 0; i < view->member_count; i++)
-        view->places[view->members[i].ring_index] = i;
+    qsort(snapshot->members, snapshot->member_count, sizeof *snapshot->members, compare_members);
+    for (size_t i = 0; i < snapshot->member_count; i++)
+        snapshot->ring_to_sorted[snapshot->members[i].ring_index] = i;
     return BASE_OK;
 }
 
-int nodei_view_open(struct node *node, struct nodei_view *view, struct base_err *err)
+int nodei_snapshot_open(struct node *node, struct nodei_snapshot *snapshot, struct base_err *err)
 {
-    *view = (struct nodei_view){.clustered = nodei_is_clustered(node)};
-    view->now_ns = base_clock_mono(node_real_clock()).ns;
-    struct visit visit = {.view = view};
+    *snapshot = (struct nodei_snapshot){.clustered = nodei_is_clustered(node)};
+    snapshot->now_ns = base_clock_mono(node_real_clock()).ns;
+    struct snapshot_task snapshot_task = {.snapshot = snapshot};
     int rc = BASE_OK;
     if (!node->coordinator_only)
-        visit.self = node->identity.host_id;
-    if (view->clustered) {
-        rc = nodei_on_loop(node, visit_cluster, &visit, err);
-        if (rc == BASE_OK && visit.rc != BASE_OK)
-            rc = base_err_set(err, visit.rc, "cannot read the cluster state: %s",
-                              base_err_words(visit.rc));
+        snapshot_task.self = node->identity.host_id;
+    if (snapshot->clustered) {
+        rc = nodei_run_on_loop(node, copy_cluster_state, &snapshot_task, err);
+        if (rc == BASE_OK && snapshot_task.rc != BASE_OK)
+            rc = base_err_set(err, snapshot_task.rc, "cannot read the cluster state: %s",
+                              base_err_describe(snapshot_task.rc));
     } else {
-        rc = fill_standalone_view(node, view);
+        rc = fill_standalone_snapshot(node, snapshot);
         if (rc != BASE_OK)
-            base_err_set(err, rc, "%s", base_err_words(rc));
+            base_err_set(err, rc, "%s", base_err_describe(rc));
     }
-    if (rc == BASE_OK && (rc = sort_members(view)) != BASE_OK)
-        base_err_set(err, rc, "%s", base_err_words(rc));
-    for (size_t i = 0; rc == BASE_OK && !node->coordinator_only && i < view->member_count; i++) {
+    if (rc == BASE_OK && (rc = sort_members(snapshot)) != BASE_OK)
+        base_err_set(err, rc, "%s", base_err_describe(rc));
+    for (size_t i = 0; rc == BASE_OK && !node->coordinator_only && i < snapshot->member_count;
+         i++) {
         struct lsm_stats stats;
-        if (!view->members[i].self)
+        if (!snapshot->members[i].self)
             continue;
-        view->members[i].info.epoch = view->epoch;
+        snapshot->members[i].info.epoch = snapshot->epoch;
         lsm_get_stats(node->store, &stats);
         /* This is the same measure of load that gossip reports for other members. */
-        view->members[i].info.load_bytes = stats.disk_bytes + stats.memtable_bytes;
+        snapshot->members[i].info.load_bytes = stats.disk_bytes + stats.memtable_bytes;
     }
     if (rc != BASE_OK)
-        nodei_view_close(view);
+        nodei_snapshot_close(snapshot);
     return rc;
 }
 
-void nodei_view_close(struct nodei_view *view)
+void nodei_snapshot_close(struct nodei_snapshot *snapshot)
 {
-    if (view->ring)
-        ring_state_release(view->ring);
-    free(view->members);
-    free(view->places);
-    view->ring = NULL;
-    view->members = NULL;
-    view->places = NULL;
-    view->member_count = 0;
+    if (snapshot->ring)
+        ring_state_release(snapshot->ring);
+    free(snapshot->members);
+    free(snapshot->ring_to_sorted);
+    snapshot->ring = NULL;
+    snapshot->members = NULL;
+    snapshot->ring_to_sorted = NULL;
+    snapshot->member_count = 0;
 }
 
 /* Ownership. */
@@ -228,26 +230,28 @@ static const struct base_options *common_replication(const struct base_schema *s
     return common;
 }
 
-int nodei_view_owns(const struct nodei_view *view, const struct base_schema *schema,
-                    const struct base_keyspace *keyspace, double *owns, enum nodei_ownership *kind,
-                    struct base_err *err)
+int nodei_snapshot_get_ownership(const struct nodei_snapshot *snapshot,
+                                 const struct base_schema *schema,
+                                 const struct base_keyspace *keyspace, double *owns,
+                                 enum nodei_ownership *kind, struct base_err *err)
 {
     const struct base_options *replication = common_replication(schema, keyspace, kind);
     struct ring_placement *placement = NULL;
-    for (size_t i = 0; i < view->member_count; i++)
-        owns[i] = *kind == NODEI_OWNS_UNKNOWN ? (double)NAN : view->ring ? 0 : 1;
-    if (!view->ring || view->ring->ring_count == 0 || *kind == NODEI_OWNS_UNKNOWN)
+    for (size_t i = 0; i < snapshot->member_count; i++)
+        owns[i] = *kind == NODEI_OWNS_UNKNOWN ? (double)NAN : snapshot->ring ? 0 : 1;
+    if (!snapshot->ring || snapshot->ring->ring_count == 0 || *kind == NODEI_OWNS_UNKNOWN)
         return BASE_OK;
     if (replication) {
-        int rc = ring_placement_new(view->ring, keyspace ? keyspace->name : (struct base_slice){0},
-                                    replication, view->members[0].host_id, &placement, err);
+        int rc =
+            ring_placement_new(snapshot->ring, keyspace ? keyspace->name : (struct base_slice){0},
+                               replication, snapshot->members[0].host_id, &placement, err);
         if (rc != BASE_OK)
             return rc;
     }
-    for (size_t i = 0; i < view->member_count; i++)
-        owns[i] = placement ? ring_placement_owns(placement, view->members[i].host_id)
-                            : ring_share(view->ring->ring, view->ring->ring_count,
-                                         view->members[i].host_id);
+    for (size_t i = 0; i < snapshot->member_count; i++)
+        owns[i] = placement ? ring_placement_get_ownership(placement, snapshot->members[i].host_id)
+                            : ring_get_ownership(snapshot->ring->ring, snapshot->ring->ring_count,
+                                                 snapshot->members[i].host_id);
     if (placement)
         ring_placement_release(placement);
     return BASE_OK;
@@ -257,29 +261,30 @@ int nodei_view_owns(const struct nodei_view *view, const struct base_schema *sch
 
 /* Writes the member's clock offset from the cluster, and whether it reaches the warning
  * threshold. */
-static void put_clock(struct nodei_admin *call, const struct nodei_member *member)
+static void put_clock_offset(struct nodei_admin *call, const struct nodei_member *member)
 {
     int64_t us = member->info.clock_ahead_us;
     uint64_t off_us = us < 0 ? -(uint64_t)us : (uint64_t)us,
              warn_us = call->node->settings.clock_warn_ns / 1000;
-    nodei_admin_double(call, "clock_offset_seconds",
-                       member->info.clock_known ? (double)us / 1e6 : (double)NAN);
-    nodei_admin_bool(call, "clock_wrong", member->info.clock_known && warn_us && off_us >= warn_us);
+    nodei_admin_put_double(call, "clock_offset_seconds",
+                           member->info.clock_known ? (double)us / 1e6 : (double)NAN);
+    nodei_admin_put_bool(call, "clock_wrong",
+                         member->info.clock_known && warn_us && off_us >= warn_us);
 }
 
 /* Writes the messaging version of each member, and the features of this release that remain
  * disabled until all members support them. */
-static void put_messaging_versions(struct nodei_admin *call, const struct nodei_view *view)
+static void put_messaging_versions(struct nodei_admin *call, const struct nodei_snapshot *snapshot)
 {
     const unsigned greatest = nodei_versions().greatest;
     char text[512];
-    nodei_admin_u64(call, "messages_version", view->version);
+    nodei_admin_put_u64(call, "messages_version", snapshot->version);
     base_json_key(&call->json, "messages_versions");
     base_json_open_object(&call->json);
-    for (unsigned version = view->version; version <= UINT8_MAX; version++) {
+    for (unsigned version = snapshot->version; version <= UINT8_MAX; version++) {
         bool first = true;
-        for (size_t i = 0; i < view->member_count; i++) {
-            if (view->members[i].version != version)
+        for (size_t i = 0; i < snapshot->member_count; i++) {
+            if (snapshot->members[i].version != version)
                 continue;
             if (first) {
                 snprintf(text, sizeof text, "%u", version);
@@ -287,7 +292,7 @@ static void put_messaging_versions(struct nodei_admin *call, const struct nodei_
                 base_json_open_array(&call->json);
             }
             first = false;
-            base_json_string(&call->json, view->members[i].address);
+            base_json_string(&call->json, snapshot->members[i].address);
         }
         if (!first)
             base_json_close_array(&call->json);
@@ -295,15 +300,15 @@ static void put_messaging_versions(struct nodei_admin *call, const struct nodei_
     base_json_close_object(&call->json);
     base_json_key(&call->json, "features_waiting");
     base_json_open_array(&call->json);
-    for (size_t i = 0; view->ring && i < REPL_FEATURE_COUNT; i++) {
+    for (size_t i = 0; snapshot->ring && i < REPL_FEATURE_COUNT; i++) {
         const struct repl_feature_info *feature = &repl_features[i];
-        if (feature->version > greatest || feature->version <= view->version)
+        if (feature->version > greatest || feature->version <= snapshot->version)
             continue;
-        repl_version_lacking(view->ring, feature->version, text, sizeof text);
+        repl_list_members_below_version(snapshot->ring, feature->version, text, sizeof text);
         base_json_open_object(&call->json);
-        nodei_admin_str(call, "name", feature->name);
-        nodei_admin_u64(call, "messages_version", feature->version);
-        nodei_admin_str(call, "lacking", text);
+        nodei_admin_put_str(call, "name", feature->name);
+        nodei_admin_put_u64(call, "messages_version", feature->version);
+        nodei_admin_put_str(call, "lacking", text);
         base_json_close_object(&call->json);
     }
     base_json_close_array(&call->json);
@@ -314,10 +319,10 @@ static void put_messaging_versions(struct nodei_admin *call, const struct nodei_
 /* Writes a member's degraded states, which are the health problems listed in
  * base/health/degraded.h. Detailed causes are known only for this node. The states of a member that
  * is down are omitted, because they are out of date. */
-static void put_degraded(struct nodei_admin *call, const struct nodei_view *view,
+static void put_degraded(struct nodei_admin *call, const struct nodei_snapshot *snapshot,
                          const struct nodei_member *member)
 {
-    const uint32_t states = member->self         ? view->degraded.states
+    const uint32_t states = member->self         ? snapshot->degraded.states
                             : member->info.alive ? member->info.degraded
                                                  : 0;
     if (!states)
@@ -329,17 +334,18 @@ static void put_degraded(struct nodei_admin *call, const struct nodei_view *view
         if (!base_degraded_has(states, state))
             continue;
         base_json_open_object(&call->json);
-        nodei_admin_str(call, "state", info->name);
-        nodei_admin_str(call, "cause", member->self ? view->degraded.causes[state] : info->cause);
-        nodei_admin_str(call, "remedy", info->remedy);
-        nodei_admin_bool(call, "ready", info->ready_code == BASE_OK);
+        nodei_admin_put_str(call, "state", info->name);
+        nodei_admin_put_str(call, "cause",
+                            member->self ? snapshot->degraded.causes[state] : info->cause);
+        nodei_admin_put_str(call, "remedy", info->remedy);
+        nodei_admin_put_bool(call, "ready", info->ready_code == BASE_OK);
         base_json_close_object(&call->json);
     }
     base_json_close_array(&call->json);
 }
 
 /* Writes one row of the status output. The key "left_out" means excluded from repair. */
-static void put_member(struct nodei_admin *call, const struct nodei_view *view,
+static void put_member(struct nodei_admin *call, const struct nodei_snapshot *snapshot,
                        const struct nodei_member *member, double owns)
 {
     char id[37], code[3] = {member->info.alive ? 'U' : 'D',
@@ -349,72 +355,75 @@ static void put_member(struct nodei_admin *call, const struct nodei_view *view,
                             0};
     base_uuid_print(member->host_id, id);
     base_json_open_object(&call->json);
-    nodei_admin_slice(call, "datacenter", member->dc);
-    nodei_admin_slice(call, "rack", member->rack);
-    nodei_admin_slice(call, "address", member->address);
-    nodei_admin_str(call, "code", code);
-    nodei_admin_str(call, "status", member->info.alive ? "Up" : "Down");
-    nodei_admin_str(call, "state",
-                    member->joining   ? "Joining"
-                    : member->leaving ? "Leaving"
-                                      : "Normal");
-    nodei_admin_u64(call, "load_bytes", member->info.load_bytes);
-    nodei_admin_u64(call, "tokens", member->token_count);
-    nodei_admin_double(call, "owns", owns); /* NaN is written as null */
-    nodei_admin_str(call, "host_id", id);
-    nodei_admin_u64(call, "epoch", member->info.epoch);
-    nodei_admin_bool(call, "voter", member->voter);
-    nodei_admin_u64(call, "messages_version", member->version);
-    put_clock(call, member);
-    put_degraded(call, view, member);
-    nodei_admin_bool(call, "left_out", member->excluded);
-    nodei_admin_bool(call, "self", member->self);
+    nodei_admin_put_slice(call, "datacenter", member->dc);
+    nodei_admin_put_slice(call, "rack", member->rack);
+    nodei_admin_put_slice(call, "address", member->address);
+    nodei_admin_put_str(call, "code", code);
+    nodei_admin_put_str(call, "status", member->info.alive ? "Up" : "Down");
+    nodei_admin_put_str(call, "state",
+                        member->joining   ? "Joining"
+                        : member->leaving ? "Leaving"
+                                          : "Normal");
+    nodei_admin_put_u64(call, "load_bytes", member->info.load_bytes);
+    nodei_admin_put_u64(call, "tokens", member->token_count);
+    nodei_admin_put_double(call, "owns", owns); /* NaN is written as null */
+    nodei_admin_put_str(call, "host_id", id);
+    nodei_admin_put_u64(call, "epoch", member->info.epoch);
+    nodei_admin_put_bool(call, "voter", member->voter);
+    nodei_admin_put_u64(call, "messages_version", member->version);
+    put_clock_offset(call, member);
+    put_degraded(call, snapshot, member);
+    nodei_admin_put_bool(call, "left_out", member->excluded);
+    nodei_admin_put_bool(call, "self", member->self);
     base_json_close_object(&call->json);
 }
 
 /* Returns the cluster name, preferably from the cluster metadata, because the settings of a
  * coordinator-only node do not have it. */
-static struct base_slice cluster_name(const struct nodei_admin *call, const struct nodei_view *view)
+static struct base_slice cluster_name(const struct nodei_admin *call,
+                                      const struct nodei_snapshot *snapshot)
 {
-    return view->ring && view->ring->cluster_name.len
-               ? view->ring->cluster_name
+    return snapshot->ring && snapshot->ring->cluster_name.len
+               ? snapshot->ring->cluster_name
                : base_slice_str(call->node->settings.cluster_name);
 }
 
 /* Formats the schema version of a metadata log epoch as the UUID that system.local and drivers
  * show. */
-static void version_text(const struct nodei_admin *call, const struct nodei_view *view,
-                         uint64_t epoch, char text[37])
+static void format_schema_version(const struct nodei_admin *call,
+                                  const struct nodei_snapshot *snapshot, uint64_t epoch,
+                                  char text[37])
 {
     char name[RING_CLUSTER_NAME_LEN_MAX + 1];
-    snprintf(name, sizeof name, "%.*s", BASE_SLICE_ARG(cluster_name(call, view)));
+    snprintf(name, sizeof name, "%.*s", BASE_SLICE_ARG(cluster_name(call, snapshot)));
     base_uuid_print(nodei_schema_version(name, epoch), text);
 }
 
 /* Opens the result object and writes the cluster's members to it. Leaves the object open. */
-static int put_members(struct nodei_admin *call, const struct nodei_view *view)
+static int put_members(struct nodei_admin *call, const struct nodei_snapshot *snapshot)
 {
     static const char *const kinds[] = {[NODEI_OWNS_TOKENS] = "tokens",
                                         [NODEI_OWNS_EFFECTIVE] = "effective",
                                         [NODEI_OWNS_UNKNOWN] = "unknown"};
     const struct base_keyspace *keyspace = NULL;
     enum nodei_ownership kind;
-    if (call->arg_count && !(keyspace = nodei_admin_keyspace(call, base_slice_str(call->args[0]))))
+    if (call->arg_count &&
+        !(keyspace = nodei_admin_find_keyspace(call, base_slice_str(call->args[0]))))
         return BASE_E_NOTFOUND;
-    double *owns = calloc(view->member_count + 1, sizeof *owns);
+    double *owns = calloc(snapshot->member_count + 1, sizeof *owns);
     if (!owns)
         return base_err_no_memory(call->err, NULL);
-    int rc = nodei_view_owns(view, call->schema, keyspace, owns, &kind, call->err);
+    int rc = nodei_snapshot_get_ownership(snapshot, call->schema, keyspace, owns, &kind, call->err);
     base_json_open_object(&call->json);
-    nodei_admin_slice(call, "cluster_name", cluster_name(call, view));
-    nodei_admin_u64(call, "epoch", view->epoch);
+    nodei_admin_put_slice(call, "cluster_name", cluster_name(call, snapshot));
+    nodei_admin_put_u64(call, "epoch", snapshot->epoch);
     if (keyspace)
-        nodei_admin_slice(call, "keyspace", keyspace->name);
-    nodei_admin_str(call, "ownership", kinds[kind]);
+        nodei_admin_put_slice(call, "keyspace", keyspace->name);
+    nodei_admin_put_str(call, "ownership", kinds[kind]);
     base_json_key(&call->json, "nodes");
     base_json_open_array(&call->json);
-    for (size_t i = 0; rc == BASE_OK && i < view->member_count; i++)
-        put_member(call, view, &view->members[i], owns[i]);
+    for (size_t i = 0; rc == BASE_OK && i < snapshot->member_count; i++)
+        put_member(call, snapshot, &snapshot->members[i], owns[i]);
     base_json_close_array(&call->json);
     free(owns);
     return rc;
@@ -422,25 +431,25 @@ static int put_members(struct nodei_admin *call, const struct nodei_view *view)
 
 /* Writes the time of the last repair and, if a repair is overdue, the members that are down. These
  * block repair and therefore the purging of tombstones. */
-static void put_repair_blockers(struct nodei_admin *call, const struct nodei_view *view)
+static void put_repair_blockers(struct nodei_admin *call, const struct nodei_snapshot *snapshot)
 {
-    int64_t repaired_s = view->ring ? ring_repaired_s(view->ring) : 0;
+    int64_t repaired_s = snapshot->ring ? ring_repaired_s(snapshot->ring) : 0;
     uint64_t interval_s = call->node->settings.repair_interval_ns / 1000000000;
     int64_t age_s = base_clock_wall_s(call->node->clock) - repaired_s;
-    nodei_admin_u64(call, "repaired_at", repaired_s > 0 ? (uint64_t)repaired_s : 0);
+    nodei_admin_put_u64(call, "repaired_at", repaired_s > 0 ? (uint64_t)repaired_s : 0);
     base_json_key(&call->json, "repair_waits_for");
     base_json_open_array(&call->json);
-    for (size_t i = 0; i < view->member_count; i++) {
-        const struct nodei_member *m = &view->members[i];
+    for (size_t i = 0; i < snapshot->member_count; i++) {
+        const struct nodei_member *m = &snapshot->members[i];
         if (!interval_s || m->info.alive || !m->token_count || m->excluded ||
             age_s < (int64_t)interval_s)
             continue;
         base_json_open_object(&call->json);
-        nodei_admin_slice(call, "address", m->address);
-        nodei_admin_u64(call, "down_seconds",
-                        m->info.down_since_ns && view->now_ns > m->info.down_since_ns
-                            ? (view->now_ns - m->info.down_since_ns) / 1000000000
-                            : 0);
+        nodei_admin_put_slice(call, "address", m->address);
+        nodei_admin_put_u64(call, "down_seconds",
+                            m->info.down_since_ns && snapshot->now_ns > m->info.down_since_ns
+                                ? (snapshot->now_ns - m->info.down_since_ns) / 1000000000
+                                : 0);
         base_json_close_object(&call->json);
     }
     base_json_close_array(&call->json);
@@ -448,42 +457,42 @@ static void put_repair_blockers(struct nodei_admin *call, const struct nodei_vie
 
 int nodei_admin_status(struct nodei_admin *call)
 {
-    struct nodei_view view;
-    int rc = nodei_view_open(call->node, &view, call->err);
+    struct nodei_snapshot snapshot;
+    int rc = nodei_snapshot_open(call->node, &snapshot, call->err);
     if (rc == BASE_OK)
-        rc = put_members(call, &view);
+        rc = put_members(call, &snapshot);
     if (rc == BASE_OK) {
-        put_repair_blockers(call, &view);
+        put_repair_blockers(call, &snapshot);
         base_json_close_object(&call->json);
     }
-    nodei_view_close(&view);
+    nodei_snapshot_close(&snapshot);
     return rc;
 }
 
 int nodei_admin_ring(struct nodei_admin *call)
 {
-    struct nodei_view view;
-    int rc = nodei_view_open(call->node, &view, call->err);
+    struct nodei_snapshot snapshot;
+    int rc = nodei_snapshot_open(call->node, &snapshot, call->err);
     if (rc == BASE_OK)
-        rc = put_members(call, &view);
+        rc = put_members(call, &snapshot);
     if (rc == BASE_OK) {
         base_json_key(&call->json, "ring");
         base_json_open_array(&call->json);
-        for (size_t i = 0; view.ring && i < view.ring->ring_count; i++) {
-            size_t place = view.places[view.ring->ring_members[i]];
-            const struct nodei_member *owner = &view.members[place];
+        for (size_t i = 0; snapshot.ring && i < snapshot.ring->ring_count; i++) {
+            size_t position = snapshot.ring_to_sorted[snapshot.ring->ring_members[i]];
+            const struct nodei_member *owner = &snapshot.members[position];
             base_json_open_object(&call->json);
             base_json_key(&call->json, "token");
-            base_json_i64(&call->json, view.ring->ring[i].token);
-            nodei_admin_u64(call, "node", place); /* index in the "nodes" array */
-            nodei_admin_slice(call, "address", owner->address);
-            nodei_admin_slice(call, "datacenter", owner->dc);
+            base_json_i64(&call->json, snapshot.ring->ring[i].token);
+            nodei_admin_put_u64(call, "node", position); /* index in the "nodes" array */
+            nodei_admin_put_slice(call, "address", owner->address);
+            nodei_admin_put_slice(call, "datacenter", owner->dc);
             base_json_close_object(&call->json);
         }
         base_json_close_array(&call->json);
         base_json_close_object(&call->json);
     }
-    nodei_view_close(&view);
+    nodei_snapshot_close(&snapshot);
     return rc;
 }
 
@@ -491,12 +500,12 @@ int nodei_admin_ring(struct nodei_admin *call)
 
 /* Writes the addresses of the live members that are at `epoch`. If `alive` is false, writes those
  * of all members that are down, whatever their last reported epoch. */
-static void put_version(struct nodei_admin *call, const struct nodei_view *view, uint64_t epoch,
-                        bool alive)
+static void put_addresses_at_epoch(struct nodei_admin *call, const struct nodei_snapshot *snapshot,
+                                   uint64_t epoch, bool alive)
 {
     base_json_open_array(&call->json);
-    for (size_t i = 0; i < view->member_count; i++) {
-        const struct nodei_member *m = &view->members[i];
+    for (size_t i = 0; i < snapshot->member_count; i++) {
+        const struct nodei_member *m = &snapshot->members[i];
         if (m->info.alive == alive && (!alive || m->info.epoch == epoch))
             base_json_string(&call->json, m->address);
     }
@@ -504,54 +513,54 @@ static void put_version(struct nodei_admin *call, const struct nodei_view *view,
 }
 
 /* Writes an object that maps each schema version to the addresses of the members that have it. */
-static void put_versions(struct nodei_admin *call, const struct nodei_view *view)
+static void put_schema_versions(struct nodei_admin *call, const struct nodei_snapshot *snapshot)
 {
     size_t down = 0;
     char text[37];
     base_json_key(&call->json, "schema_versions");
     base_json_open_object(&call->json);
-    for (size_t i = 0; i < view->member_count; i++) {
-        const struct nodei_member *m = &view->members[i];
+    for (size_t i = 0; i < snapshot->member_count; i++) {
+        const struct nodei_member *m = &snapshot->members[i];
         bool first = m->info.alive;
         for (size_t k = 0; k < i; k++)
-            first = first &&
-                    !(view->members[k].info.alive && view->members[k].info.epoch == m->info.epoch);
+            first = first && !(snapshot->members[k].info.alive &&
+                               snapshot->members[k].info.epoch == m->info.epoch);
         down += !m->info.alive;
         if (!first)
             continue;
-        version_text(call, view, m->info.epoch, text);
+        format_schema_version(call, snapshot, m->info.epoch, text);
         /* Epoch 0 means that the member has not reported its epoch yet. A coordinator-only node
          * never receives these reports. */
-        base_json_key(&call->json, view->clustered && m->info.epoch == 0 ? "UNKNOWN" : text);
-        put_version(call, view, m->info.epoch, true);
+        base_json_key(&call->json, snapshot->clustered && m->info.epoch == 0 ? "UNKNOWN" : text);
+        put_addresses_at_epoch(call, snapshot, m->info.epoch, true);
     }
     if (down) {
         base_json_key(&call->json, "UNREACHABLE");
-        put_version(call, view, 0, false);
+        put_addresses_at_epoch(call, snapshot, 0, false);
     }
     base_json_close_object(&call->json);
 }
 
 /* Writes the number of members in each data centre, and how many of them are down. */
-static void put_datacenters(struct nodei_admin *call, const struct nodei_view *view)
+static void put_datacenters(struct nodei_admin *call, const struct nodei_snapshot *snapshot)
 {
     base_json_key(&call->json, "datacenters");
     base_json_open_object(&call->json);
-    for (size_t i = 0; i < view->member_count; i++) {
+    for (size_t i = 0; i < snapshot->member_count; i++) {
         uint64_t nodes = 0, down = 0;
         bool first = true;
-        for (size_t k = 0; k < view->member_count; k++) {
-            bool same = base_slice_equal(view->members[k].dc, view->members[i].dc);
+        for (size_t k = 0; k < snapshot->member_count; k++) {
+            bool same = base_slice_equal(snapshot->members[k].dc, snapshot->members[i].dc);
             first = first && !(same && k < i);
             nodes += same;
-            down += same && !view->members[k].info.alive;
+            down += same && !snapshot->members[k].info.alive;
         }
         if (!first)
             continue;
-        base_json_key_slice(&call->json, view->members[i].dc);
+        base_json_key_slice(&call->json, snapshot->members[i].dc);
         base_json_open_object(&call->json);
-        nodei_admin_u64(call, "nodes", nodes);
-        nodei_admin_u64(call, "down", down);
+        nodei_admin_put_u64(call, "nodes", nodes);
+        nodei_admin_put_u64(call, "down", down);
         base_json_close_object(&call->json);
     }
     base_json_close_object(&call->json);
@@ -576,34 +585,34 @@ static void put_keyspaces(struct nodei_admin *call)
 
 int nodei_admin_describecluster(struct nodei_admin *call)
 {
-    struct nodei_view view;
+    struct nodei_snapshot snapshot;
     uint64_t live = 0, joining = 0, leaving = 0;
-    int rc = nodei_view_open(call->node, &view, call->err);
+    int rc = nodei_snapshot_open(call->node, &snapshot, call->err);
     if (rc != BASE_OK)
         return rc;
-    for (size_t i = 0; i < view.member_count; i++) {
-        live += view.members[i].info.alive;
-        joining += view.members[i].joining;
-        leaving += view.members[i].leaving;
+    for (size_t i = 0; i < snapshot.member_count; i++) {
+        live += snapshot.members[i].info.alive;
+        joining += snapshot.members[i].joining;
+        leaving += snapshot.members[i].leaving;
     }
     base_json_open_object(&call->json);
-    nodei_admin_slice(call, "name", cluster_name(call, &view));
-    nodei_admin_str(call, "snitch",
-                    nodei_snitch_class(&call->node->settings) + strlen(NODEI_SNITCH_PACKAGE));
-    nodei_admin_bool(call, "dynamic_snitch", view.clustered);
-    nodei_admin_str(call, "partitioner", "org.apache.cassandra.dht.Murmur3Partitioner");
-    nodei_admin_u64(call, "epoch", view.epoch);
-    put_messaging_versions(call, &view);
-    put_versions(call, &view);
-    nodei_admin_u64(call, "live", live);
-    nodei_admin_u64(call, "joining", joining);
-    nodei_admin_u64(call, "leaving", leaving);
-    nodei_admin_u64(call, "unreachable", view.member_count - live);
-    put_datacenters(call, &view);
-    nodei_admin_str(call, "release_version", PACKAGE_VERSION);
+    nodei_admin_put_slice(call, "name", cluster_name(call, &snapshot));
+    nodei_admin_put_str(call, "snitch",
+                        nodei_snitch_class(&call->node->settings) + strlen(NODEI_SNITCH_PACKAGE));
+    nodei_admin_put_bool(call, "dynamic_snitch", snapshot.clustered);
+    nodei_admin_put_str(call, "partitioner", "org.apache.cassandra.dht.Murmur3Partitioner");
+    nodei_admin_put_u64(call, "epoch", snapshot.epoch);
+    put_messaging_versions(call, &snapshot);
+    put_schema_versions(call, &snapshot);
+    nodei_admin_put_u64(call, "live", live);
+    nodei_admin_put_u64(call, "joining", joining);
+    nodei_admin_put_u64(call, "leaving", leaving);
+    nodei_admin_put_u64(call, "unreachable", snapshot.member_count - live);
+    put_datacenters(call, &snapshot);
+    nodei_admin_put_str(call, "release_version", PACKAGE_VERSION);
     put_keyspaces(call);
     base_json_close_object(&call->json);
-    nodei_view_close(&view);
+    nodei_snapshot_close(&snapshot);
     return rc;
 }
 
@@ -611,43 +620,46 @@ int nodei_admin_describecluster(struct nodei_admin *call)
 
 int nodei_admin_gossipinfo(struct nodei_admin *call)
 {
-    struct nodei_view view;
+    struct nodei_snapshot snapshot;
     char text[37];
-    int rc = nodei_view_open(call->node, &view, call->err);
+    int rc = nodei_snapshot_open(call->node, &snapshot, call->err);
     if (rc != BASE_OK)
         return rc;
     base_json_open_array(&call->json);
-    for (size_t i = 0; i < view.member_count; i++) {
-        const struct nodei_member *m = &view.members[i];
-        uint64_t down_ns = m->info.down_since_ns && view.now_ns > m->info.down_since_ns
-                               ? view.now_ns - m->info.down_since_ns
+    for (size_t i = 0; i < snapshot.member_count; i++) {
+        const struct nodei_member *m = &snapshot.members[i];
+        uint64_t down_ns = m->info.down_since_ns && snapshot.now_ns > m->info.down_since_ns
+                               ? snapshot.now_ns - m->info.down_since_ns
                                : 0;
         base_json_open_object(&call->json);
-        nodei_admin_slice(call, "address", m->address);
-        nodei_admin_u64(call, "generation", m->info.generation);
-        nodei_admin_u64(call, "heartbeat", m->info.version);
-        nodei_admin_str(call, "status", m->joining ? "JOINING" : m->leaving ? "LEAVING" : "NORMAL");
-        nodei_admin_bool(call, "alive", m->info.alive);
-        nodei_admin_double(call, "phi", m->info.phi);
-        nodei_admin_u64(call, "down_seconds", down_ns / 1000000000u);
-        nodei_admin_u64(call, "load_bytes", m->info.load_bytes);
-        nodei_admin_u64(call, "epoch", m->info.epoch);
-        version_text(call, &view, m->info.epoch, text);
-        nodei_admin_str(call, "schema", text);
-        nodei_admin_slice(call, "datacenter", m->dc);
-        nodei_admin_slice(call, "rack", m->rack);
+        nodei_admin_put_slice(call, "address", m->address);
+        nodei_admin_put_u64(call, "generation", m->info.generation);
+        nodei_admin_put_u64(call, "heartbeat", m->info.version);
+        nodei_admin_put_str(call, "status",
+                            m->joining   ? "JOINING"
+                            : m->leaving ? "LEAVING"
+                                         : "NORMAL");
+        nodei_admin_put_bool(call, "alive", m->info.alive);
+        nodei_admin_put_double(call, "phi", m->info.phi);
+        nodei_admin_put_u64(call, "down_seconds", down_ns / 1000000000u);
+        nodei_admin_put_u64(call, "load_bytes", m->info.load_bytes);
+        nodei_admin_put_u64(call, "epoch", m->info.epoch);
+        format_schema_version(call, &snapshot, m->info.epoch, text);
+        nodei_admin_put_str(call, "schema", text);
+        nodei_admin_put_slice(call, "datacenter", m->dc);
+        nodei_admin_put_slice(call, "rack", m->rack);
         base_uuid_print(m->host_id, text);
-        nodei_admin_str(call, "host_id", text);
-        nodei_admin_u64(call, "tokens", m->token_count);
-        nodei_admin_double(call, "latency_ms", m->info.latency_ms);
-        nodei_admin_u64(call, "messages_version", m->version);
-        put_clock(call, m);
-        nodei_admin_u64(call, "hint_count", m->info.hint_count);
-        nodei_admin_u64(call, "hints_bytes", m->info.hints_bytes);
+        nodei_admin_put_str(call, "host_id", text);
+        nodei_admin_put_u64(call, "tokens", m->token_count);
+        nodei_admin_put_double(call, "latency_ms", m->info.latency_ms);
+        nodei_admin_put_u64(call, "messages_version", m->version);
+        put_clock_offset(call, m);
+        nodei_admin_put_u64(call, "hint_count", m->info.hint_count);
+        nodei_admin_put_u64(call, "hints_bytes", m->info.hints_bytes);
         base_json_close_object(&call->json);
     }
     base_json_close_array(&call->json);
-    nodei_view_close(&view);
+    nodei_snapshot_close(&snapshot);
     return BASE_OK;
 }
 
@@ -702,7 +714,8 @@ static int serialize_key(struct nodei_admin *call, const struct base_table *tabl
 }
 
 /* Computes the token of the partition key that follows the KEYSPACE and TABLE arguments. */
-static int token_of_args(struct nodei_admin *call, const struct base_table *table, int64_t *token)
+static int compute_token_of_args(struct nodei_admin *call, const struct base_table *table,
+                                 int64_t *token)
 {
     const char *parts[KEY_PARTS_MAX];
     size_t count = call->arg_count - 2;
@@ -736,24 +749,26 @@ static int token_of_args(struct nodei_admin *call, const struct base_table *tabl
 }
 
 /* Writes the addresses of the token's replicas in ring order, starting with the nearest. */
-static int put_endpoints(const struct nodei_view *view, const struct base_keyspace *keyspace,
-                         int64_t token, struct base_json_writer *json, struct base_err *err)
+static int put_endpoints(const struct nodei_snapshot *snapshot,
+                         const struct base_keyspace *keyspace, int64_t token,
+                         struct base_json_writer *json, struct base_err *err)
 {
     struct ring_placement *placement = NULL;
     int rc = BASE_OK;
-    if (view->ring && view->member_count)
-        rc = ring_placement_new(view->ring, keyspace->name, &keyspace->replication,
-                                view->members[0].host_id, &placement, err);
+    if (snapshot->ring && snapshot->member_count)
+        rc = ring_placement_new(snapshot->ring, keyspace->name, &keyspace->replication,
+                                snapshot->members[0].host_id, &placement, err);
     if (rc != BASE_OK)
         return rc;
     base_json_open_array(json);
     if (placement) {
         const struct ring_range *range = ring_placement_find(placement, token);
         for (size_t i = 0; i < range->read.count; i++)
-            base_json_string(json, view->members[view->places[range->read.members[i]]].address);
+            base_json_string(
+                json, snapshot->members[snapshot->ring_to_sorted[range->read.members[i]]].address);
         ring_placement_release(placement);
-    } else if (view->member_count) {
-        base_json_string(json, view->members[0].address);
+    } else if (snapshot->member_count) {
+        base_json_string(json, snapshot->members[0].address);
     }
     base_json_close_array(json);
     return BASE_OK;
@@ -762,28 +777,28 @@ static int put_endpoints(const struct nodei_view *view, const struct base_keyspa
 int nodei_admin_getendpoints(struct nodei_admin *call)
 {
     struct base_slice names[2] = {base_slice_str(call->args[0]), base_slice_str(call->args[1])};
-    const struct base_keyspace *keyspace = nodei_admin_keyspace(call, names[0]);
+    const struct base_keyspace *keyspace = nodei_admin_find_keyspace(call, names[0]);
     const struct base_table *table =
         keyspace ? base_schema_table(call->schema, names[0], names[1]) : NULL;
-    struct nodei_view view;
+    struct nodei_snapshot snapshot;
     int64_t token = 0;
     if (!table)
         return keyspace ? base_err_set(call->err, BASE_E_NOTFOUND, "table %s.%s does not exist",
                                        call->args[0], call->args[1])
                         : BASE_E_NOTFOUND;
-    int rc = token_of_args(call, table, &token);
+    int rc = compute_token_of_args(call, table, &token);
     if (rc == BASE_OK)
-        rc = nodei_view_open(call->node, &view, call->err);
+        rc = nodei_snapshot_open(call->node, &snapshot, call->err);
     if (rc != BASE_OK)
         return rc;
     base_json_open_object(&call->json);
     base_json_key(&call->json, "token");
     base_json_i64(&call->json, token);
     base_json_key(&call->json, "endpoints");
-    rc = put_endpoints(&view, keyspace, token, &call->json, call->err);
+    rc = put_endpoints(&snapshot, keyspace, token, &call->json, call->err);
     if (rc == BASE_OK)
         base_json_close_object(&call->json);
-    nodei_view_close(&view);
+    nodei_snapshot_close(&snapshot);
     return rc;
 }
 
@@ -793,7 +808,7 @@ int node_endpoints(struct node *node, const struct base_schema *schema,
 {
     const struct base_keyspace *keyspace = base_schema_keyspace(schema, keyspace_name);
     struct base_json_writer writer;
-    struct nodei_view view;
+    struct nodei_snapshot snapshot;
     if (!keyspace)
         return base_err_set(err, BASE_E_NOTFOUND, "keyspace %.*s does not exist",
                             BASE_SLICE_ARG(keyspace_name));
@@ -801,13 +816,13 @@ int node_endpoints(struct node *node, const struct base_schema *schema,
         return base_err_set(
             err, BASE_E_INVALID,
             "%s: cannot list replicas over this connection; use the cluster's nodetool", node->dir);
-    int rc = nodei_view_open(node, &view, err);
+    int rc = nodei_snapshot_open(node, &snapshot, err);
     if (rc != BASE_OK)
         return rc;
     base_json_writer_init(&writer, json);
-    rc = put_endpoints(&view, keyspace, token, &writer, err);
+    rc = put_endpoints(&snapshot, keyspace, token, &writer, err);
     if (rc == BASE_OK)
         rc = base_json_finish(&writer);
-    nodei_view_close(&view);
+    nodei_snapshot_close(&snapshot);
     return rc;
 }

@@ -28,19 +28,19 @@ struct nodei_loss nodei_estimate_loss(struct ring_state *ring, const struct base
         return loss;
     for (size_t i = 0; i < placement->range_count; i++) {
         const struct ring_range *range = &placement->ranges[i];
-        unsigned gone = 0, all = range->read.count;
-        for (unsigned k = 0; k < all; k++)
-            gone += nodei_hosts_contain(lost, lost_count,
-                                        ring->members[range->read.members[k]].host_id);
-        if (all && gone == all)
+        unsigned lost_replicas = 0, replica_count = range->read.count;
+        for (unsigned k = 0; k < replica_count; k++)
+            lost_replicas += nodei_hosts_contain(lost, lost_count,
+                                                 ring->members[range->read.members[k]].host_id);
+        if (replica_count && lost_replicas == replica_count)
             loss.share += ((double)range->upto - (double)after) / 18446744073709551616.0;
         after = range->upto;
-        if (gone == all)
+        if (lost_replicas == replica_count)
             continue;
-        loss.one |= gone >= 1;
-        loss.two |= gone >= 2;
-        loss.three |= gone >= 3;
-        loss.quorum |= gone >= all / 2 + 1;
+        loss.one |= lost_replicas >= 1;
+        loss.two |= lost_replicas >= 2;
+        loss.three |= lost_replicas >= 3;
+        loss.quorum |= lost_replicas >= replica_count / 2 + 1;
     }
     ring_placement_release(placement);
     return loss;

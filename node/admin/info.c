@@ -26,27 +26,27 @@ static uint64_t resident_bytes(void)
 
 static int put_option(void *ctx, const char *name, const char *value)
 {
-    nodei_admin_str(ctx, name, value);
+    nodei_admin_put_str(ctx, name, value);
     return BASE_OK;
 }
 
-static void put_store(struct nodei_admin *call, const struct lsm_stats *s)
+static void put_store_stats(struct nodei_admin *call, const struct lsm_stats *s)
 {
     base_json_key(&call->json, "block_cache");
     base_json_open_object(&call->json);
-    nodei_admin_u64(call, "entries", s->cache_entries);
-    nodei_admin_u64(call, "size_bytes", s->cache_bytes);
-    nodei_admin_u64(call, "capacity_bytes", call->node->settings.file_cache_size);
-    nodei_admin_u64(call, "hits", s->cache_hits);
-    nodei_admin_u64(call, "requests", s->cache_hits + s->cache_misses);
-    nodei_admin_ratio(call, "hit_rate", s->cache_hits, s->cache_hits + s->cache_misses);
+    nodei_admin_put_u64(call, "entries", s->cache_entries);
+    nodei_admin_put_u64(call, "size_bytes", s->cache_bytes);
+    nodei_admin_put_u64(call, "capacity_bytes", call->node->settings.file_cache_size);
+    nodei_admin_put_u64(call, "hits", s->cache_hits);
+    nodei_admin_put_u64(call, "requests", s->cache_hits + s->cache_misses);
+    nodei_admin_put_ratio(call, "hit_rate", s->cache_hits, s->cache_hits + s->cache_misses);
     base_json_close_object(&call->json);
     base_json_key(&call->json, "commitlog");
     base_json_open_object(&call->json);
-    nodei_admin_u64(call, "size_bytes", s->commitlog_bytes);
-    nodei_admin_u64(call, "segments", s->commitlog_segments);
-    nodei_admin_u64(call, "records", s->commitlog_records);
-    nodei_admin_u64(call, "syncs", s->commitlog_syncs);
+    nodei_admin_put_u64(call, "size_bytes", s->commitlog_bytes);
+    nodei_admin_put_u64(call, "segments", s->commitlog_segments);
+    nodei_admin_put_u64(call, "records", s->commitlog_records);
+    nodei_admin_put_u64(call, "syncs", s->commitlog_syncs);
     base_json_close_object(&call->json);
 }
 
@@ -58,30 +58,30 @@ int nodei_admin_info(struct nodei_admin *call)
     lsm_get_stats(node->store, &s);
     base_uuid_print(node->identity.host_id, id);
     base_json_open_object(&call->json);
-    nodei_admin_str(call, "id", id);
-    nodei_admin_str(call, "cluster_name", node->identity.cluster_name);
-    nodei_admin_str(call, "release_version", PACKAGE_VERSION);
-    nodei_admin_str(call, "data_directory", node->dir);
-    nodei_admin_u64(call, "process_id", (uint64_t)getpid());
-    nodei_admin_u64(call, "load_bytes", s.disk_bytes);
-    nodei_admin_u64(call, "generation", node->identity.generation);
-    nodei_admin_u64(call, "uptime_seconds",
-                    (base_clock_mono(node->clock).ns - node->started.ns) / 1000000000u);
-    nodei_admin_u64(call, "resident_bytes", resident_bytes());
-    nodei_admin_u64(call, "memtable_bytes", s.memtable_bytes);
-    nodei_admin_bool(call, "gossip_active", nodei_is_clustered(node));
-    nodei_admin_str(call, "data_center", nodei_snitch_dc(&node->settings));
-    nodei_admin_str(call, "rack", nodei_snitch_rack(&node->settings));
-    nodei_admin_u64(call, "schema_epoch", call->schema->epoch);
-    nodei_admin_u64(call, "tables", call->schema->table_count);
-    nodei_admin_u64(call, "sstables", s.sstable_count);
-    nodei_admin_u64(call, "flushes", s.flushes);
-    nodei_admin_u64(call, "compactions", s.compactions);
+    nodei_admin_put_str(call, "id", id);
+    nodei_admin_put_str(call, "cluster_name", node->identity.cluster_name);
+    nodei_admin_put_str(call, "release_version", PACKAGE_VERSION);
+    nodei_admin_put_str(call, "data_directory", node->dir);
+    nodei_admin_put_u64(call, "process_id", (uint64_t)getpid());
+    nodei_admin_put_u64(call, "load_bytes", s.disk_bytes);
+    nodei_admin_put_u64(call, "generation", node->identity.generation);
+    nodei_admin_put_u64(call, "uptime_seconds",
+                        (base_clock_mono(node->clock).ns - node->started.ns) / 1000000000u);
+    nodei_admin_put_u64(call, "resident_bytes", resident_bytes());
+    nodei_admin_put_u64(call, "memtable_bytes", s.memtable_bytes);
+    nodei_admin_put_bool(call, "gossip_active", nodei_is_clustered(node));
+    nodei_admin_put_str(call, "data_center", nodei_snitch_dc(&node->settings));
+    nodei_admin_put_str(call, "rack", nodei_snitch_rack(&node->settings));
+    nodei_admin_put_u64(call, "schema_epoch", call->schema->epoch);
+    nodei_admin_put_u64(call, "tables", call->schema->table_count);
+    nodei_admin_put_u64(call, "sstables", s.sstable_count);
+    nodei_admin_put_u64(call, "flushes", s.flushes);
+    nodei_admin_put_u64(call, "compactions", s.compactions);
     base_json_key(&call->json, "writes_stopped");
     base_json_bool(&call->json, s.stopped);
     base_json_key(&call->json, "disk_full");
     base_json_bool(&call->json, s.disk_full);
-    put_store(call, &s);
+    put_store_stats(call, &s);
     base_json_key(&call->json, "options");
     base_json_open_object(&call->json);
     int rc = nodei_settings_each(&node->settings, put_option, call);
@@ -95,10 +95,10 @@ int nodei_admin_info(struct nodei_admin *call)
 int nodei_admin_version(struct nodei_admin *call)
 {
     base_json_open_object(&call->json);
-    nodei_admin_str(call, "release_version", PACKAGE_VERSION);
-    nodei_admin_u64(call, "format_version", call->node->identity.format_version);
-    nodei_admin_u64(call, "messages_least", nodei_versions().least);
-    nodei_admin_u64(call, "messages_greatest", nodei_versions().greatest);
+    nodei_admin_put_str(call, "release_version", PACKAGE_VERSION);
+    nodei_admin_put_u64(call, "format_version", call->node->identity.format_version);
+    nodei_admin_put_u64(call, "messages_least", nodei_versions().least);
+    nodei_admin_put_u64(call, "messages_greatest", nodei_versions().greatest);
     base_json_close_object(&call->json);
     return BASE_OK;
 }

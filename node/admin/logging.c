@@ -5,7 +5,7 @@
 #include "node/admin/render.h"
 #include "node/core/core.h"
 
-static int no_log(struct nodei_admin *call)
+static int report_missing_log(struct nodei_admin *call)
 {
     return base_err_set(
         call->err, BASE_E_INVALID,
@@ -15,13 +15,13 @@ static int no_log(struct nodei_admin *call)
 int nodei_admin_getlogginglevels(struct nodei_admin *call)
 {
     if (!call->node->log)
-        return no_log(call);
+        return report_missing_log(call);
     base_json_open_object(&call->json);
-    for (size_t i = 0; i < BASE_LOG_PART_COUNT; i++) {
+    for (size_t i = 0; i < BASE_LOGGER_COUNT; i++) {
         char name[32];
         const char *level = base_log_explicit_level(call->node->log, i, name);
         if (level)
-            nodei_admin_str(call, name, level);
+            nodei_admin_put_str(call, name, level);
     }
     base_json_close_object(&call->json);
     return BASE_OK;
@@ -33,7 +33,7 @@ int nodei_admin_setlogginglevel(struct nodei_admin *call)
     struct base_log *log = call->node->log;
     int rc = BASE_OK;
     if (!log)
-        return no_log(call);
+        return report_missing_log(call);
     if (call->arg_count == 0) {
         base_log_reset(log);
         rc = base_log_set_all(log, call->node->settings.logging_levels, call->err);
@@ -45,17 +45,17 @@ int nodei_admin_setlogginglevel(struct nodei_admin *call)
 }
 
 /* Prints the levels with the same columns as nodetool. */
-void nodei_show_logginglevels(struct nodei_layout *l, struct base_slice json)
+void nodei_show_logginglevels(struct nodei_renderer *l, struct base_slice json)
 {
-    struct base_json_walk part;
+    struct base_json_walk logger;
     nodei_put(l, "\n%-50s%10s\n", "Logger Name", "Log Level");
-    base_json_walk_begin(&part, json);
-    while (nodei_next(l, &part))
-        nodei_put(l, "%-50.*s%10.*s\n", BASE_SLICE_ARG(part.key.text), (int)part.value.len - 2,
-                  (const char *)part.value.data + 1);
+    base_json_walk_begin(&logger, json);
+    while (nodei_next_member(l, &logger))
+        nodei_put(l, "%-50.*s%10.*s\n", BASE_SLICE_ARG(logger.key.text), (int)logger.value.len - 2,
+                  (const char *)logger.value.data + 1);
 }
 
-void nodei_show_nothing(struct nodei_layout *l, struct base_slice json)
+void nodei_show_nothing(struct nodei_renderer *l, struct base_slice json)
 {
     (void)l, (void)json;
 }

@@ -19,10 +19,10 @@ static void sleep_poll_interval(void)
 
 /* Takes a snapshot of the cluster, and fails on a standalone node. The caller closes the snapshot
  * in either case. */
-static int open_view(struct nodei_admin *call, struct nodei_view *view)
+static int open_snapshot(struct nodei_admin *call, struct nodei_snapshot *snapshot)
 {
-    int rc = nodei_view_open(call->node, view, call->err);
-    if (rc == BASE_OK && (!view->clustered || !view->ring))
+    int rc = nodei_snapshot_open(call->node, snapshot, call->err);
+    if (rc == BASE_OK && (!snapshot->clustered || !snapshot->ring))
         rc = base_err_set(call->err, BASE_E_INVALID,
                           "this node is standalone and does not belong to a cluster");
     return rc;
@@ -30,13 +30,13 @@ static int open_view(struct nodei_admin *call, struct nodei_view *view)
 
 /* Returns the keyspace's replication factor in `dc`, or in the whole cluster for SimpleStrategy.
  * Returns 0 for LocalStrategy and EverywhereStrategy, and on failure. */
-static unsigned get_replication_factor(const struct nodei_view *view,
+static unsigned get_replication_factor(const struct nodei_snapshot *snapshot,
                                        const struct base_keyspace *keyspace, struct base_slice dc)
 {
     struct ring_placement *placement;
     unsigned rf = 0;
-    if (ring_placement_new(view->ring, keyspace->name, &keyspace->replication,
-                           view->members[0].host_id, &placement, NULL) != BASE_OK)
+    if (ring_placement_new(snapshot->ring, keyspace->name, &keyspace->replication,
+                           snapshot->members[0].host_id, &placement, NULL) != BASE_OK)
         return 0;
     if (!base_slice_equal(base_options_get(&keyspace->replication, "class"),
                           BASE_SLICE_LIT("LocalStrategy")) &&
@@ -50,8 +50,8 @@ static unsigned get_replication_factor(const struct nodei_view *view,
 /* Returns BASE_E_INVALID if removing `leaving` would leave a keyspace with fewer members than its
  * replication factor. Diagnostic keyspaces are ignored, as are those whose replication follows the
  * size of the cluster (`grows`). */
-static int check_replicas(struct nodei_admin *call, const struct nodei_view *view,
-                          const struct ring_member *leaving)
+static int check_enough_replicas(struct nodei_admin *call, const struct nodei_snapshot *snapshot,
+                                 const struct ring_member *leaving)
 {
     for (size_t k = 0; k < call->schema->keyspace_count; k++) {
         const struct base_keyspace *keyspace = &call->schema->keyspaces[k];
@@ -59,25 +59,26 @@ static int check_replicas(struct nodei_admin *call, const struct nodei_view *vie
             continue;
         bool simple = base_slice_equal(base_options_get(&keyspace->replication, "class"),
                                        BASE_SLICE_LIT("SimpleStrategy"));
-        unsigned stay = 0, rf = get_replication_factor(view, keyspace, leaving->dc);
-        for (size_t i = 0; i < view->ring->member_count; i++) {
-            const struct ring_member *m = &view->ring->members[i];
-            stay +=
+        unsigned remaining = 0, rf = get_replication_factor(snapshot, keyspace, leaving->dc);
+        for (size_t i = 0; i < snapshot->ring->member_count; i++) {
+            const struct ring_member *m = &snapshot->ring->members[i];
+            remaining +=
                 m != leaving && m->token_count && (simple || base_slice_equal(m->dc, leaving->dc));
         }
-        if (stay < rf)
+        if (remaining < rf)
             return base_err_set(
                 call->err, BASE_E_INVALID,
                 "keyspace %.*s requires %u replicas, but only %u members would remain to hold "
                 "them; add a node, run ALTER KEYSPACE, or use --force",
-                BASE_SLICE_ARG(keyspace->name), rf, stay);
+                BASE_SLICE_ARG(keyspace->name), rf, remaining);
     }
     return BASE_OK;
 }
 
 /* Proposes a topology change at the current epoch. Retries if another change is committed first,
  * for at most TRIES_MAX attempts. */
-static int propose(struct nodei_admin *call, enum ring_change_kind kind, struct base_uuid host_id)
+static int propose_topology_change(struct nodei_admin *call, enum ring_change_kind kind,
+                                   struct base_uuid host_id)
 {
     const struct ring_change what = {.kind = kind, .host_id = host_id};
     struct base_buf bytes;
@@ -86,12 +87,12 @@ static int propose(struct nodei_admin *call, enum ring_change_kind kind, struct 
     if (rc != BASE_OK)
         return base_err_no_memory(call->err, "membership change");
     for (int tries = 0; tries < TRIES_MAX; tries++) {
-        struct nodei_view view;
-        rc = open_view(call, &view);
+        struct nodei_snapshot snapshot;
+        rc = open_snapshot(call, &snapshot);
         struct base_change change = {.kind = BASE_CHANGE_TOPOLOGY,
-                                     .expected_epoch = view.epoch,
+                                     .expected_epoch = snapshot.epoch,
                                      .topology = base_buf_view(&bytes)};
-        nodei_view_close(&view);
+        nodei_snapshot_close(&snapshot);
         if (rc == BASE_OK)
             rc = call->node->backend->change(call->node, &change, call->err);
         if (rc != BASE_E_STALE)
@@ -104,13 +105,13 @@ static int propose(struct nodei_admin *call, enum ring_change_kind kind, struct 
 
 /* Blocks until the member has left the ring, which happens once its data has reached the new
  * owners. */
-static int wait_until_gone(struct nodei_admin *call, struct base_uuid host_id)
+static int wait_until_removed(struct nodei_admin *call, struct base_uuid host_id)
 {
     for (;;) {
-        struct nodei_view view;
-        int rc = open_view(call, &view);
-        bool gone = rc == BASE_OK && ring_member_find(view.ring, host_id) < 0;
-        nodei_view_close(&view);
+        struct nodei_snapshot snapshot;
+        int rc = open_snapshot(call, &snapshot);
+        bool gone = rc == BASE_OK && ring_member_find(snapshot.ring, host_id) < 0;
+        nodei_snapshot_close(&snapshot);
         if (rc != BASE_OK || gone)
             return rc;
         sleep_poll_interval();
@@ -149,42 +150,42 @@ static int put_result(struct nodei_admin *call, const char *what, int rc)
     if (rc != BASE_OK)
         return rc;
     base_json_open_object(&call->json);
-    nodei_admin_str(call, "result", what);
+    nodei_admin_put_str(call, "result", what);
     base_json_close_object(&call->json);
     return BASE_OK;
 }
 
 int nodei_admin_decommission(struct nodei_admin *call)
 {
-    struct nodei_view view;
+    struct nodei_snapshot snapshot;
     struct base_uuid self = call->node->identity.host_id;
     bool force;
     int rc = parse_arguments(call, NULL, &force);
     if (rc != BASE_OK)
         return rc;
-    rc = open_view(call, &view);
-    int member = rc == BASE_OK ? ring_member_find(view.ring, self) : 0;
+    rc = open_snapshot(call, &snapshot);
+    int member = rc == BASE_OK ? ring_member_find(snapshot.ring, self) : 0;
     if (rc == BASE_OK && member < 0)
         rc = base_err_set(call->err, BASE_E_INVALID, "this node is not a member of the cluster");
-    bool leaves = rc == BASE_OK && view.ring->members[member].state == RING_MEMBER_LEAVING;
-    if (rc == BASE_OK && !leaves && !force)
-        rc = check_replicas(call, &view, &view.ring->members[member]);
-    nodei_view_close(&view);
-    if (rc == BASE_OK && !leaves)
-        rc = propose(call, RING_CHANGE_LEAVE, self);
+    bool is_leaving = rc == BASE_OK && snapshot.ring->members[member].state == RING_MEMBER_LEAVING;
+    if (rc == BASE_OK && !is_leaving && !force)
+        rc = check_enough_replicas(call, &snapshot, &snapshot.ring->members[member]);
+    nodei_snapshot_close(&snapshot);
+    if (rc == BASE_OK && !is_leaving)
+        rc = propose_topology_change(call, RING_CHANGE_LEAVE, self);
     if (rc == BASE_OK)
-        rc = wait_until_gone(call, self);
+        rc = wait_until_removed(call, self);
     return put_result(call, "this node has left the cluster and is shutting down", rc);
 }
 
 /* Returns BASE_E_INVALID if the member is the only replica of some rows, so that the operator has
  * to accept their loss explicitly. */
-static int check_loss(struct nodei_admin *call, const struct nodei_view *view,
-                      struct base_uuid host_id, const char *name)
+static int check_no_data_loss(struct nodei_admin *call, const struct nodei_snapshot *snapshot,
+                              struct base_uuid host_id, const char *name)
 {
     for (size_t k = 0; k < call->schema->keyspace_count; k++) {
         const struct base_keyspace *keyspace = &call->schema->keyspaces[k];
-        double share = nodei_estimate_loss(view->ring, keyspace, &host_id, 1).share;
+        double share = nodei_estimate_loss(snapshot->ring, keyspace, &host_id, 1).share;
         if (share > 0 && !keyspace->grows && !base_keyspace_is_diagnostic(keyspace->name))
             return base_err_set(call->err, BASE_E_INVALID,
                                 "%.1f%% of the rows of keyspace %.*s have no replica other than %s "
@@ -195,15 +196,16 @@ static int check_loss(struct nodei_admin *call, const struct nodei_view *view,
 }
 
 /* Builds the success message of a removal, which lists the keyspaces that may have lost data. */
-static void put_loss(const struct nodei_admin *call, const struct nodei_view *view,
-                     struct base_uuid host_id, struct base_buf *text)
+static void format_removal_message(const struct nodei_admin *call,
+                                   const struct nodei_snapshot *snapshot, struct base_uuid host_id,
+                                   struct base_buf *text)
 {
     int rc = base_buf_printf(text, "the node has been removed from the cluster; other members take "
                                    "over its ranges (see netstats)");
     bool any = false;
     for (size_t k = 0; rc == BASE_OK && k < call->schema->keyspace_count; k++) {
         const struct base_keyspace *keyspace = &call->schema->keyspaces[k];
-        struct nodei_loss loss = nodei_estimate_loss(view->ring, keyspace, &host_id, 1);
+        struct nodei_loss loss = nodei_estimate_loss(snapshot->ring, keyspace, &host_id, 1);
         if ((!loss.one && loss.share <= 0) || keyspace->grows ||
             base_keyspace_is_diagnostic(keyspace->name))
             continue;
@@ -221,61 +223,63 @@ static void put_loss(const struct nodei_admin *call, const struct nodei_view *vi
 
 int nodei_admin_exclude_from_repair(struct nodei_admin *call, const char *name)
 {
-    struct nodei_view view;
-    int rc = open_view(call, &view),
-        member = rc == BASE_OK ? ring_member_named(view.ring, name) : -1;
+    struct nodei_snapshot snapshot;
+    int rc = open_snapshot(call, &snapshot),
+        member = rc == BASE_OK ? ring_member_find_by_name(snapshot.ring, name) : -1;
     if (rc == BASE_OK && member < 0)
         rc = base_err_set(call->err, BASE_E_NOTFOUND,
                           "--without: %s is not a member of the cluster", name);
     if (rc != BASE_OK) {
-        nodei_view_close(&view);
+        nodei_snapshot_close(&snapshot);
         return rc;
     }
-    const struct nodei_member *m = &view.members[view.places[member]];
+    const struct nodei_member *m = &snapshot.members[snapshot.ring_to_sorted[member]];
     struct base_uuid host_id = m->host_id;
-    bool is_out = m->excluded;
+    bool is_excluded = m->excluded;
     if (m->info.alive)
         rc = base_err_set(call->err, BASE_E_INVALID,
                           "--without: %s is up and cannot be excluded from repair", name);
-    nodei_view_close(&view);
-    return rc == BASE_OK && !is_out ? propose(call, RING_CHANGE_LEAVE_OUT, host_id) : rc;
+    nodei_snapshot_close(&snapshot);
+    return rc == BASE_OK && !is_excluded
+               ? propose_topology_change(call, RING_CHANGE_EXCLUDE, host_id)
+               : rc;
 }
 
-/* Removes the member that the arguments name. `even_alive` selects assassinate, which skips the
+/* Removes the member that the arguments name. `is_assassinate` selects assassinate, which skips the
  * checks for liveness, remaining replicas and data loss. */
-static int remove_member(struct nodei_admin *call, bool even_alive)
+static int remove_member(struct nodei_admin *call, bool is_assassinate)
 {
     struct base_buf text;
     const char *name = NULL;
     bool force;
-    struct nodei_view view;
+    struct nodei_snapshot snapshot;
     struct base_uuid host_id = {{0}};
     int rc = parse_arguments(call, &name, &force);
     if (rc != BASE_OK)
         return rc;
-    rc = open_view(call, &view);
-    int member = rc == BASE_OK ? ring_member_named(view.ring, name) : 0;
+    rc = open_snapshot(call, &snapshot);
+    int member = rc == BASE_OK ? ring_member_find_by_name(snapshot.ring, name) : 0;
     if (rc == BASE_OK && member < 0)
         rc = base_err_set(call->err, BASE_E_NOTFOUND,
                           "%s is not a member of the cluster; see `ringlet status`", name);
     if (rc == BASE_OK)
-        host_id = view.ring->members[member].host_id;
-    for (size_t i = 0; rc == BASE_OK && !even_alive && i < view.member_count; i++)
-        if (view.members[i].ring_index == (size_t)member && view.members[i].info.alive)
+        host_id = snapshot.ring->members[member].host_id;
+    for (size_t i = 0; rc == BASE_OK && !is_assassinate && i < snapshot.member_count; i++)
+        if (snapshot.members[i].ring_index == (size_t)member && snapshot.members[i].info.alive)
             rc = base_err_set(call->err, BASE_E_INVALID,
                               "cannot remove %s: it is up; run `ringlet decommission` on it to "
                               "stream its rows to other members",
                               name);
-    if (rc == BASE_OK && !even_alive && !force)
-        rc = check_replicas(call, &view, &view.ring->members[member]);
-    if (rc == BASE_OK && !even_alive && !force)
-        rc = check_loss(call, &view, host_id, name);
+    if (rc == BASE_OK && !is_assassinate && !force)
+        rc = check_enough_replicas(call, &snapshot, &snapshot.ring->members[member]);
+    if (rc == BASE_OK && !is_assassinate && !force)
+        rc = check_no_data_loss(call, &snapshot, host_id, name);
     base_buf_init(&text, 1 << 20);
     if (rc == BASE_OK)
-        put_loss(call, &view, host_id, &text);
-    nodei_view_close(&view);
+        format_removal_message(call, &snapshot, host_id, &text);
+    nodei_snapshot_close(&snapshot);
     if (rc == BASE_OK)
-        rc = propose(call, RING_CHANGE_REMOVE, host_id);
+        rc = propose_topology_change(call, RING_CHANGE_REMOVE, host_id);
     rc = put_result(
         call, text.len ? (const char *)text.data : "the node has been removed from the cluster",
         rc);

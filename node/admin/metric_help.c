@@ -163,7 +163,7 @@ static const struct help {
     {"uptime_seconds", "time since the node was opened"},
 };
 
-static int compare(const void *name, const void *help)
+static int compare_help_name(const void *name, const void *help)
 {
     return strcmp(name, ((const struct help *)help)->name);
 }
@@ -172,7 +172,7 @@ const char *nodei_metric_help(const char *name)
 {
     static const char prefix[] = "ringlet_";
     BASE_ASSERT(strncmp(name, prefix, sizeof prefix - 1) == 0);
-    const struct help *help =
-        bsearch(name + sizeof prefix - 1, helps, BASE_COUNT(helps), sizeof *helps, compare);
+    const struct help *help = bsearch(name + sizeof prefix - 1, helps, BASE_COUNT(helps),
+                                      sizeof *helps, compare_help_name);
     return help ? help->text : NULL;
 }

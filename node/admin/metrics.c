@@ -14,19 +14,20 @@
 
 #define LABELS_MAX 512
 
-void nodei_metric(struct nodei_metrics *m, const char *name, const char *labels, double value)
+void nodei_metric_emit(struct nodei_metrics *m, const char *name, const char *labels, double value)
 {
     if (m->rc == 0)
         m->rc = m->each(m->ctx, name, labels, value);
 }
 
-static void put(struct nodei_metrics *sink, const char *name, const char *labels, uint64_t value)
+static void put_u64(struct nodei_metrics *sink, const char *name, const char *labels,
+                    uint64_t value)
 {
-    nodei_metric(sink, name, labels, (double)value);
+    nodei_metric_emit(sink, name, labels, (double)value);
 }
 
 /* Backslashes, double quotes and newlines are the characters that need escaping. */
-size_t nodei_metric_label(char *out, size_t size, const char *label, struct base_slice value)
+size_t nodei_metric_format_label(char *out, size_t size, const char *label, struct base_slice value)
 {
     size_t at = (size_t)snprintf(out, size, "%s=\"", label);
     for (size_t i = 0; i < value.len && at + 4 < size; i++) {
@@ -46,13 +47,14 @@ struct table_sample {
 };
 
 /* Fills `sample` with the table's labels and current statistics. */
-static void take_table(struct table_sample *sample, const struct base_table *table,
-                       struct lsm_table *stored)
+static void sample_table(struct table_sample *sample, const struct base_table *table,
+                         struct lsm_table *stored)
 {
-    size_t at =
-        nodei_metric_label(sample->labels, sizeof sample->labels / 2, "keyspace", table->keyspace);
+    size_t at = nodei_metric_format_label(sample->labels, sizeof sample->labels / 2, "keyspace",
+                                          table->keyspace);
     sample->labels[at++] = ',';
-    nodei_metric_label(sample->labels + at, sizeof sample->labels - at, "table", table->name);
+    nodei_metric_format_label(sample->labels + at, sizeof sample->labels - at, "table",
+                              table->name);
     lsm_table_get_stats(stored, &sample->stats);
 }
 
@@ -83,15 +85,15 @@ static void put_samples(struct nodei_metrics *sink, const struct table_sample *s
         for (size_t i = 0; i < count; i++) {
             uint64_t value;
             memcpy(&value, (const char *)&samples[i].stats + metrics[m].offset, sizeof value);
-            put(sink, metrics[m].name, samples[i].labels, value);
+            put_u64(sink, metrics[m].name, samples[i].labels, value);
         }
     }
 }
 
 static void put_tables(struct nodei_metrics *sink, struct node *node, struct node_session *session)
 {
-    size_t count = 0, taken = 0;
-    nodei_enter(session);
+    size_t count = 0, sampled = 0;
+    nodei_enter_store(session);
     struct base_schema *schema = node_schema(node);
     for (size_t k = 0; k < schema->keyspace_count; k++)
         count += schema->keyspaces[k].table_count;
@@ -101,12 +103,12 @@ static void put_tables(struct nodei_metrics *sink, struct node *node, struct nod
             const struct base_table *table = schema->keyspaces[k].tables[t];
             struct lsm_table *stored = lsm_table_find(node->store, table->id);
             if (stored)
-                take_table(&samples[taken++], table, stored);
+                sample_table(&samples[sampled++], table, stored);
         }
     base_schema_release(schema);
-    nodei_leave(session);
+    nodei_leave_store(session);
     if (samples)
-        put_samples(sink, samples, taken);
+        put_samples(sink, samples, sampled);
     else if (sink->rc == 0)
         sink->rc = BASE_E_NOMEM;
     free(samples);
@@ -116,38 +118,38 @@ static void put_store(struct nodei_metrics *sink, struct node *node)
 {
     struct lsm_stats s;
     lsm_get_stats(node->store, &s);
-    put(sink, "ringlet_commitlog_bytes", "", s.commitlog_bytes);
-    put(sink, "ringlet_commitlog_segments", "", s.commitlog_segments);
-    put(sink, "ringlet_commitlog_syncs_total", "", s.commitlog_syncs);
-    put(sink, "ringlet_commitlog_records_total", "", s.commitlog_records);
-    put(sink, "ringlet_memtable_bytes", "", s.memtable_bytes);
-    put(sink, "ringlet_block_cache_bytes", "", s.cache_bytes);
-    put(sink, "ringlet_block_cache_capacity_bytes", "", node->settings.file_cache_size);
-    put(sink, "ringlet_block_cache_entries", "", s.cache_entries);
-    put(sink, "ringlet_block_cache_hits_total", "", s.cache_hits);
-    put(sink, "ringlet_block_cache_misses_total", "", s.cache_misses);
-    put(sink, "ringlet_flushed_bytes_total", "", s.flushed_bytes);
-    put(sink, "ringlet_flushes_total", "", s.flushes);
-    put(sink, "ringlet_compaction_read_bytes_total", "", s.compacted_bytes_read);
-    put(sink, "ringlet_compaction_written_bytes_total", "", s.compacted_bytes_written);
-    put(sink, "ringlet_compactions_total", "", s.compactions);
-    put(sink, "ringlet_tables", "", s.table_count);
-    put(sink, "ringlet_sstables", "", s.sstable_count);
-    put(sink, "ringlet_disk_bytes", "", s.disk_bytes);
-    put(sink, "ringlet_store_stopped", "", s.stopped);
-    put(sink, "ringlet_store_disk_full", "", s.disk_full);
-    put(sink, "ringlet_store_writes_refused_disk_full_total", "", s.writes_refused_full);
+    put_u64(sink, "ringlet_commitlog_bytes", "", s.commitlog_bytes);
+    put_u64(sink, "ringlet_commitlog_segments", "", s.commitlog_segments);
+    put_u64(sink, "ringlet_commitlog_syncs_total", "", s.commitlog_syncs);
+    put_u64(sink, "ringlet_commitlog_records_total", "", s.commitlog_records);
+    put_u64(sink, "ringlet_memtable_bytes", "", s.memtable_bytes);
+    put_u64(sink, "ringlet_block_cache_bytes", "", s.cache_bytes);
+    put_u64(sink, "ringlet_block_cache_capacity_bytes", "", node->settings.file_cache_size);
+    put_u64(sink, "ringlet_block_cache_entries", "", s.cache_entries);
+    put_u64(sink, "ringlet_block_cache_hits_total", "", s.cache_hits);
+    put_u64(sink, "ringlet_block_cache_misses_total", "", s.cache_misses);
+    put_u64(sink, "ringlet_flushed_bytes_total", "", s.flushed_bytes);
+    put_u64(sink, "ringlet_flushes_total", "", s.flushes);
+    put_u64(sink, "ringlet_compaction_read_bytes_total", "", s.compacted_bytes_read);
+    put_u64(sink, "ringlet_compaction_written_bytes_total", "", s.compacted_bytes_written);
+    put_u64(sink, "ringlet_compactions_total", "", s.compactions);
+    put_u64(sink, "ringlet_tables", "", s.table_count);
+    put_u64(sink, "ringlet_sstables", "", s.sstable_count);
+    put_u64(sink, "ringlet_disk_bytes", "", s.disk_bytes);
+    put_u64(sink, "ringlet_store_stopped", "", s.stopped);
+    put_u64(sink, "ringlet_store_disk_full", "", s.disk_full);
+    put_u64(sink, "ringlet_store_writes_refused_disk_full_total", "", s.writes_refused_full);
     struct lsm_scrubber_stats scrubber;
     lsm_scrubber_get_stats(node->store, &scrubber);
-    put(sink, "ringlet_store_corrupt_files_total", "", scrubber.corrupt_files);
-    put(sink, "ringlet_scrubber_bytes_total", "", scrubber.bytes);
-    put(sink, "ringlet_scrubber_passes_total", "", scrubber.passes);
-    put(sink, "ringlet_scrubber_pending_bytes", "",
-        scrubber.running ? scrubber.pass_bytes_total - scrubber.pass_bytes : 0);
+    put_u64(sink, "ringlet_store_corrupt_files_total", "", scrubber.corrupt_files);
+    put_u64(sink, "ringlet_scrubber_bytes_total", "", scrubber.bytes);
+    put_u64(sink, "ringlet_scrubber_passes_total", "", scrubber.passes);
+    put_u64(sink, "ringlet_scrubber_pending_bytes", "",
+            scrubber.running ? scrubber.pass_bytes_total - scrubber.pass_bytes : 0);
 }
 
 /* Reports the statistics of the background thread pools, which the executor calls lanes. */
-static void put_lanes(struct nodei_metrics *sink, struct node *node)
+static void put_thread_pools(struct nodei_metrics *sink, struct node *node)
 {
     static const char *const labels[BASE_LANE_COUNT] = {"pool=\"sync\"", "pool=\"flush\"",
                                                         "pool=\"compact\"", "pool=\"auth\""};
@@ -155,11 +157,11 @@ static void put_lanes(struct nodei_metrics *sink, struct node *node)
     for (int i = 0; i < BASE_LANE_COUNT; i++)
         node_executor_get_stats(node->executor, (enum base_lane)i, &s[i]);
     for (int i = 0; i < BASE_LANE_COUNT; i++)
-        put(sink, "ringlet_thread_pool_pending", labels[i], s[i].pending);
+        put_u64(sink, "ringlet_thread_pool_pending", labels[i], s[i].pending);
     for (int i = 0; i < BASE_LANE_COUNT; i++)
-        put(sink, "ringlet_thread_pool_completed_total", labels[i], s[i].completed);
+        put_u64(sink, "ringlet_thread_pool_completed_total", labels[i], s[i].completed);
     for (int i = 0; i < BASE_LANE_COUNT; i++)
-        put(sink, "ringlet_thread_pool_wakeups_total", labels[i], s[i].wakeups);
+        put_u64(sink, "ringlet_thread_pool_wakeups_total", labels[i], s[i].wakeups);
 }
 
 int node_metrics(struct node *node, int (*each)(void *, const char *, const char *, double),
@@ -170,25 +172,25 @@ int node_metrics(struct node *node, int (*each)(void *, const char *, const char
     /* The session holds no reference to the node; see node_admin(). */
     int rc = nodei_check_usable(node, NULL);
     if (rc == BASE_OK)
-        rc = nodei_session_internal(node, &session, NULL);
+        rc = nodei_session_internal_new(node, &session, NULL);
     if (rc != BASE_OK)
         return rc;
-    put(&sink, "ringlet_build_info", "version=\"" PACKAGE_VERSION "\"", 1);
-    put(&sink, "ringlet_uptime_seconds", "",
-        (base_clock_mono(node->clock).ns - node->started.ns) / 1000000000u);
-    put(&sink, "ringlet_schema_epoch", "", node_schema_epoch(node));
-    put(&sink, "ringlet_transactions_total", "",
-        atomic_load_explicit(&node->transactions, memory_order_relaxed));
-    /* keeps the store open; `elsewhere` is set if another process owns it */
+    put_u64(&sink, "ringlet_build_info", "version=\"" PACKAGE_VERSION "\"", 1);
+    put_u64(&sink, "ringlet_uptime_seconds", "",
+            (base_clock_mono(node->clock).ns - node->started.ns) / 1000000000u);
+    put_u64(&sink, "ringlet_schema_epoch", "", node_schema_epoch(node));
+    put_u64(&sink, "ringlet_transactions_total", "",
+            atomic_load_explicit(&node->transactions, memory_order_relaxed));
+    /* keeps the store open; `remote_owner` is set if another process owns it */
     pthread_rwlock_rdlock(&node->owner_lock);
-    if (!node->coordinator_only && !atomic_load(&node->elsewhere)) {
+    if (!node->coordinator_only && !atomic_load(&node->remote_owner)) {
         put_store(&sink, node);
-        put_lanes(&sink, node);
+        put_thread_pools(&sink, node);
         put_tables(&sink, node, session);
     }
     pthread_rwlock_unlock(&node->owner_lock);
     nodei_session_internal_free(session);
     if (sink.rc == 0)
-        rc = nodei_metrics_cluster(&sink, node);
+        rc = nodei_metrics_emit_cluster(&sink, node);
     return sink.rc ? sink.rc : rc;
 }

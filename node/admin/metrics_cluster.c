@@ -30,8 +30,8 @@ static const struct request_kind kinds[] = {
     {"conditional", offsetof(struct repl_stats, conditional_latency)},
 };
 
-static const struct repl_histogram *latency_of(const struct repl_stats *stats,
-                                               const struct request_kind *kind)
+static const struct repl_histogram *get_latency_histogram(const struct repl_stats *stats,
+                                                          const struct request_kind *kind)
 {
     return (const struct repl_histogram *)(const void *)((const char *)stats + kind->latency);
 }
@@ -40,7 +40,7 @@ static void put_latencies(struct nodei_metrics *m, const struct repl_stats *stat
 {
     char labels[LABEL_LEN_MAX];
     for (size_t k = 0; k < BASE_COUNT(kinds); k++) {
-        const struct repl_histogram *h = latency_of(stats, &kinds[k]);
+        const struct repl_histogram *h = get_latency_histogram(stats, &kinds[k]);
         uint64_t sum = 0;
         for (size_t i = 0; i + 1 < REPL_HISTOGRAM_BUCKETS; i++) {
             sum += h->counts[i];
@@ -48,20 +48,20 @@ static void put_latencies(struct nodei_metrics *m, const struct repl_stats *stat
                 continue;
             snprintf(labels, sizeof labels, "type=\"%s\",le=\"%.9g\"", kinds[k].name,
                      (double)repl_histogram_bound(i) / 1e6);
-            nodei_metric(m, "ringlet_request_latency_seconds_bucket", labels, (double)sum);
+            nodei_metric_emit(m, "ringlet_request_latency_seconds_bucket", labels, (double)sum);
         }
         snprintf(labels, sizeof labels, "type=\"%s\",le=\"+Inf\"", kinds[k].name);
-        nodei_metric(m, "ringlet_request_latency_seconds_bucket", labels, (double)h->count);
+        nodei_metric_emit(m, "ringlet_request_latency_seconds_bucket", labels, (double)h->count);
     }
     for (size_t k = 0; k < BASE_COUNT(kinds); k++) {
         snprintf(labels, sizeof labels, "type=\"%s\"", kinds[k].name);
-        nodei_metric(m, "ringlet_request_latency_seconds_sum", labels,
-                     (double)latency_of(stats, &kinds[k])->sum_us / 1e6);
+        nodei_metric_emit(m, "ringlet_request_latency_seconds_sum", labels,
+                          (double)get_latency_histogram(stats, &kinds[k])->sum_us / 1e6);
     }
     for (size_t k = 0; k < BASE_COUNT(kinds); k++) {
         snprintf(labels, sizeof labels, "type=\"%s\"", kinds[k].name);
-        nodei_metric(m, "ringlet_request_latency_seconds_count", labels,
-                     (double)latency_of(stats, &kinds[k])->count);
+        nodei_metric_emit(m, "ringlet_request_latency_seconds_count", labels,
+                          (double)get_latency_histogram(stats, &kinds[k])->count);
     }
 }
 
@@ -70,11 +70,11 @@ static void put_latencies(struct nodei_metrics *m, const struct repl_stats *stat
 static void put_counters(struct nodei_metrics *m, const struct repl_stats *s)
 {
     static const char requests[] = "ringlet_requests_total";
-    nodei_metric(m, requests, "type=\"read\"", (double)s->reads);
-    nodei_metric(m, requests, "type=\"range\"", (double)s->range_reads);
-    nodei_metric(m, requests, "type=\"write\"", (double)s->writes);
-    nodei_metric(m, requests, "type=\"batch\"", (double)s->batches);
-    nodei_metric(m, requests, "type=\"conditional\"", (double)s->conditional_writes);
+    nodei_metric_emit(m, requests, "type=\"read\"", (double)s->reads);
+    nodei_metric_emit(m, requests, "type=\"range\"", (double)s->range_reads);
+    nodei_metric_emit(m, requests, "type=\"write\"", (double)s->writes);
+    nodei_metric_emit(m, requests, "type=\"batch\"", (double)s->batches);
+    nodei_metric_emit(m, requests, "type=\"conditional\"", (double)s->conditional_writes);
     const struct {
         const char *name;
         uint64_t read, write;
@@ -84,8 +84,8 @@ static void put_counters(struct nodei_metrics *m, const struct repl_stats *s)
         {"ringlet_request_failures_total", s->read_failures, s->write_failures},
     };
     for (size_t i = 0; i < BASE_COUNT(errors); i++) {
-        nodei_metric(m, errors[i].name, "type=\"read\"", (double)errors[i].read);
-        nodei_metric(m, errors[i].name, "type=\"write\"", (double)errors[i].write);
+        nodei_metric_emit(m, errors[i].name, "type=\"read\"", (double)errors[i].read);
+        nodei_metric_emit(m, errors[i].name, "type=\"write\"", (double)errors[i].write);
     }
     const struct {
         const char *name;
@@ -124,7 +124,7 @@ static void put_counters(struct nodei_metrics *m, const struct repl_stats *s)
         {"ringlet_metadata_checkpoints_total", s->metadata_checkpoints},
     };
     for (size_t i = 0; i < BASE_COUNT(others); i++)
-        nodei_metric(m, others[i].name, "", (double)others[i].value);
+        nodei_metric_emit(m, others[i].name, "", (double)others[i].value);
 }
 
 static void put_internode(struct nodei_metrics *m, const struct net_internode_stats *s)
@@ -147,7 +147,7 @@ static void put_internode(struct nodei_metrics *m, const struct net_internode_st
         {"ringlet_internode_inbound_bytes", s->inbound_bytes},
     };
     for (size_t i = 0; i < BASE_COUNT(values); i++)
-        nodei_metric(m, values[i].name, "", (double)values[i].value);
+        nodei_metric_emit(m, values[i].name, "", (double)values[i].value);
 }
 
 static void put_native(struct nodei_metrics *m, const struct nodei_native_stats *s)
@@ -173,7 +173,7 @@ static void put_native(struct nodei_metrics *m, const struct nodei_native_stats 
         {"ringlet_prepared_statements_evicted_total", s->prepared_evicted},
     };
     for (size_t i = 0; i < BASE_COUNT(values); i++)
-        nodei_metric(m, values[i].name, "", (double)values[i].value);
+        nodei_metric_emit(m, values[i].name, "", (double)values[i].value);
 }
 
 static void put_failed_logins(struct nodei_metrics *m, const uint64_t counts[NODEI_LOGIN_METHODS])
@@ -181,7 +181,7 @@ static void put_failed_logins(struct nodei_metrics *m, const uint64_t counts[NOD
     char labels[LABEL_LEN_MAX];
     for (enum nodei_login_method i = 0; i < NODEI_LOGIN_METHODS; i++) {
         snprintf(labels, sizeof labels, "method=\"%s\"", nodei_login_method_get_name(i));
-        nodei_metric(m, "ringlet_logins_failed_total", labels, (double)counts[i]);
+        nodei_metric_emit(m, "ringlet_logins_failed_total", labels, (double)counts[i]);
     }
 }
 
@@ -195,12 +195,12 @@ static void put_stages(struct nodei_metrics *m, struct node *node)
         nodei_cluster_get_stage_stats(node, i, &stages[i]);
     for (int i = 0; i < NODEI_STAGES; i++) {
         snprintf(labels, sizeof labels, "stage=\"%s\"", stages[i].name);
-        nodei_metric(m, "ringlet_stage_pending", labels,
-                     (double)(stages[i].active + stages[i].pending));
+        nodei_metric_emit(m, "ringlet_stage_pending", labels,
+                          (double)(stages[i].active + stages[i].pending));
     }
     for (int i = 0; i < NODEI_STAGES; i++) {
         snprintf(labels, sizeof labels, "stage=\"%s\"", stages[i].name);
-        nodei_metric(m, "ringlet_stage_completed_total", labels, (double)stages[i].completed);
+        nodei_metric_emit(m, "ringlet_stage_completed_total", labels, (double)stages[i].completed);
     }
 }
 
@@ -219,17 +219,17 @@ static double peer_latency(const struct nodei_member *member)
     return member->info.latency_ms / 1000;
 }
 
-static double peer_hints(const struct nodei_member *member)
+static double peer_hints_bytes(const struct nodei_member *member)
 {
     return (double)member->info.hints_bytes;
 }
 
-static double peer_clock(const struct nodei_member *member)
+static double peer_clock_offset(const struct nodei_member *member)
 {
     return (double)member->info.clock_ahead_us / 1e6;
 }
 
-static void put_peers(struct nodei_metrics *m, const struct nodei_view *view)
+static void put_peers(struct nodei_metrics *m, const struct nodei_snapshot *view)
 {
     static const struct {
         const char *name;
@@ -237,33 +237,34 @@ static void put_peers(struct nodei_metrics *m, const struct nodei_view *view)
     } values[] = {{"ringlet_peer_up", peer_up},
                   {"ringlet_peer_phi", peer_phi},
                   {"ringlet_peer_latency_seconds", peer_latency},
-                  {"ringlet_peer_clock_offset_seconds", peer_clock},
-                  {"ringlet_peer_hints_bytes", peer_hints}};
+                  {"ringlet_peer_clock_offset_seconds", peer_clock_offset},
+                  {"ringlet_peer_hints_bytes", peer_hints_bytes}};
     char labels[LABEL_LEN_MAX];
     for (size_t k = 0; k < BASE_COUNT(values); k++) {
         for (size_t i = 0; i < view->member_count; i++) {
             const struct nodei_member *member = &view->members[i];
             if (member->self)
                 continue;
-            size_t at = nodei_metric_label(labels, sizeof labels / 2, "peer", member->address);
+            size_t at =
+                nodei_metric_format_label(labels, sizeof labels / 2, "peer", member->address);
             labels[at++] = ',';
-            nodei_metric_label(labels + at, sizeof labels - at, "dc", member->dc);
-            nodei_metric(m, values[k].name, labels, values[k].value(member));
+            nodei_metric_format_label(labels + at, sizeof labels - at, "dc", member->dc);
+            nodei_metric_emit(m, values[k].name, labels, values[k].value(member));
         }
     }
 }
 
-static void put_degraded(struct nodei_metrics *m, const struct nodei_view *view)
+static void put_degraded(struct nodei_metrics *m, const struct nodei_snapshot *view)
 {
     char labels[LABEL_LEN_MAX];
     for (enum base_degraded_state state = 0; state < BASE_DEGRADED_COUNT; state++) {
         snprintf(labels, sizeof labels, "state=\"%s\"", base_degraded_states[state].name);
-        nodei_metric(m, "ringlet_degraded", labels,
-                     base_degraded_has(view->degraded.states, state));
+        nodei_metric_emit(m, "ringlet_degraded", labels,
+                          base_degraded_has(view->degraded.states, state));
     }
-    nodei_metric(m, "ringlet_ready", "",
-                 view->stage == REPL_MEMBER &&
-                     base_degraded_check_ready(&view->degraded, NULL) == BASE_OK);
+    nodei_metric_emit(m, "ringlet_ready", "",
+                      view->stage == REPL_MEMBER &&
+                          base_degraded_check_ready(&view->degraded, NULL) == BASE_OK);
 }
 
 static void put_certificates(struct nodei_metrics *m,
@@ -277,21 +278,21 @@ static void put_certificates(struct nodei_metrics *m,
                 continue;
             snprintf(labels, sizeof labels, "listener=\"%s\",file=\"%s\"", nodei_listener_names[i],
                      file_names[file]);
-            nodei_metric(m, "ringlet_certificate_expiry_timestamp_seconds", labels,
-                         (double)listeners[i].files[file].not_after_s);
+            nodei_metric_emit(m, "ringlet_certificate_expiry_timestamp_seconds", labels,
+                              (double)listeners[i].files[file].not_after_s);
         }
     }
     for (enum nodei_listener i = 0; i < NODEI_LISTENER_COUNT; i++) {
         if (!listeners[i].files[NET_TLS_CERTIFICATE].path)
             continue;
         snprintf(labels, sizeof labels, "listener=\"%s\"", nodei_listener_names[i]);
-        nodei_metric(m, "ringlet_certificate_reload_failing", labels,
-                     listeners[i].reload_error.code != BASE_OK);
+        nodei_metric_emit(m, "ringlet_certificate_reload_failing", labels,
+                          listeners[i].reload_error.code != BASE_OK);
     }
 }
 
 /* Reports the membership, epoch, clock and hinted handoff gauges. */
-static void put_view(struct nodei_metrics *m, const struct nodei_view *view)
+static void put_cluster_gauges(struct nodei_metrics *m, const struct nodei_snapshot *view)
 {
     uint64_t alive = 0, joining = 0, down_ns = 0;
     double clock = 0;
@@ -304,23 +305,23 @@ static void put_view(struct nodei_metrics *m, const struct nodei_view *view)
         alive += view->members[i].info.alive;
         joining += view->members[i].joining;
     }
-    nodei_metric(m, "ringlet_serving", "", view->stage == REPL_MEMBER);
-    nodei_metric(m, "ringlet_metadata_epoch", "", (double)view->epoch);
-    nodei_metric(m, "ringlet_messages_version", "", view->version);
-    nodei_metric(m, "ringlet_clock_offset_seconds", "", clock);
-    nodei_metric(m, "ringlet_members", "", (double)view->member_count);
-    nodei_metric(m, "ringlet_members_alive", "", (double)alive);
-    nodei_metric(m, "ringlet_members_joining", "", (double)joining);
-    nodei_metric(m, "ringlet_repaired_timestamp_seconds", "",
-                 view->ring ? (double)ring_repaired_s(view->ring) : 0);
+    nodei_metric_emit(m, "ringlet_serving", "", view->stage == REPL_MEMBER);
+    nodei_metric_emit(m, "ringlet_metadata_epoch", "", (double)view->epoch);
+    nodei_metric_emit(m, "ringlet_messages_version", "", view->version);
+    nodei_metric_emit(m, "ringlet_clock_offset_seconds", "", clock);
+    nodei_metric_emit(m, "ringlet_members", "", (double)view->member_count);
+    nodei_metric_emit(m, "ringlet_members_alive", "", (double)alive);
+    nodei_metric_emit(m, "ringlet_members_joining", "", (double)joining);
+    nodei_metric_emit(m, "ringlet_repaired_timestamp_seconds", "",
+                      view->ring ? (double)ring_repaired_s(view->ring) : 0);
     /* The member that has been down the longest holds up repair. */
-    nodei_metric(m, "ringlet_members_down_seconds_max", "", (double)down_ns / 1e9);
-    nodei_metric(m, "ringlet_hints_enabled", "", view->hints_enabled);
-    nodei_metric(m, "ringlet_hints_paused", "", view->hints_paused);
+    nodei_metric_emit(m, "ringlet_members_down_seconds_max", "", (double)down_ns / 1e9);
+    nodei_metric_emit(m, "ringlet_hints_enabled", "", view->hints_enabled);
+    nodei_metric_emit(m, "ringlet_hints_paused", "", view->hints_paused);
 }
 
-/* The statistics that visit_net() copies on the event loop's thread. */
-struct visit {
+/* The statistics that copy_loop_stats() copies on the event loop's thread. */
+struct loop_stats {
     struct node *node;
     struct net_internode_stats net;
     struct nodei_native_stats native;
@@ -328,42 +329,42 @@ struct visit {
     struct net_tls_status certificates[NODEI_LISTENER_COUNT];
 };
 
-static void visit_net(void *ctx, struct repl *repl)
+static void copy_loop_stats(void *ctx, struct repl *repl)
 {
-    struct visit *visit = ctx;
+    struct loop_stats *loop_stats = ctx;
     (void)repl;
-    net_internode_get_stats(nodei_internode(visit->node), &visit->net);
-    if (visit->node->cluster->view)
-        visit->node->cluster->view->get_stats(visit->node->cluster, &visit->native);
+    net_internode_get_stats(nodei_internode(loop_stats->node), &loop_stats->net);
+    if (loop_stats->node->cluster->view)
+        loop_stats->node->cluster->view->get_stats(loop_stats->node->cluster, &loop_stats->native);
     for (enum nodei_login_method i = 0; i < NODEI_LOGIN_METHODS; i++)
-        visit->failed_logins[i] = nodei_login_count_failures(visit->node, i);
+        loop_stats->failed_logins[i] = nodei_login_count_failures(loop_stats->node, i);
     for (enum nodei_listener i = 0; i < NODEI_LISTENER_COUNT; i++)
-        nodei_certificates_get_status(visit->node->cluster, i, &visit->certificates[i]);
+        nodei_certificates_get_status(loop_stats->node->cluster, i, &loop_stats->certificates[i]);
 }
 
-int nodei_metrics_cluster(struct nodei_metrics *m, struct node *node)
+int nodei_metrics_emit_cluster(struct nodei_metrics *m, struct node *node)
 {
-    struct visit visit = {.node = node};
-    struct nodei_view view;
+    struct loop_stats loop_stats = {.node = node};
+    struct nodei_snapshot view;
     if (!nodei_is_clustered(node))
         return BASE_OK;
-    int rc = nodei_view_open(node, &view, NULL);
+    int rc = nodei_snapshot_open(node, &view, NULL);
     if (rc == BASE_OK)
-        rc = nodei_on_loop(node, visit_net, &visit, NULL);
+        rc = nodei_run_on_loop(node, copy_loop_stats, &loop_stats, NULL);
     if (rc == BASE_OK) {
-        put_view(m, &view);
+        put_cluster_gauges(m, &view);
         put_degraded(m, &view);
-        put_certificates(m, visit.certificates);
+        put_certificates(m, loop_stats.certificates);
         put_counters(m, &view.stats);
         put_latencies(m, &view.stats);
-        put_internode(m, &visit.net);
+        put_internode(m, &loop_stats.net);
         if (!node->coordinator_only) {
-            put_native(m, &visit.native);
-            put_failed_logins(m, visit.failed_logins);
+            put_native(m, &loop_stats.native);
+            put_failed_logins(m, loop_stats.failed_logins);
             put_stages(m, node);
         }
         put_peers(m, &view);
     }
-    nodei_view_close(&view);
+    nodei_snapshot_close(&view);
     return rc;
 }

@@ -15,57 +15,57 @@
 #include "replication/replication.h"
 #include "ring/members.h"
 
-enum { POLL_NS = 5 * 1000 * 1000, NAMED_MAX = 256 };
+enum { POLL_NS = 5 * 1000 * 1000, NAMED_HOSTS_MAX = 256 };
 
 struct recover_call {
     struct repl_quorum_recovery quorum_recovery;
     /* the host ids from the command line: the members expected to be lost */
-    struct base_uuid named[NAMED_MAX];
-    atomic_bool over; /* set on the event loop's thread when the recovery has ended */
+    struct base_uuid named_hosts[NAMED_HOSTS_MAX];
+    atomic_bool is_done; /* set on the event loop's thread when the recovery has ended */
 };
 
 /* The data loss report. */
 
 /* Writes the share of the keyspace's rows that are lost, and the consistency levels at which
  * acknowledged writes may be lost. */
-static void put_keyspace(struct nodei_admin *call, const struct nodei_view *view,
-                         const struct base_keyspace *keyspace,
-                         const struct repl_quorum_recovery *quorum_recovery)
+static void put_keyspace_loss(struct nodei_admin *call, const struct nodei_snapshot *snapshot,
+                              const struct base_keyspace *keyspace,
+                              const struct repl_quorum_recovery *quorum_recovery)
 {
     char levels[64];
-    struct nodei_loss loss = nodei_estimate_loss(view->ring, keyspace, quorum_recovery->lost,
+    struct nodei_loss loss = nodei_estimate_loss(snapshot->ring, keyspace, quorum_recovery->lost,
                                                  quorum_recovery->lost_count);
     snprintf(levels, sizeof levels, "%s%s%s%s", loss.one ? "ONE" : "", loss.two ? ", TWO" : "",
              loss.three ? ", THREE" : "", loss.quorum ? ", QUORUM" : "");
     base_json_open_object(&call->json);
-    nodei_admin_slice(call, "name", keyspace->name);
-    nodei_admin_double(call, "rows_lost", loss.share);
-    nodei_admin_str(call, "writes_at_risk", levels);
+    nodei_admin_put_slice(call, "name", keyspace->name);
+    nodei_admin_put_double(call, "rows_lost", loss.share);
+    nodei_admin_put_str(call, "writes_at_risk", levels);
     base_json_close_object(&call->json);
 }
 
-/* Writes the result. `view` is the membership before the recovery. "done" is false after a dry
+/* Writes the result. `snapshot` is the membership before the recovery. "done" is false after a dry
  * run. */
-static void put_result(struct nodei_admin *call, const struct nodei_view *view,
+static void put_result(struct nodei_admin *call, const struct nodei_snapshot *snapshot,
                        const struct repl_quorum_recovery *quorum_recovery)
 {
     base_json_open_object(&call->json);
-    nodei_admin_bool(call, "done", !quorum_recovery->dry);
-    nodei_admin_u64(call, "epoch", view->epoch);
+    nodei_admin_put_bool(call, "done", !quorum_recovery->dry);
+    nodei_admin_put_u64(call, "epoch", snapshot->epoch);
     for (int lost = 0; lost < 2; lost++) {
         base_json_key(&call->json, lost ? "lost" : "living");
         base_json_open_array(&call->json);
-        for (size_t i = 0; i < view->member_count; i++) {
-            const struct nodei_member *m = &view->members[i];
+        for (size_t i = 0; i < snapshot->member_count; i++) {
+            const struct nodei_member *m = &snapshot->members[i];
             char id[37];
             if (nodei_hosts_contain(quorum_recovery->lost, quorum_recovery->lost_count,
                                     m->host_id) != lost)
                 continue;
             base_uuid_print(m->host_id, id);
             base_json_open_object(&call->json);
-            nodei_admin_slice(call, "address", m->address);
-            nodei_admin_slice(call, "dc", m->dc);
-            nodei_admin_str(call, "host_id", id);
+            nodei_admin_put_slice(call, "address", m->address);
+            nodei_admin_put_slice(call, "dc", m->dc);
+            nodei_admin_put_str(call, "host_id", id);
             base_json_close_object(&call->json);
         }
         base_json_close_array(&call->json);
@@ -73,7 +73,7 @@ static void put_result(struct nodei_admin *call, const struct nodei_view *view,
     base_json_key(&call->json, "keyspaces");
     base_json_open_array(&call->json);
     for (size_t i = 0; i < call->schema->keyspace_count; i++)
-        put_keyspace(call, view, &call->schema->keyspaces[i], quorum_recovery);
+        put_keyspace_loss(call, snapshot, &call->schema->keyspaces[i], quorum_recovery);
     base_json_close_array(&call->json);
     base_json_close_object(&call->json);
 }
@@ -83,14 +83,15 @@ static void put_result(struct nodei_admin *call, const struct nodei_view *view,
 static int parse_arguments(struct nodei_admin *call, struct recover_call *r)
 {
     r->quorum_recovery.dry = true;
-    r->quorum_recovery.expected = r->named;
+    r->quorum_recovery.expected = r->named_hosts;
     for (size_t i = 0; i < call->arg_count; i++) {
         if (strcmp(call->args[i], "--yes") == 0)
             r->quorum_recovery.dry = false;
-        else if (r->quorum_recovery.expected_count == NAMED_MAX)
-            return base_err_set(call->err, BASE_E_LIMIT, "too many host ids (limit %d)", NAMED_MAX);
+        else if (r->quorum_recovery.expected_count == NAMED_HOSTS_MAX)
+            return base_err_set(call->err, BASE_E_LIMIT, "too many host ids (limit %d)",
+                                NAMED_HOSTS_MAX);
         else if (!base_uuid_parse(base_slice_str(call->args[i]),
-                                  &r->named[r->quorum_recovery.expected_count++]))
+                                  &r->named_hosts[r->quorum_recovery.expected_count++]))
             return base_err_set(call->err, BASE_E_INVALID, "%s is not a valid host id",
                                 call->args[i]);
     }
@@ -99,10 +100,10 @@ static int parse_arguments(struct nodei_admin *call, struct recover_call *r)
 
 static void on_recovery_done(struct repl_quorum_recovery *quorum_recovery)
 {
-    atomic_store(&((struct recover_call *)quorum_recovery->ctx)->over, true);
+    atomic_store(&((struct recover_call *)quorum_recovery->ctx)->is_done, true);
 }
 
-static void start(void *ctx, struct repl *repl)
+static void start_recovery(void *ctx, struct repl *repl)
 {
     repl_quorum_recovery_start(repl, &((struct recover_call *)ctx)->quorum_recovery);
 }
@@ -110,38 +111,38 @@ static void start(void *ctx, struct repl *repl)
 int nodei_admin_recover(struct nodei_admin *call)
 {
     struct recover_call r = {.quorum_recovery = {.done = on_recovery_done, .ctx = &r}};
-    struct nodei_view view;
-    atomic_init(&r.over, false);
-    int rc = nodei_view_open(call->node, &view, call->err);
-    if (rc == BASE_OK && (!view.clustered || !view.ring))
+    struct nodei_snapshot snapshot;
+    atomic_init(&r.is_done, false);
+    int rc = nodei_snapshot_open(call->node, &snapshot, call->err);
+    if (rc == BASE_OK && (!snapshot.clustered || !snapshot.ring))
         rc = base_err_set(call->err, BASE_E_INVALID,
                           "this node is standalone and does not belong to a cluster");
     if (rc == BASE_OK)
         rc = parse_arguments(call, &r);
     if (rc == BASE_OK)
-        rc = nodei_on_loop(call->node, start, &r, call->err);
+        rc = nodei_run_on_loop(call->node, start_recovery, &r, call->err);
     /* Stopping the node also ends the recovery, so this loop terminates. */
-    while (rc == BASE_OK && !atomic_load(&r.over))
+    while (rc == BASE_OK && !atomic_load(&r.is_done))
         nanosleep(&(struct timespec){.tv_nsec = POLL_NS}, NULL);
     if (rc == BASE_OK && r.quorum_recovery.outcome.rc != BASE_OK)
         rc = base_err_set(call->err, r.quorum_recovery.outcome.rc, "%s",
                           r.quorum_recovery.outcome.err.text);
     if (rc == BASE_OK)
-        put_result(call, &view, &r.quorum_recovery);
+        put_result(call, &snapshot, &r.quorum_recovery);
     free(r.quorum_recovery.lost);
-    nodei_view_close(&view);
+    nodei_snapshot_close(&snapshot);
     return rc;
 }
 
 /* Text output. */
 
-static void show_members(struct nodei_layout *l, struct base_slice members)
+static void show_members(struct nodei_renderer *l, struct base_slice members)
 {
     struct base_json_walk m;
     base_json_walk_begin(&m, members);
-    while (nodei_next(l, &m)) {
+    while (nodei_next_member(l, &m)) {
         char address[96];
-        nodei_address_text(base_json_member(m.value, "address"), address, sizeof address);
+        nodei_format_address(base_json_member(m.value, "address"), address, sizeof address);
         nodei_put(l, "  %-22s ", address);
         nodei_put_column(l, 16, base_json_member(m.value, "dc"));
         nodei_put_scalar(l, base_json_member(m.value, "host_id"));
@@ -149,7 +150,7 @@ static void show_members(struct nodei_layout *l, struct base_slice members)
     }
 }
 
-void nodei_show_recover(struct nodei_layout *l, struct base_slice json)
+void nodei_show_recover(struct nodei_renderer *l, struct base_slice json)
 {
     struct base_json_walk k;
     bool done = nodei_is_true(json, "done");
@@ -164,10 +165,10 @@ void nodei_show_recover(struct nodei_layout *l, struct base_slice json)
     nodei_put(l,
               "Data lost with these nodes:\n"
               "  schema and membership changes after epoch %.0f that only they had received\n",
-              nodei_number(json, "epoch"));
+              nodei_get_number(json, "epoch"));
     base_json_walk_begin(&k, base_json_member(json, "keyspaces"));
-    while (nodei_next(l, &k)) {
-        double share = nodei_number(k.value, "rows_lost");
+    while (nodei_next_member(l, &k)) {
+        double share = nodei_get_number(k.value, "rows_lost");
         struct base_slice levels = base_json_member(k.value, "writes_at_risk");
         if (share <= 0 && levels.len <= 2)
             continue;

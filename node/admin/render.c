@@ -39,7 +39,7 @@ static const struct label stats_labels[] = {
     {"space_used_by_secondary_indexes", "Space used by secondary indexes"},
 };
 
-void nodei_put(struct nodei_layout *l, const char *fmt, ...)
+void nodei_put(struct nodei_renderer *l, const char *fmt, ...)
 {
     char line[1024];
     va_list ap;
@@ -50,7 +50,7 @@ void nodei_put(struct nodei_layout *l, const char *fmt, ...)
         l->rc = base_buf_put_str(l->out, line);
 }
 
-bool nodei_next(struct nodei_layout *l, struct base_json_walk *walk)
+bool nodei_next_member(struct nodei_renderer *l, struct base_json_walk *walk)
 {
     bool more = false;
     if (l->rc == BASE_OK)
@@ -63,7 +63,7 @@ bool nodei_is_key(const struct base_json_walk *walk, const char *name)
     return base_slice_equal(walk->key.text, base_slice_str(name));
 }
 
-void nodei_put_scalar(struct nodei_layout *l, struct base_slice value)
+void nodei_put_scalar(struct nodei_renderer *l, struct base_slice value)
 {
     struct base_json_reader reader;
     struct base_json_token token;
@@ -80,7 +80,7 @@ void nodei_put_scalar(struct nodei_layout *l, struct base_slice value)
 }
 
 /* Returns the number of UTF-8 characters, not bytes, since names may be in any script. */
-static size_t width_of(const uint8_t *text, size_t len)
+static size_t count_characters(const uint8_t *text, size_t len)
 {
     size_t width = 0;
     for (size_t i = 0; i < len; i++)
@@ -88,17 +88,17 @@ static size_t width_of(const uint8_t *text, size_t len)
     return width;
 }
 
-void nodei_put_column(struct nodei_layout *l, size_t width, struct base_slice value)
+void nodei_put_column(struct nodei_renderer *l, size_t width, struct base_slice value)
 {
     size_t start = l->out->len;
     nodei_put_scalar(l, value);
-    for (size_t used = l->rc == BASE_OK ? width_of(l->out->data + start, l->out->len - start)
-                                        : width;
+    for (size_t used =
+             l->rc == BASE_OK ? count_characters(l->out->data + start, l->out->len - start) : width;
          used < width; used++)
         nodei_put(l, " ");
 }
 
-void nodei_address_text(struct base_slice json_string, char *text, size_t size)
+void nodei_format_address(struct base_slice json_string, char *text, size_t size)
 {
     size_t len = json_string.len >= 2 ? json_string.len - 2 : 0;
     snprintf(text, size, "%.*s", (int)len, len ? (const char *)json_string.data + 1 : "");
@@ -107,7 +107,7 @@ void nodei_address_text(struct base_slice json_string, char *text, size_t size)
         *port = 0;
 }
 
-double nodei_number(struct base_slice object, const char *key)
+double nodei_get_number(struct base_slice object, const char *key)
 {
     struct base_slice value = base_json_member(object, key);
     char text[40] = "";
@@ -124,7 +124,7 @@ bool nodei_is_true(struct base_slice object, const char *key)
 /* The tablestats command. */
 
 /* Prints the JSON member `m` as one "label: value" line. */
-static void put_stat(struct nodei_layout *l, const char *indent, const struct base_json_walk *m)
+static void put_stat(struct nodei_renderer *l, const char *indent, const struct base_json_walk *m)
 {
     const char *text = NULL;
     for (size_t i = 0; i < BASE_COUNT(stats_labels); i++)
@@ -138,38 +138,40 @@ static void put_stat(struct nodei_layout *l, const char *indent, const struct ba
     nodei_put(l, "\n");
 }
 
-/* Prints a line that consists of `before` and the key of the JSON member `m`. */
-static void put_name(struct nodei_layout *l, const char *before, const struct base_json_walk *m)
+/* Prints a line that consists of `prefix` and the key of the JSON member `m`. */
+static void put_heading(struct nodei_renderer *l, const char *prefix,
+                        const struct base_json_walk *m)
 {
-    nodei_put(l, "%s", before);
+    nodei_put(l, "%s", prefix);
     if (l->rc == BASE_OK)
         l->rc = base_json_unescape(&m->key, l->out);
     nodei_put(l, "\n");
 }
 
-static void put_indexes(struct nodei_layout *l, struct base_slice indexes)
+static void put_indexes(struct nodei_renderer *l, struct base_slice indexes)
 {
     struct base_json_walk index;
     base_json_walk_begin(&index, indexes);
-    while (nodei_next(l, &index)) {
+    while (nodei_next_member(l, &index)) {
         nodei_put(l, "\t\tSecondary index ");
         if (l->rc == BASE_OK)
             l->rc = base_json_unescape(&index.key, l->out);
         nodei_put(l, ": %s, %.0f bytes, %.0f entries\n",
                   nodei_is_true(index.value, "built") ? "built" : "being built",
-                  nodei_number(index.value, "space_used"), nodei_number(index.value, "entries"));
+                  nodei_get_number(index.value, "space_used"),
+                  nodei_get_number(index.value, "entries"));
     }
 }
 
-static void put_tables(struct nodei_layout *l, struct base_slice tables)
+static void put_tables(struct nodei_renderer *l, struct base_slice tables)
 {
     struct base_json_walk table;
     base_json_walk_begin(&table, tables);
-    while (nodei_next(l, &table)) {
-        put_name(l, "\t\tTable: ", &table);
+    while (nodei_next_member(l, &table)) {
+        put_heading(l, "\t\tTable: ", &table);
         struct base_json_walk stat;
         base_json_walk_begin(&stat, table.value);
-        while (nodei_next(l, &stat)) {
+        while (nodei_next_member(l, &stat)) {
             if (nodei_is_key(&stat, "secondary_indexes"))
                 put_indexes(l, stat.value);
             else
@@ -179,20 +181,20 @@ static void put_tables(struct nodei_layout *l, struct base_slice tables)
     }
 }
 
-void nodei_show_tablestats(struct nodei_layout *l, struct base_slice json)
+void nodei_show_tablestats(struct nodei_renderer *l, struct base_slice json)
 {
     struct base_json_walk keyspace;
     base_json_walk_begin(&keyspace, json);
-    while (nodei_next(l, &keyspace)) {
+    while (nodei_next_member(l, &keyspace)) {
         if (nodei_is_key(&keyspace, "total_number_of_tables")) {
             nodei_put(l, "Total number of tables: %.*s\n", BASE_SLICE_ARG(keyspace.value));
             continue;
         }
         nodei_put(l, "----------------\n");
-        put_name(l, "Keyspace: ", &keyspace);
+        put_heading(l, "Keyspace: ", &keyspace);
         struct base_json_walk stat;
         base_json_walk_begin(&stat, keyspace.value);
-        while (nodei_next(l, &stat)) {
+        while (nodei_next_member(l, &stat)) {
             if (nodei_is_key(&stat, "tables"))
                 put_tables(l, stat.value);
             else
@@ -204,14 +206,14 @@ void nodei_show_tablestats(struct nodei_layout *l, struct base_slice json)
 
 /* The info command. */
 
-static void put_line(struct nodei_layout *l, const char *label, struct base_slice value)
+static void put_line(struct nodei_renderer *l, const char *label, struct base_slice value)
 {
     nodei_put(l, "%-23s: ", label);
     nodei_put_scalar(l, value);
     nodei_put(l, "\n");
 }
 
-const char *nodei_size_text(double bytes, char *text, size_t size)
+const char *nodei_format_size(double bytes, char *text, size_t size)
 {
     static const char *const units[] = {"bytes", "KiB", "MiB", "GiB", "TiB"};
     size_t unit = 0;
@@ -223,7 +225,7 @@ const char *nodei_size_text(double bytes, char *text, size_t size)
     return text;
 }
 
-void nodei_show_info(struct nodei_layout *l, struct base_slice json)
+void nodei_show_info(struct nodei_renderer *l, struct base_slice json)
 {
     char a[32], b[32];
     struct base_slice cache = base_json_member(json, "block_cache"),
@@ -241,29 +243,29 @@ void nodei_show_info(struct nodei_layout *l, struct base_slice json)
     put_line(l, "Data directory", base_json_member(json, "data_directory"));
     put_line(l, "Process", base_json_member(json, "process_id"));
     nodei_put(l, "%-23s: %s\n", "Load",
-              nodei_size_text(nodei_number(json, "load_bytes"), a, sizeof a));
+              nodei_format_size(nodei_get_number(json, "load_bytes"), a, sizeof a));
     put_line(l, "Generation No", base_json_member(json, "generation"));
     put_line(l, "Uptime (seconds)", base_json_member(json, "uptime_seconds"));
     nodei_put(l, "%-23s: %s\n", "Memory (resident)",
-              nodei_size_text(nodei_number(json, "resident_bytes"), a, sizeof a));
+              nodei_format_size(nodei_get_number(json, "resident_bytes"), a, sizeof a));
     nodei_put(l, "%-23s: %s\n", "Memtables",
-              nodei_size_text(nodei_number(json, "memtable_bytes"), a, sizeof a));
+              nodei_format_size(nodei_get_number(json, "memtable_bytes"), a, sizeof a));
     put_line(l, "Data Center", base_json_member(json, "data_center"));
     put_line(l, "Rack", base_json_member(json, "rack"));
     put_line(l, "Schema epoch", base_json_member(json, "schema_epoch"));
-    nodei_put(l, "%-23s: %.0f (%.0f SSTables)\n", "Tables", nodei_number(json, "tables"),
-              nodei_number(json, "sstables"));
+    nodei_put(l, "%-23s: %.0f (%.0f SSTables)\n", "Tables", nodei_get_number(json, "tables"),
+              nodei_get_number(json, "sstables"));
     nodei_put(
         l, "%-23s: entries %.0f, size %s, capacity %s, %.0f hits, %.0f requests, %.3f hit rate\n",
-        "Block Cache", nodei_number(cache, "entries"),
-        nodei_size_text(nodei_number(cache, "size_bytes"), a, sizeof a),
-        nodei_size_text(nodei_number(cache, "capacity_bytes"), b, sizeof b),
-        nodei_number(cache, "hits"), nodei_number(cache, "requests"),
-        nodei_number(cache, "hit_rate"));
+        "Block Cache", nodei_get_number(cache, "entries"),
+        nodei_format_size(nodei_get_number(cache, "size_bytes"), a, sizeof a),
+        nodei_format_size(nodei_get_number(cache, "capacity_bytes"), b, sizeof b),
+        nodei_get_number(cache, "hits"), nodei_get_number(cache, "requests"),
+        nodei_get_number(cache, "hit_rate"));
     nodei_put(l, "%-23s: %s in %.0f segments, %.0f records, %.0f syncs\n", "Commit Log",
-              nodei_size_text(nodei_number(log, "size_bytes"), a, sizeof a),
-              nodei_number(log, "segments"), nodei_number(log, "records"),
-              nodei_number(log, "syncs"));
+              nodei_format_size(nodei_get_number(log, "size_bytes"), a, sizeof a),
+              nodei_get_number(log, "segments"), nodei_get_number(log, "records"),
+              nodei_get_number(log, "syncs"));
     if (nodei_is_true(json, "disk_full"))
         nodei_put(l, "%-23s: FULL; operations that need space are retried until it is available\n",
                   "Disk");
@@ -274,40 +276,40 @@ void nodei_show_info(struct nodei_layout *l, struct base_slice json)
 
 /* The flush, cleanup, compact, compactionstats and version commands. */
 
-static void render_maintenance(struct nodei_layout *l, const char *done, struct base_slice json)
+static void render_maintenance(struct nodei_renderer *l, const char *done, struct base_slice json)
 {
-    double tables = nodei_number(json, "tables");
+    double tables = nodei_get_number(json, "tables");
     nodei_put(l, "%s %.0f table%s: %.0f SSTables before, %.0f now\n", done, tables,
-              tables == 1 ? "" : "s", nodei_number(json, "sstables_before"),
-              nodei_number(json, "sstables_after"));
+              tables == 1 ? "" : "s", nodei_get_number(json, "sstables_before"),
+              nodei_get_number(json, "sstables_after"));
 }
 
-void nodei_show_flush(struct nodei_layout *l, struct base_slice json)
+void nodei_show_flush(struct nodei_renderer *l, struct base_slice json)
 {
     render_maintenance(l, "flushed", json);
 }
 
-void nodei_show_cleanup(struct nodei_layout *l, struct base_slice json)
+void nodei_show_cleanup(struct nodei_renderer *l, struct base_slice json)
 {
     render_maintenance(l, "cleaned", json);
 }
 
-void nodei_show_compact(struct nodei_layout *l, struct base_slice json)
+void nodei_show_compact(struct nodei_renderer *l, struct base_slice json)
 {
     render_maintenance(l, "compacted", json);
 }
 
 /* Prints the tasks with the same columns as nodetool. */
-void nodei_show_compactionstats(struct nodei_layout *l, struct base_slice json)
+void nodei_show_compactionstats(struct nodei_renderer *l, struct base_slice json)
 {
     struct base_json_walk task;
-    nodei_put(l, "concurrent compactors %10.0f\n", nodei_number(json, "concurrent_tasks"));
-    nodei_put(l, "compactions completed %10.0f\n", nodei_number(json, "compactions_completed"));
-    nodei_put(l, "data compacted %17.0f bytes\n", nodei_number(json, "data_compacted"));
+    nodei_put(l, "concurrent compactors %10.0f\n", nodei_get_number(json, "concurrent_tasks"));
+    nodei_put(l, "compactions completed %10.0f\n", nodei_get_number(json, "compactions_completed"));
+    nodei_put(l, "data compacted %17.0f bytes\n", nodei_get_number(json, "data_compacted"));
     base_json_walk_begin(&task, base_json_member(json, "tasks"));
-    for (bool first = true; nodei_next(l, &task); first = false) {
-        double completed = nodei_number(task.value, "completed"),
-               total = nodei_number(task.value, "total");
+    for (bool first = true; nodei_next_member(l, &task); first = false) {
+        double completed = nodei_get_number(task.value, "completed"),
+               total = nodei_get_number(task.value, "total");
         if (first)
             nodei_put(l, "%-22s %-20s %-20s %14s %14s %-6s %s\n", "compaction type", "keyspace",
                       "table", "completed", "total", "unit", "progress");
@@ -321,7 +323,7 @@ void nodei_show_compactionstats(struct nodei_layout *l, struct base_slice json)
     }
 }
 
-void nodei_show_version(struct nodei_layout *l, struct base_slice json)
+void nodei_show_version(struct nodei_renderer *l, struct base_slice json)
 {
     nodei_put(l, "ReleaseVersion: ");
     nodei_put_scalar(l, base_json_member(json, "release_version"));

@@ -25,11 +25,11 @@ struct repair_call {
     struct repl_repair repair;
     struct base_uuid tables[TABLES_MAX], self;
     struct base_slice dcs[DCS_MAX];
-    const char *without; /* member to exclude from repair, or NULL */
-    bool local_dc;       /* -local was given */
+    const char *excluded_host; /* member to exclude from repair, or NULL */
+    bool local_dc;             /* -local was given */
     /* storage for the name of this node's data centre, for -local */
     char own_dc[RING_NAME_LEN_MAX];
-    atomic_bool over; /* set on the event loop's thread when the repair has ended */
+    atomic_bool is_done; /* set on the event loop's thread when the repair has ended */
 };
 
 /* Argument parsing. */
@@ -99,7 +99,7 @@ static int parse_arguments(struct nodei_admin *call, struct repair_call *r)
         else if (is_option(arg, "-et", "--end-token"))
             rc = parse_number(call, ++i, &r->repair.upto);
         else if (strcmp(arg, "--without") == 0)
-            r->without = ++i < call->arg_count ? call->args[i] : "";
+            r->excluded_host = ++i < call->arg_count ? call->args[i] : "";
         else if (arg[0] == '-')
             rc = base_err_set(call->err, BASE_E_INVALID,
                               "unknown option %s; valid options: -pr, -full, -seq, -dc DC, -local, "
@@ -107,7 +107,7 @@ static int parse_arguments(struct nodei_admin *call, struct repair_call *r)
                               arg);
         else if (r->repair.keyspace.len)
             rc = add_table(call, r, arg);
-        else if (nodei_admin_keyspace(call, base_slice_str(arg)))
+        else if (nodei_admin_find_keyspace(call, base_slice_str(arg)))
             r->repair.keyspace = base_slice_str(arg);
         else
             rc = BASE_E_NOTFOUND;
@@ -122,10 +122,10 @@ static int parse_arguments(struct nodei_admin *call, struct repair_call *r)
 
 static void repaired(struct repl_repair *repair)
 {
-    atomic_store(&((struct repair_call *)repair->ctx)->over, true);
+    atomic_store(&((struct repair_call *)repair->ctx)->is_done, true);
 }
 
-static void start(void *ctx, struct repl *repl)
+static void start_repair(void *ctx, struct repl *repl)
 {
     struct repair_call *r = ctx;
     const struct ring_state *ring = repl_ring(repl);
@@ -145,15 +145,16 @@ int nodei_admin_repair(struct nodei_admin *call)
     struct repair_call r = {
         .repair = {.after = INT64_MIN, .upto = INT64_MAX, .done = repaired, .ctx = &r},
         .self = call->node->identity.host_id};
-    atomic_init(&r.over, false);
+    atomic_init(&r.is_done, false);
     int rc = parse_arguments(call, &r);
-    if (rc == BASE_OK && r.without)
-        rc = nodei_admin_exclude_from_repair(call, r.without);
+    if (rc == BASE_OK && r.excluded_host)
+        rc = nodei_admin_exclude_from_repair(call, r.excluded_host);
     if (rc == BASE_OK)
-        rc = nodei_on_loop(call->node, start, &r, call->err);
+        rc = nodei_run_on_loop(call->node, start_repair, &r, call->err);
     if (rc != BASE_OK)
         return rc;
-    while (!atomic_load(&r.over)) /* Stopping the node ends all repairs, so this loop terminates. */
+    while (
+        !atomic_load(&r.is_done)) /* Stopping the node ends all repairs, so this loop terminates. */
         nanosleep(&(struct timespec){.tv_nsec = POLL_NS}, NULL);
     const struct repl_repair *repair = &r.repair;
     if (repair->outcome.rc != BASE_OK)
@@ -162,20 +163,20 @@ int nodei_admin_repair(struct nodei_admin *call)
                             (unsigned long long)repair->ranges_done,
                             (unsigned long long)repair->ranges, repair->outcome.err.text);
     base_json_open_object(&call->json);
-    nodei_admin_u64(call, "ranges", repair->ranges);
-    nodei_admin_u64(call, "compared_bytes", repair->bytes_compared);
-    nodei_admin_u64(call, "differences", repair->repaired);
+    nodei_admin_put_u64(call, "ranges", repair->ranges);
+    nodei_admin_put_u64(call, "compared_bytes", repair->bytes_compared);
+    nodei_admin_put_u64(call, "differences", repair->repaired);
     base_json_close_object(&call->json);
     return BASE_OK;
 }
 
-void nodei_show_repair(struct nodei_layout *l, struct base_slice json)
+void nodei_show_repair(struct nodei_renderer *l, struct base_slice json)
 {
     char size[32];
     nodei_put(l, "repaired %.0f ranges: %s compared, %.0f differences repaired\n",
-              nodei_number(json, "ranges"),
-              nodei_size_text(nodei_number(json, "compared_bytes"), size, sizeof size),
-              nodei_number(json, "differences"));
+              nodei_get_number(json, "ranges"),
+              nodei_format_size(nodei_get_number(json, "compared_bytes"), size, sizeof size),
+              nodei_get_number(json, "differences"));
 }
 
 /* The repair_admin command. */
@@ -186,13 +187,13 @@ static void put_repairs(void *ctx, struct repl *repl)
     base_json_open_array(&call->json);
     for (const struct repl_repair *r = NULL; (r = repl_repair_next(repl, r)) != NULL;) {
         base_json_open_object(&call->json);
-        nodei_admin_u64(call, "id", r->number);
-        nodei_admin_slice(call, "keyspace", r->keyspace);
-        nodei_admin_u64(call, "ranges", r->ranges);
-        nodei_admin_u64(call, "ranges_done", r->ranges_done);
-        nodei_admin_u64(call, "ranges_failed", r->ranges_failed);
-        nodei_admin_u64(call, "compared_bytes", r->bytes_compared);
-        nodei_admin_u64(call, "differences", r->repaired);
+        nodei_admin_put_u64(call, "id", r->number);
+        nodei_admin_put_slice(call, "keyspace", r->keyspace);
+        nodei_admin_put_u64(call, "ranges", r->ranges);
+        nodei_admin_put_u64(call, "ranges_done", r->ranges_done);
+        nodei_admin_put_u64(call, "ranges_failed", r->ranges_failed);
+        nodei_admin_put_u64(call, "compared_bytes", r->bytes_compared);
+        nodei_admin_put_u64(call, "differences", r->repaired);
         base_json_close_object(&call->json);
     }
     base_json_close_array(&call->json);
@@ -218,33 +219,33 @@ int nodei_admin_repair_admin(struct nodei_admin *call)
         rc = parse_number(call, 1, &number);
         struct cancel c = {.number = (uint64_t)number};
         if (rc == BASE_OK)
-            rc = nodei_on_loop(call->node, cancel, &c, call->err);
+            rc = nodei_run_on_loop(call->node, cancel, &c, call->err);
         if (rc == BASE_OK && !c.found)
             rc = base_err_set(call->err, BASE_E_NOTFOUND, "there is no repair %lld in progress",
                               (long long)number);
     } else if (strcmp(what, "list") != 0) {
         rc = base_err_set(call->err, BASE_E_INVALID, "usage: repair_admin [list | cancel ID]");
     }
-    return rc == BASE_OK ? nodei_on_loop(call->node, put_repairs, call, call->err) : rc;
+    return rc == BASE_OK ? nodei_run_on_loop(call->node, put_repairs, call, call->err) : rc;
 }
 
-void nodei_show_repair_admin(struct nodei_layout *l, struct base_slice json)
+void nodei_show_repair_admin(struct nodei_renderer *l, struct base_slice json)
 {
     struct base_json_walk r;
     char size[32];
     base_json_walk_begin(&r, json);
-    for (bool first = true; nodei_next(l, &r); first = false) {
-        double ranges = nodei_number(r.value, "ranges");
+    for (bool first = true; nodei_next_member(l, &r); first = false) {
+        double ranges = nodei_get_number(r.value, "ranges");
         if (first)
             nodei_put(l, "%-6s %-20s %10s %10s %14s %12s %s\n", "id", "keyspace", "ranges",
                       "failed", "compared", "differences", "progress");
         struct base_slice keyspace = base_json_member(r.value, "keyspace");
-        nodei_put(l, "%-6.0f ", nodei_number(r.value, "id"));
+        nodei_put(l, "%-6.0f ", nodei_get_number(r.value, "id"));
         nodei_put_column(l, 20, keyspace.len > 2 ? keyspace : BASE_SLICE_LIT("\"(all)\""));
         nodei_put(l, " %10.0f %10.0f %14s %12.0f %.1f%%\n", ranges,
-                  nodei_number(r.value, "ranges_failed"),
-                  nodei_size_text(nodei_number(r.value, "compared_bytes"), size, sizeof size),
-                  nodei_number(r.value, "differences"),
-                  ranges > 0 ? 100 * nodei_number(r.value, "ranges_done") / ranges : 100);
+                  nodei_get_number(r.value, "ranges_failed"),
+                  nodei_format_size(nodei_get_number(r.value, "compared_bytes"), size, sizeof size),
+                  nodei_get_number(r.value, "differences"),
+                  ranges > 0 ? 100 * nodei_get_number(r.value, "ranges_done") / ranges : 100);
     }
 }

@@ -13,7 +13,7 @@
 struct node_replicas {
     const struct base_keyspace *keyspace; /* valid only during the call on the event loop */
     struct ring_placement *placement;
-    struct repl_read_need needs[BASE_CL_LOCAL_ONE + 1]; /* indexed by consistency level */
+    struct repl_read_requirement needs[BASE_CL_LOCAL_ONE + 1]; /* indexed by consistency level */
 };
 
 /* Returns the placement's copy of the data centre name, which may outlive the node's copy. */
@@ -36,7 +36,7 @@ static void load_placement(void *ctx, struct repl *repl)
         return;
     replicas->placement = ring_placement_acquire((struct ring_placement *)(uintptr_t)placement);
     for (int level = 0; level <= BASE_CL_LOCAL_ONE; level++) {
-        replicas->needs[level] = repl_read_need(repl, placement, level);
+        replicas->needs[level] = repl_read_requirement(repl, placement, level);
         replicas->needs[level].dc = find_placement_dc(placement, replicas->needs[level].dc);
     }
 }
@@ -51,7 +51,7 @@ int node_replicas_open(struct node *node, const struct base_keyspace *keyspace,
     if (!replicas)
         return base_err_no_memory(err, NULL);
     replicas->keyspace = keyspace;
-    int rc = nodei_on_loop(node, load_placement, replicas, err);
+    int rc = nodei_run_on_loop(node, load_placement, replicas, err);
     if (rc == BASE_OK && replicas->placement) {
         *out = replicas;
         return BASE_OK;
@@ -70,7 +70,7 @@ void node_replicas_close(struct node_replicas *replicas)
 /* Returns the number of the range's replicas that count towards the consistency level. If `out` is
  * not NULL, also appends their addresses to it. */
 static unsigned put_members(const struct ring_placement *placement, const struct ring_range *range,
-                            const struct repl_read_need *need, struct base_buf *out, int *rc)
+                            const struct repl_read_requirement *need, struct base_buf *out, int *rc)
 {
     unsigned count = 0;
     for (uint16_t i = 0; i < range->read.count; i++) {
@@ -89,7 +89,7 @@ int node_replicas_describe(const struct node_replicas *replicas, int consistency
                            const int64_t *token, struct base_buf *out)
 {
     const struct ring_placement *placement = replicas->placement;
-    const struct repl_read_need *need = &replicas->needs[consistency];
+    const struct repl_read_requirement *need = &replicas->needs[consistency];
     int rc = BASE_OK;
     BASE_ASSERT(consistency >= BASE_CL_ANY && consistency <= BASE_CL_LOCAL_ONE);
     if (need->count == 0)

@@ -32,8 +32,8 @@ static void put_range(struct progress *progress, int64_t first, int64_t last)
     struct nodei_admin *call = progress->call;
     progress->ranges++;
     base_json_open_object(&call->json);
-    nodei_admin_slice(call, "keyspace", progress->keyspace);
-    nodei_admin_slice(call, "table", progress->table);
+    nodei_admin_put_slice(call, "keyspace", progress->keyspace);
+    nodei_admin_put_slice(call, "table", progress->table);
     base_json_key(&call->json, "first_token");
     base_json_i64(&call->json, first);
     base_json_key(&call->json, "last_token");
@@ -103,8 +103,8 @@ static int scrub_local_tables(struct nodei_admin *call, struct progress *progres
 }
 
 /* Does nothing. Iterating with this callback only checks that the named tables exist. */
-static int accept_table(struct nodei_admin *call, const struct base_table *table,
-                        struct lsm_table *stored, void *ctx)
+static int skip_table(struct nodei_admin *call, const struct base_table *table,
+                      struct lsm_table *stored, void *ctx)
 {
     (void)call, (void)table, (void)stored, (void)ctx;
     return BASE_OK;
@@ -128,12 +128,12 @@ static int skip_options(struct nodei_admin *call, const char *const *accepted)
 
 /* Runs `fn` on the named tables, and writes the ranges that it reports, under `ranges_key`, and the
  * totals. `options` lists the accepted options. Leaves the JSON object open. */
-static int check_tables(struct nodei_admin *call, const char *const *options, nodei_table_fn fn,
-                        const char *ranges_key, struct progress *progress)
+static int process_tables(struct nodei_admin *call, const char *const *options, nodei_table_fn fn,
+                          const char *ranges_key, struct progress *progress)
 {
     int rc = skip_options(call, options);
     if (rc == BASE_OK) /* a misspelt name must fail before any loss is accepted */
-        rc = nodei_admin_each_table(call, accept_table, NULL);
+        rc = nodei_admin_each_table(call, skip_table, NULL);
     if (rc != BASE_OK)
         return rc;
     base_json_open_object(&call->json);
@@ -144,12 +144,12 @@ static int check_tables(struct nodei_admin *call, const char *const *options, no
         !nodei_is_clustered(call->node))
         rc = scrub_local_tables(call, progress);
     base_json_close_array(&call->json);
-    nodei_admin_u64(call, "tables", progress->tables);
-    nodei_admin_u64(call, "sstables", progress->report.sstables);
-    nodei_admin_u64(call, "index_files", progress->report.index_files);
-    nodei_admin_u64(call, "bytes", progress->report.bytes);
-    nodei_admin_u64(call, "corrupt_sstables", progress->report.corrupt_sstables);
-    nodei_admin_u64(call, "corrupt_index_files", progress->report.corrupt_index_files);
+    nodei_admin_put_u64(call, "tables", progress->tables);
+    nodei_admin_put_u64(call, "sstables", progress->report.sstables);
+    nodei_admin_put_u64(call, "index_files", progress->report.index_files);
+    nodei_admin_put_u64(call, "bytes", progress->report.bytes);
+    nodei_admin_put_u64(call, "corrupt_sstables", progress->report.corrupt_sstables);
+    nodei_admin_put_u64(call, "corrupt_index_files", progress->report.corrupt_index_files);
     return rc;
 }
 
@@ -157,12 +157,12 @@ int nodei_admin_verify(struct nodei_admin *call)
 {
     static const char *const options[] = {"-e", "--extended-verify", "-f", "--force", NULL};
     struct progress progress = {.call = call};
-    int rc = check_tables(call, options, verify_table, "fenced_ranges", &progress);
+    int rc = process_tables(call, options, verify_table, "fenced_ranges", &progress);
     if (rc != BASE_OK)
         return rc;
-    nodei_admin_bool(call, "ok",
-                     !progress.ranges && !progress.report.corrupt_sstables &&
-                         !progress.report.corrupt_index_files);
+    nodei_admin_put_bool(call, "ok",
+                         !progress.ranges && !progress.report.corrupt_sstables &&
+                             !progress.report.corrupt_index_files);
     base_json_close_object(&call->json);
     return BASE_OK;
 }
@@ -171,13 +171,13 @@ int nodei_admin_scrub(struct nodei_admin *call)
 {
     static const char *const options[] = {"-s", "--skip-corrupted", "-ns", "--no-snapshot", NULL};
     struct progress progress = {.call = call};
-    int rc = check_tables(call, options, scrub_table, "lost_ranges", &progress);
+    int rc = process_tables(call, options, scrub_table, "lost_ranges", &progress);
     if (rc != BASE_OK && progress.ranges)
         base_err_wrap(call->err, rc, "stopped after some ranges were lost (the log lists them)");
     if (rc != BASE_OK)
         return rc;
     if (progress.ranges)
-        nodei_admin_str(call, "warning", LOSS_WARNING);
+        nodei_admin_put_str(call, "warning", LOSS_WARNING);
     base_json_close_object(&call->json);
     return BASE_OK;
 }
@@ -198,24 +198,24 @@ int nodei_admin_stop(struct nodei_admin *call)
 
 /* Prints the totals after `verb`, and then one line, starting with `label`, for each range under
  * `ranges_key`. */
-static void show_findings(struct nodei_layout *l, struct base_slice json, const char *verb,
+static void show_findings(struct nodei_renderer *l, struct base_slice json, const char *verb,
                           const char *ranges_key, const char *label)
 {
     struct base_json_walk range;
     char size[32];
     nodei_put(l, "%s %.0f tables: %.0f SSTables, %.0f index files, %s\n", verb,
-              nodei_number(json, "tables"), nodei_number(json, "sstables"),
-              nodei_number(json, "index_files"),
-              nodei_size_text(nodei_number(json, "bytes"), size, sizeof size));
-    double sstables = nodei_number(json, "corrupt_sstables");
-    double index_files = nodei_number(json, "corrupt_index_files");
+              nodei_get_number(json, "tables"), nodei_get_number(json, "sstables"),
+              nodei_get_number(json, "index_files"),
+              nodei_format_size(nodei_get_number(json, "bytes"), size, sizeof size));
+    double sstables = nodei_get_number(json, "corrupt_sstables");
+    double index_files = nodei_get_number(json, "corrupt_index_files");
     if (sstables > 0)
         nodei_put(l, "Corrupt or missing SSTables: %.0f\n", sstables);
     if (index_files > 0)
         nodei_put(l, "Corrupt or missing index files: %.0f (they are being rebuilt)\n",
                   index_files);
     base_json_walk_begin(&range, base_json_member(json, ranges_key));
-    while (nodei_next(l, &range)) {
+    while (nodei_next_member(l, &range)) {
         nodei_put(l, "%s: ", label);
         nodei_put_scalar(l, base_json_member(range.value, "keyspace"));
         nodei_put(l, ".");
@@ -226,7 +226,7 @@ static void show_findings(struct nodei_layout *l, struct base_slice json, const 
     }
 }
 
-void nodei_show_verify(struct nodei_layout *l, struct base_slice json)
+void nodei_show_verify(struct nodei_renderer *l, struct base_slice json)
 {
     show_findings(l, json, "Verified", "fenced_ranges", "Fenced");
     if (base_json_member(json, "fenced_ranges").len > strlen("[]"))
@@ -234,7 +234,7 @@ void nodei_show_verify(struct nodei_layout *l, struct base_slice json)
                      "backup, or run `ringlet scrub` to accept the loss.\n");
 }
 
-void nodei_show_scrub(struct nodei_layout *l, struct base_slice json)
+void nodei_show_scrub(struct nodei_renderer *l, struct base_slice json)
 {
     show_findings(l, json, "Scrubbed", "lost_ranges", "Lost");
     if (base_json_member(json, "warning").len)

@@ -9,8 +9,8 @@
 
 /* Iteration over the tables that the arguments name. */
 
-static int each_of_keyspace(struct nodei_admin *call, const struct base_keyspace *keyspace,
-                            nodei_table_fn fn, void *ctx)
+static int for_each_table_in(struct nodei_admin *call, const struct base_keyspace *keyspace,
+                             nodei_table_fn fn, void *ctx)
 {
     int rc = BASE_OK;
     for (size_t i = 0; i < keyspace->table_count && rc == BASE_OK; i++) {
@@ -21,8 +21,8 @@ static int each_of_keyspace(struct nodei_admin *call, const struct base_keyspace
     return rc;
 }
 
-static int one_table(struct nodei_admin *call, struct base_slice keyspace, struct base_slice name,
-                     nodei_table_fn fn, void *ctx)
+static int with_table(struct nodei_admin *call, struct base_slice keyspace, struct base_slice name,
+                      nodei_table_fn fn, void *ctx)
 {
     const struct base_table *table = base_schema_table(call->schema, keyspace, name);
     struct lsm_table *stored = table ? lsm_table_find(call->node->store, table->id) : NULL;
@@ -37,21 +37,21 @@ int nodei_admin_each_table(struct nodei_admin *call, nodei_table_fn fn, void *ct
     int rc = BASE_OK;
     if (call->arg_count == 0) {
         for (size_t k = 0; k < call->schema->keyspace_count && rc == BASE_OK; k++)
-            rc = each_of_keyspace(call, &call->schema->keyspaces[k], fn, ctx);
+            rc = for_each_table_in(call, &call->schema->keyspaces[k], fn, ctx);
         return rc;
     }
     const char *dot = strchr(call->args[0], '.');
     if (dot && call->arg_count == 1)
-        return one_table(call, base_slice(call->args[0], (size_t)(dot - call->args[0])),
-                         base_slice_str(dot + 1), fn, ctx);
+        return with_table(call, base_slice(call->args[0], (size_t)(dot - call->args[0])),
+                          base_slice_str(dot + 1), fn, ctx);
     const struct base_keyspace *keyspace =
-        nodei_admin_keyspace(call, base_slice_str(call->args[0]));
+        nodei_admin_find_keyspace(call, base_slice_str(call->args[0]));
     if (!keyspace)
         return BASE_E_NOTFOUND;
     if (call->arg_count == 1)
-        return each_of_keyspace(call, keyspace, fn, ctx);
+        return for_each_table_in(call, keyspace, fn, ctx);
     for (size_t i = 1; i < call->arg_count && rc == BASE_OK; i++)
-        rc = one_table(call, keyspace->name, base_slice_str(call->args[i]), fn, ctx);
+        rc = with_table(call, keyspace->name, base_slice_str(call->args[i]), fn, ctx);
     return rc;
 }
 
@@ -77,8 +77,8 @@ static int compact_table(struct nodei_admin *call, const struct base_table *tabl
     return lsm_compact(call->node->store, stored, NULL, call->err);
 }
 
-static int clean_table(struct nodei_admin *call, const struct base_table *table,
-                       struct lsm_table *stored, void *ctx)
+static int cleanup_table(struct nodei_admin *call, const struct base_table *table,
+                         struct lsm_table *stored, void *ctx)
 {
     (void)table;
     ((struct totals *)ctx)->tables++;
@@ -98,7 +98,7 @@ static int count_sstables(struct nodei_admin *call, const struct base_table *tab
 
 /* Runs `fn` on the named tables, and writes the number of tables and their SSTable counts before
  * and after. */
-static int maintain(struct nodei_admin *call, nodei_table_fn fn)
+static int run_maintenance(struct nodei_admin *call, nodei_table_fn fn)
 {
     struct totals before = {0}, done = {0}, after = {0};
     int rc = nodei_admin_each_table(call, count_sstables, &before);
@@ -121,17 +121,17 @@ static int maintain(struct nodei_admin *call, nodei_table_fn fn)
 
 int nodei_admin_flush(struct nodei_admin *call)
 {
-    return maintain(call, flush_table);
+    return run_maintenance(call, flush_table);
 }
 
 int nodei_admin_compact(struct nodei_admin *call)
 {
-    return maintain(call, compact_table);
+    return run_maintenance(call, compact_table);
 }
 
 int nodei_admin_cleanup(struct nodei_admin *call)
 {
-    return maintain(call, clean_table);
+    return run_maintenance(call, cleanup_table);
 }
 
 /* The tablestats command. */
@@ -140,34 +140,34 @@ int nodei_admin_cleanup(struct nodei_admin *call)
 static void put_indexes(struct nodei_admin *call, const struct base_table *table,
                         struct lsm_table *stored)
 {
-    struct lsm_index_stats few[16];
-    size_t count = lsm_table_get_index_stats(stored, few, BASE_COUNT(few));
+    struct lsm_index_stats index_stats[16];
+    size_t count = lsm_table_get_index_stats(stored, index_stats, BASE_COUNT(index_stats));
     /* A table is not expected to have more indexes than this; any others are omitted. */
-    count = count < BASE_COUNT(few) ? count : BASE_COUNT(few);
+    count = count < BASE_COUNT(index_stats) ? count : BASE_COUNT(index_stats);
     if (count == 0)
         return;
     uint64_t space = 0, built = 0;
     base_json_key(&call->json, "secondary_indexes");
     base_json_open_object(&call->json);
     for (size_t i = 0; i < count; i++) {
-        const struct lsm_index_stats *s = &few[i];
+        const struct lsm_index_stats *s = &index_stats[i];
         struct base_slice name = BASE_SLICE_LIT("?");
         for (size_t k = 0; k < table->index_count; k++)
             if (table->indexes[k].id == s->id)
                 name = table->indexes[k].name;
         base_json_key_slice(&call->json, name);
         base_json_open_object(&call->json);
-        nodei_admin_bool(call, "built", s->is_built);
-        nodei_admin_u64(call, "space_used", s->disk_bytes);
-        nodei_admin_u64(call, "entries", s->entry_count);
-        nodei_admin_u64(call, "sstables_built", s->sstables_built);
+        nodei_admin_put_bool(call, "built", s->is_built);
+        nodei_admin_put_u64(call, "space_used", s->disk_bytes);
+        nodei_admin_put_u64(call, "entries", s->entry_count);
+        nodei_admin_put_u64(call, "sstables_built", s->sstables_built);
         base_json_close_object(&call->json);
         space += s->disk_bytes;
         built += s->is_built;
     }
     base_json_close_object(&call->json);
-    nodei_admin_u64(call, "secondary_indexes_built", built);
-    nodei_admin_u64(call, "space_used_by_secondary_indexes", space);
+    nodei_admin_put_u64(call, "secondary_indexes_built", built);
+    nodei_admin_put_u64(call, "space_used_by_secondary_indexes", space);
 }
 
 static int put_table(struct nodei_admin *call, const struct base_table *table,
@@ -178,27 +178,29 @@ static int put_table(struct nodei_admin *call, const struct base_table *table,
     lsm_table_get_stats(stored, &s);
     base_json_key_slice(&call->json, table->name);
     base_json_open_object(&call->json);
-    nodei_admin_u64(call, "sstable_count", s.sstable_count);
-    nodei_admin_u64(call, "space_used_live", s.disk_bytes);
-    nodei_admin_u64(call, "space_used_total", s.disk_bytes);
-    nodei_admin_ratio(call, "sstable_compression_ratio", s.disk_bytes, s.data_bytes_uncompressed);
-    nodei_admin_u64(call, "number_of_partitions_estimate", s.partition_estimate);
-    nodei_admin_u64(call, "number_of_rows_estimate", s.row_count_estimate);
-    nodei_admin_u64(call, "tombstone_count", s.tombstone_count);
-    nodei_admin_u64(call, "memtable_row_count", s.memtable_rows);
-    nodei_admin_u64(call, "memtable_data_size", s.memtable_bytes);
-    nodei_admin_u64(call, "memtable_switch_count", s.memtable_switches);
-    nodei_admin_u64(call, "local_read_count", s.reads);
-    nodei_admin_u64(call, "local_write_count", s.writes);
-    nodei_admin_ratio(call, "local_read_write_ratio", s.reads, s.writes);
-    nodei_admin_u64(call, "pending_compactions", s.compactions_pending);
-    nodei_admin_u64(call, "compacted_bytes", s.compacted_bytes);
-    nodei_admin_u64(call, "bloom_filter_checks", s.bloom_checks);
-    nodei_admin_u64(call, "bloom_filter_false_positives", s.bloom_false_positives);
-    nodei_admin_ratio(call, "bloom_filter_false_ratio", s.bloom_false_positives, s.bloom_checks);
-    nodei_admin_u64(call, "compacted_partition_maximum_bytes", s.partition_size_max);
-    nodei_admin_u64(call, "compacted_partition_mean_bytes", s.partition_size_mean);
-    nodei_admin_u64(call, "fenced_ranges", s.fence_count);
+    nodei_admin_put_u64(call, "sstable_count", s.sstable_count);
+    nodei_admin_put_u64(call, "space_used_live", s.disk_bytes);
+    nodei_admin_put_u64(call, "space_used_total", s.disk_bytes);
+    nodei_admin_put_ratio(call, "sstable_compression_ratio", s.disk_bytes,
+                          s.data_bytes_uncompressed);
+    nodei_admin_put_u64(call, "number_of_partitions_estimate", s.partition_estimate);
+    nodei_admin_put_u64(call, "number_of_rows_estimate", s.row_count_estimate);
+    nodei_admin_put_u64(call, "tombstone_count", s.tombstone_count);
+    nodei_admin_put_u64(call, "memtable_row_count", s.memtable_rows);
+    nodei_admin_put_u64(call, "memtable_data_size", s.memtable_bytes);
+    nodei_admin_put_u64(call, "memtable_switch_count", s.memtable_switches);
+    nodei_admin_put_u64(call, "local_read_count", s.reads);
+    nodei_admin_put_u64(call, "local_write_count", s.writes);
+    nodei_admin_put_ratio(call, "local_read_write_ratio", s.reads, s.writes);
+    nodei_admin_put_u64(call, "pending_compactions", s.compactions_pending);
+    nodei_admin_put_u64(call, "compacted_bytes", s.compacted_bytes);
+    nodei_admin_put_u64(call, "bloom_filter_checks", s.bloom_checks);
+    nodei_admin_put_u64(call, "bloom_filter_false_positives", s.bloom_false_positives);
+    nodei_admin_put_ratio(call, "bloom_filter_false_ratio", s.bloom_false_positives,
+                          s.bloom_checks);
+    nodei_admin_put_u64(call, "compacted_partition_maximum_bytes", s.partition_size_max);
+    nodei_admin_put_u64(call, "compacted_partition_mean_bytes", s.partition_size_mean);
+    nodei_admin_put_u64(call, "fenced_ranges", s.fence_count);
     put_indexes(call, table, stored);
     base_json_close_object(&call->json);
     return BASE_OK;
@@ -225,17 +227,17 @@ static int put_keyspace(struct nodei_admin *call, const struct base_keyspace *ke
                         struct base_slice only)
 {
     struct lsm_table_stats sum = {0};
-    int rc = each_of_keyspace(call, keyspace, add_counts, &sum);
+    int rc = for_each_table_in(call, keyspace, add_counts, &sum);
     base_json_key_slice(&call->json, keyspace->name);
     base_json_open_object(&call->json);
-    nodei_admin_u64(call, "read_count", sum.reads);
-    nodei_admin_u64(call, "write_count", sum.writes);
-    nodei_admin_u64(call, "space_used_total", sum.disk_bytes);
+    nodei_admin_put_u64(call, "read_count", sum.reads);
+    nodei_admin_put_u64(call, "write_count", sum.writes);
+    nodei_admin_put_u64(call, "space_used_total", sum.disk_bytes);
     base_json_key(&call->json, "tables");
     base_json_open_object(&call->json);
     if (rc == BASE_OK)
-        rc = only.len ? one_table(call, keyspace->name, only, put_table, NULL)
-                      : each_of_keyspace(call, keyspace, put_table, NULL);
+        rc = only.len ? with_table(call, keyspace->name, only, put_table, NULL)
+                      : for_each_table_in(call, keyspace, put_table, NULL);
     base_json_close_object(&call->json);
     base_json_close_object(&call->json);
     return rc;
@@ -246,14 +248,14 @@ int nodei_admin_tablestats(struct nodei_admin *call)
 {
     int rc = BASE_OK;
     base_json_open_object(&call->json);
-    nodei_admin_u64(call, "total_number_of_tables", call->schema->table_count);
+    nodei_admin_put_u64(call, "total_number_of_tables", call->schema->table_count);
     for (size_t k = 0; call->arg_count == 0 && k < call->schema->keyspace_count && rc == BASE_OK;
          k++)
         rc = put_keyspace(call, &call->schema->keyspaces[k], (struct base_slice){0});
     for (size_t i = 0; i < call->arg_count && rc == BASE_OK; i++) {
         const char *arg = call->args[i], *dot = strchr(arg, '.');
         struct base_slice name = base_slice(arg, dot ? (size_t)(dot - arg) : strlen(arg));
-        const struct base_keyspace *keyspace = nodei_admin_keyspace(call, name);
+        const struct base_keyspace *keyspace = nodei_admin_find_keyspace(call, name);
         if (!keyspace)
             return BASE_E_NOTFOUND;
         rc = put_keyspace(call, keyspace, dot ? base_slice_str(dot + 1) : (struct base_slice){0});
@@ -276,15 +278,15 @@ static int put_tasks(struct nodei_admin *call, const struct base_table *table,
     *(uint64_t *)ctx += count;
     for (size_t i = 0; i < count; i++) {
         base_json_open_object(&call->json);
-        nodei_admin_str(call, "kind", kinds[tasks[i].kind]);
+        nodei_admin_put_str(call, "kind", kinds[tasks[i].kind]);
         base_json_key(&call->json, "keyspace");
         base_json_string(&call->json, table->keyspace);
         base_json_key(&call->json, "table");
         base_json_string(&call->json, table->name);
-        nodei_admin_u64(call, "completed", tasks[i].completed);
-        nodei_admin_u64(call, "total", tasks[i].total);
-        nodei_admin_str(call, "unit", "bytes");
-        nodei_admin_u64(call, "sstables", tasks[i].sstables);
+        nodei_admin_put_u64(call, "completed", tasks[i].completed);
+        nodei_admin_put_u64(call, "total", tasks[i].total);
+        nodei_admin_put_str(call, "unit", "bytes");
+        nodei_admin_put_u64(call, "sstables", tasks[i].sstables);
         base_json_close_object(&call->json);
     }
     return BASE_OK;
@@ -301,9 +303,9 @@ int nodei_admin_compactionstats(struct nodei_admin *call)
     int rc = nodei_admin_each_table(call, put_tasks, &count);
     base_json_close_array(&call->json);
     lsm_get_stats(call->node->store, &s);
-    nodei_admin_u64(call, "concurrent_tasks", count);
-    nodei_admin_u64(call, "compactions_completed", s.compactions);
-    nodei_admin_u64(call, "data_compacted", s.compacted_bytes_read);
+    nodei_admin_put_u64(call, "concurrent_tasks", count);
+    nodei_admin_put_u64(call, "compactions_completed", s.compactions);
+    nodei_admin_put_u64(call, "data_compacted", s.compacted_bytes_read);
     base_json_close_object(&call->json);
     return rc;
 }

@@ -46,24 +46,24 @@ int nodei_admin_viewbuildstatus(struct nodei_admin *call)
         rc = node_cql(call->session, base_slice_str(text), &rows, call->err);
     if (rc == BASE_OK) {
         base_json_open_object(&call->json);
-        nodei_admin_slice(call, "keyspace", view->keyspace);
-        nodei_admin_slice(call, "view", view->name);
+        nodei_admin_put_slice(call, "keyspace", view->keyspace);
+        nodei_admin_put_slice(call, "view", view->name);
         base_json_key(&call->json, "hosts");
         base_json_raw(&call->json, rows.len ? base_buf_view(&rows) : BASE_SLICE_LIT("[]"));
-        nodei_admin_bool(call, "alone", !call->node->cluster);
+        nodei_admin_put_bool(call, "alone", !call->node->cluster);
         base_json_close_object(&call->json);
     }
     base_buf_fini(&rows);
     return rc;
 }
 
-void nodei_show_viewbuildstatus(struct nodei_layout *l, struct base_slice json)
+void nodei_show_viewbuildstatus(struct nodei_renderer *l, struct base_slice json)
 {
     struct base_json_walk host;
     struct base_slice hosts = base_json_member(json, "hosts");
     bool any = nodei_is_true(json, "alone"), done = true;
     base_json_walk_begin(&host, hosts);
-    for (; nodei_next(l, &host); any = true)
+    for (; nodei_next_member(l, &host); any = true)
         done &=
             base_slice_equal(base_json_member(host.value, "status"), BASE_SLICE_LIT("\"SUCCESS\""));
     nodei_put_scalar(l, base_json_member(json, "keyspace"));
@@ -72,7 +72,7 @@ void nodei_show_viewbuildstatus(struct nodei_layout *l, struct base_slice json)
     nodei_put(l, any && done ? " has finished building\n"
                              : " has not finished building; node status is below.\n\n");
     base_json_walk_begin(&host, hosts);
-    for (bool first = true; !(any && done) && nodei_next(l, &host); first = false) {
+    for (bool first = true; !(any && done) && nodei_next_member(l, &host); first = false) {
         if (first)
             nodei_put(l, "%-38s Info\n", "Host");
         nodei_put_column(l, 38, base_json_member(host.value, "host_id"));

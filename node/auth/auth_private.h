@@ -29,9 +29,9 @@ struct nodei_cluster;
 struct nodei_hash {
     char password[NODEI_PASSWORD_LEN_MAX + 1]; /* wiped before `done` */
     /* The hash to verify the password against. If it is empty, the check fails but still takes the
-     * time of a hash. If `make` is set, a new hash is created instead. */
+     * time of a hash. If `creates_hash` is set, a new hash is created instead. */
     char stored[NODEI_HASH_LEN_MAX + 1];
-    bool make; /* create a new hash instead of verifying the password */
+    bool creates_hash; /* create a new hash instead of verifying the password */
     /* The address of a login, or the role that runs a statement. Clients are served round-robin.
      * The string must be valid until `done`. */
     const char *client;
@@ -39,7 +39,7 @@ struct nodei_hash {
     /* The result, valid in `done`. */
     int rc;       /* OK, OVERLOADED (the queue is full), CLOSED, NOMEM or INTERNAL */
     bool matches; /* the password matches `stored` */
-    char made[NODEI_HASH_LEN_MAX + 1]; /* the new hash, if `make` is set */
+    char new_hash[NODEI_HASH_LEN_MAX + 1]; /* the new hash, if `creates_hash` is set */
     /* The rest is private to password.c. */
     struct base_job job;
     struct net_task task;
@@ -52,7 +52,7 @@ struct nodei_hash {
 void nodei_hash_start(struct node *node, struct nodei_hash *hash);
 struct nodei_auth;
 /* Fails all queued computations with CLOSED. */
-void nodei_hash_refuse_all(struct nodei_auth *auth);
+void nodei_hash_cancel_queued(struct nodei_auth *auth);
 /* Returns true if `text` has the form of a bcrypt hash ("$2a$10$…") with a supported cost. */
 bool nodei_hash_is_valid(struct base_slice text);
 /* Returns the cost of a valid hash. */

@@ -16,7 +16,7 @@ struct list {
     bool pending; /* CQL_PENDING was returned, so admin->ready must be called */
 };
 /* One role, which may become a row of the result. */
-struct line {
+struct role_entry {
     struct base_slice name;
     struct nodei_role role;
 };
@@ -34,14 +34,14 @@ static int put_cell(struct cql_result *result, struct base_slice value)
 
 /* Appends one result row, with the columns of LIST USERS if `users` is set and those of LIST ROLES
  * otherwise. */
-static int put_line(struct cql_result *result, const struct line *line, bool users)
+static int put_row(struct cql_result *result, const struct role_entry *role_entry, bool users)
 {
     static const uint8_t no_options[4] = {0};
-    int rc = put_cell(result, line->name);
+    int rc = put_cell(result, role_entry->name);
     if (rc == BASE_OK)
-        rc = put_cell(result, base_slice(line->role.is_superuser ? "\1" : "\0", 1));
+        rc = put_cell(result, base_slice(role_entry->role.is_superuser ? "\1" : "\0", 1));
     if (rc == BASE_OK && !users)
-        rc = put_cell(result, base_slice(line->role.can_login ? "\1" : "\0", 1));
+        rc = put_cell(result, base_slice(role_entry->role.can_login ? "\1" : "\0", 1));
     if (rc == BASE_OK && !users)
         rc = put_cell(result, base_slice(no_options, sizeof no_options));
     if (rc == BASE_OK)
@@ -75,46 +75,48 @@ static int put_columns(struct cql_admin *admin, bool users)
     return rc;
 }
 
-static int compare_lines(const void *a, const void *b)
+static int compare_entries(const void *a, const void *b)
 {
-    return base_slice_compare(((const struct line *)a)->name, ((const struct line *)b)->name);
+    return base_slice_compare(((const struct role_entry *)a)->name,
+                              ((const struct role_entry *)b)->name);
 }
 
-/* Appends a zeroed entry to `lines` and returns it, or returns NULL if out of memory. */
-static struct line *next_line(struct base_buf *lines)
+/* Appends a zeroed entry to `entries` and returns it, or returns NULL if out of memory. */
+static struct role_entry *append_entry(struct base_buf *entries)
 {
-    static const struct line none;
-    if (base_buf_put(lines, &none, sizeof none) != BASE_OK)
+    static const struct role_entry none;
+    if (base_buf_put(entries, &none, sizeof none) != BASE_OK)
         return NULL;
-    return (struct line *)(void *)(lines->data + lines->len - sizeof none);
+    return (struct role_entry *)(void *)(entries->data + entries->len - sizeof none);
 }
 
-/* Collects the stored roles and the default superuser in `lines`, sorted by name. */
-static int collect(struct list *list, struct base_buf *lines)
+/* Collects the stored roles and the default superuser in `entries`, sorted by name. */
+static int collect_roles(struct list *list, struct base_buf *entries)
 {
     struct base_slice values[1 + NODEI_ROLE_COLUMN_COUNT];
-    struct line *line;
+    struct role_entry *role_entry;
     bool has_default = false;
-    while (nodei_query_row(&list->query, values, BASE_COUNT(values))) {
+    while (nodei_query_next_row(&list->query, values, BASE_COUNT(values))) {
         char name[NODEI_ROLE_LEN_MAX + 1] = {0};
         /* Only a direct write to the table can store such a name, and it cannot log in. */
         if (values[0].len > NODEI_ROLE_LEN_MAX)
             continue;
         memcpy(name, values[0].data, values[0].len);
-        if (!(line = next_line(lines)))
+        if (!(role_entry = append_entry(entries)))
             return BASE_E_NOMEM;
-        line->name = values[0];
-        nodei_role_decode(name, values + 1, &line->role);
+        role_entry->name = values[0];
+        nodei_role_decode(name, values + 1, &role_entry->role);
         has_default = has_default || strcmp(name, NODEI_DEFAULT_ROLE) == 0;
     }
     if (!has_default) {
-        if (!(line = next_line(lines)))
+        if (!(role_entry = append_entry(entries)))
             return BASE_E_NOMEM;
-        line->name = BASE_SLICE_LIT(NODEI_DEFAULT_ROLE);
-        nodei_role_decode(NODEI_DEFAULT_ROLE, NULL, &line->role);
+        role_entry->name = BASE_SLICE_LIT(NODEI_DEFAULT_ROLE);
+        nodei_role_decode(NODEI_DEFAULT_ROLE, NULL, &role_entry->role);
     }
-    if (lines->len)
-        qsort(lines->data, lines->len / sizeof *line, sizeof *line, compare_lines);
+    if (entries->len)
+        qsort(entries->data, entries->len / sizeof *role_entry, sizeof *role_entry,
+              compare_entries);
     return BASE_OK;
 }
 
@@ -128,34 +130,34 @@ static bool may_see(const struct list *list, struct base_slice name)
 
 /* Returns true if the role belongs in the result. LIST USERS omits roles that cannot log in, and an
  * OF clause selects a single role. */
-static bool is_listed(const struct list *list, const struct line *line)
+static bool is_listed(const struct list *list, const struct role_entry *role_entry)
 {
     const struct cql_role_def *def = &list->admin->statement->role;
-    if (!line->role.exists || (def->user && !line->role.can_login))
+    if (!role_entry->role.exists || (def->user && !role_entry->role.can_login))
         return false;
     if (def->of.len)
-        return base_slice_equal(line->name, def->of);
-    return may_see(list, line->name);
+        return base_slice_equal(role_entry->name, def->of);
+    return may_see(list, role_entry->name);
 }
 
 /* Builds the result from the rows that were read. Fails if the OF clause names a role that the
  * client may not see or that does not exist. */
-static int put_lines(struct list *list)
+static int build_result(struct list *list)
 {
     struct cql_admin *admin = list->admin;
     bool users = admin->statement->role.user;
-    struct base_buf lines;
-    base_buf_init(&lines, 64u << 20);
+    struct base_buf entries;
+    base_buf_init(&entries, 64u << 20);
     int rc = put_columns(admin, users);
     if (rc == BASE_OK)
-        rc = collect(list, &lines);
-    const struct line *all = (const struct line *)(const void *)lines.data;
-    for (size_t i = 0; rc == BASE_OK && i < lines.len / sizeof *all; i++)
+        rc = collect_roles(list, &entries);
+    const struct role_entry *all = (const struct role_entry *)(const void *)entries.data;
+    for (size_t i = 0; rc == BASE_OK && i < entries.len / sizeof *all; i++)
         if (is_listed(list, &all[i]))
-            rc = put_line(admin->result, &all[i], users);
-    base_buf_fini(&lines);
+            rc = put_row(admin->result, &all[i], users);
+    base_buf_fini(&entries);
     if (rc != BASE_OK)
-        return base_err_set(&admin->err, rc, "%s", base_err_words(rc));
+        return base_err_set(&admin->err, rc, "%s", base_err_describe(rc));
     struct base_slice of = admin->statement->role.of;
     if (of.len && !may_see(list, of))
         return base_err_set(&admin->err, BASE_E_UNAUTHORIZED,
@@ -167,7 +169,7 @@ static int put_lines(struct list *list)
 }
 
 /* Completes the statement after the read, and frees `list`. */
-static enum cql_progress list_end(struct list *list)
+static enum cql_progress finish_list(struct list *list)
 {
     struct cql_admin *admin = list->admin;
     bool pending = list->pending;
@@ -180,7 +182,7 @@ static enum cql_progress list_end(struct list *list)
     else
         base_err_set(&admin->err, admin->rc, "%s", list->query.err.text);
     if (admin->rc == BASE_OK)
-        admin->rc = put_lines(list);
+        admin->rc = build_result(list);
     nodei_query_end(&list->query);
     nodei_auth_get_state(list->node->cluster)->users--;
     free(list);
@@ -189,9 +191,9 @@ static enum cql_progress list_end(struct list *list)
     return CQL_DONE;
 }
 
-static void query_done(struct nodei_query *query)
+static void on_query_done(struct nodei_query *query)
 {
-    (void)list_end(BASE_CONTAINER(query, struct list, query));
+    (void)finish_list(BASE_CONTAINER(query, struct list, query));
 }
 
 enum cql_progress nodei_roles_list(struct nodei_client *client, struct cql_admin *admin)
@@ -206,12 +208,12 @@ enum cql_progress nodei_roles_list(struct nodei_client *client, struct cql_admin
     list->client = client;
     list->node = client->node;
     list->admin = admin;
-    list->query.done = query_done;
+    list->query.done = on_query_done;
     if (nodei_query_start(&list->query, list->node,
                           "SELECT role, " NODEI_ROLE_COLUMNS " FROM system_auth.roles", NULL, 0,
                           BASE_CL_QUORUM) == CQL_PENDING) {
         list->pending = true;
         return CQL_PENDING;
     }
-    return list_end(list);
+    return finish_list(list);
 }

@@ -79,7 +79,7 @@ static void abort_login(struct login *l, int rc, const char *why)
 {
     finish_login(l,
                  base_err_set(&l->login->err, rc, "Unable to perform authentication: %.300s", why),
-                 base_err_words(rc));
+                 base_err_describe(rc));
 }
 
 /* Rejects the credentials. The client gets the same message whatever the cause is. */
@@ -98,7 +98,7 @@ static void on_password_hashed(struct nodei_hash *hash)
     if (hash->rc != BASE_OK) {
         abort_login(l, hash->rc,
                     hash->rc == BASE_E_OVERLOADED ? "too many pending logins"
-                                                  : base_err_words(hash->rc));
+                                                  : base_err_describe(hash->rc));
     } else if (!l->role.exists) {
         reject_login(l, "the role does not exist");
     } else if (!l->role.hash[0]) {
@@ -146,7 +146,7 @@ void nodei_login_start(struct node *node, struct nodei_login *login)
     if (!l) {
         explicit_bzero(login->password, sizeof login->password);
         login->rc = base_err_no_memory(&login->err, "Unable to perform authentication");
-        end_login(node, login, base_err_words(login->rc));
+        end_login(node, login, base_err_describe(login->rc));
         return;
     }
     auth->users++;
@@ -158,7 +158,7 @@ void nodei_login_start(struct node *node, struct nodei_login *login)
     l->wait.done = check_password;
     int rc = nodei_role_state_open(node, login->user, &l->wait, &l->state);
     if (rc != BASE_OK)
-        abort_login(l, rc, base_err_words(rc));
+        abort_login(l, rc, base_err_describe(rc));
     else if (!l->wait.is_waiting)
         check_password(&l->wait);
 }
@@ -173,7 +173,7 @@ static bool stop_auth(struct nodei_cluster *cluster, bool late)
     if (!auth)
         return true;
     auth->closing = true;
-    nodei_hash_refuse_all(auth);
+    nodei_hash_cancel_queued(auth);
     nodei_role_states_stop(auth);
     nodei_login_failures_flush(auth);
     return !auth->hashing && (auth->users == 0 || late);
@@ -186,4 +186,4 @@ static void free_auth(struct nodei_cluster *cluster)
 }
 
 const struct nodei_service nodei_auth_service = {
-    .is_done = stop_auth, .free = free_auth, .guard = &nodei_roles_authorizer};
+    .is_done = stop_auth, .free = free_auth, .authorizer = &nodei_roles_authorizer};

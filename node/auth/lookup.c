@@ -11,7 +11,7 @@
 
 /* How long a read waits before a lower level is tried. Silent replicas count as alive until the
  * failure detector convicts them, and drivers give a whole login about 5 s. */
-#define FALLBACK_NS UINT64_C(1000000000)
+#define FALLBACK_TIMEOUT_NS UINT64_C(1000000000)
 
 static bool is_true(struct base_slice value)
 {
@@ -43,7 +43,7 @@ void nodei_role_decode(const char *name, const struct base_slice *values, struct
     role->is_default = is_default_name && strcmp(role->hash, NODEI_DEFAULT_HASH) == 0;
 }
 
-static enum cql_progress lookup_read(struct nodei_lookup *lookup, int consistency);
+static enum cql_progress start_read(struct nodei_lookup *lookup, int consistency);
 
 /* Returns the level at which a read sees every write at QUORUM although it is no quorum itself:
  * exactly half of the replicas, as in one of two equal data centres, or the only replica. Returns 0
@@ -57,7 +57,7 @@ static int find_half_level(struct node *node)
         base_schema_keyspace(repl_schema(repl), BASE_SLICE_LIT("system_auth"));
     const struct ring_placement *placement = keyspace ? repl_placement(repl, keyspace) : NULL;
     return placement && placement->rf_total < BASE_COUNT(levels) &&
-                   !ring_moves_of(repl_ring(repl), keyspace->name)
+                   !ring_find_keyspace_moves(repl_ring(repl), keyspace->name)
                ? levels[placement->rf_total]
                : 0;
 }
@@ -68,7 +68,7 @@ static int find_half_level(struct node *node)
  *   respond are ignored.
  * - If a level is unavailable or times out, a lower one follows: half of the replicas if that is
  *   conclusive, and otherwise ONE. */
-static int next_level(const struct nodei_lookup *lookup, int rc, bool found)
+static int choose_next_level(const struct nodei_lookup *lookup, int rc, bool found)
 {
     if (rc == BASE_OK)
         return lookup->read_consistency == BASE_CL_QUORUM && !found &&
@@ -82,15 +82,15 @@ static int next_level(const struct nodei_lookup *lookup, int rc, bool found)
     return half ? half : BASE_CL_ONE;
 }
 
-/* Processes the result of a read, and starts the next read if next_level() asks for one. A read is
+/* Processes the result of a read, and starts the next read if choose_next_level() asks for one. A read is
  * conclusive if it must have seen every write that reached a quorum. An inconclusive read that
  * finds no row of the default superuser fails, because it would enable the default password. */
-static enum cql_progress lookup_take(struct nodei_lookup *lookup)
+static enum cql_progress handle_read_result(struct nodei_lookup *lookup)
 {
     struct base_slice values[NODEI_ROLE_COLUMN_COUNT];
     int rc = lookup->query.rc;
-    bool found = rc == BASE_OK && nodei_query_row(&lookup->query, values, BASE_COUNT(values));
-    int again = next_level(lookup, rc, found);
+    bool found = rc == BASE_OK && nodei_query_next_row(&lookup->query, values, BASE_COUNT(values));
+    int next_consistency = choose_next_level(lookup, rc, found);
     lookup->err = lookup->query.err;
     lookup->is_conclusive = lookup->read_consistency != BASE_CL_ONE ||
                             (rc == BASE_OK && find_half_level(lookup->node) == BASE_CL_ONE);
@@ -105,26 +105,26 @@ static enum cql_progress lookup_take(struct nodei_lookup *lookup)
     lookup->rc = rc;
     nodei_role_decode(lookup->name, found ? values : NULL, &lookup->role);
     nodei_query_end(&lookup->query);
-    return again ? lookup_read(lookup, again) : CQL_DONE;
+    return next_consistency ? start_read(lookup, next_consistency) : CQL_DONE;
 }
 
-static void lookup_done(struct nodei_query *query)
+static void on_query_done(struct nodei_query *query)
 {
     struct nodei_lookup *lookup = BASE_CONTAINER(query, struct nodei_lookup, query);
-    if (lookup_take(lookup) == CQL_DONE)
+    if (handle_read_result(lookup) == CQL_DONE)
         lookup->done(lookup);
 }
 
-static enum cql_progress lookup_read(struct nodei_lookup *lookup, int consistency)
+static enum cql_progress start_read(struct nodei_lookup *lookup, int consistency)
 {
     const struct cql_value values[] = {nodei_value_text(lookup->name)};
     lookup->read_consistency = consistency;
-    lookup->query.read_timeout_ns = consistency == BASE_CL_ONE ? 0 : FALLBACK_NS;
+    lookup->query.read_timeout_ns = consistency == BASE_CL_ONE ? 0 : FALLBACK_TIMEOUT_NS;
     if (nodei_query_start(&lookup->query, lookup->node,
                           "SELECT " NODEI_ROLE_COLUMNS " FROM system_auth.roles WHERE role = ?",
                           values, BASE_COUNT(values), consistency) == CQL_PENDING)
         return CQL_PENDING;
-    return lookup_take(lookup);
+    return handle_read_result(lookup);
 }
 
 enum cql_progress nodei_lookup_start(struct nodei_lookup *lookup, struct node *node,
@@ -138,6 +138,6 @@ enum cql_progress nodei_lookup_start(struct nodei_lookup *lookup, struct node *n
         return CQL_DONE;
     }
     lookup->node = node;
-    lookup->query.done = lookup_done;
-    return lookup_read(lookup, BASE_CL_QUORUM);
+    lookup->query.done = on_query_done;
+    return start_read(lookup, BASE_CL_QUORUM);
 }

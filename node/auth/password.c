@@ -18,7 +18,7 @@
 #include "node/core/core.h"
 
 #define QUEUE_MAX 256
-#define PREFIX "$2a$" /* as Cassandra's jBCrypt writes it */
+#define BCRYPT_PREFIX "$2a$" /* as Cassandra's jBCrypt writes it */
 /* This cost takes about 4 s. A slower hash would delay all other logins and the node's shutdown. */
 #define COST_MAX 16
 /* A hash with no known password, which is used when there is no valid stored hash. */
@@ -59,7 +59,7 @@ static bool equal_in_constant_time(const char *a, const char *b)
 
 /* Runs bcrypt on the calling thread, to create a new hash or to verify the password, and stores the
  * result in `hash`. */
-static void hash_now(struct nodei_hash *hash)
+static void compute_hash(struct nodei_hash *hash)
 {
     struct crypt_data *data = calloc(1, sizeof *data);
     char setting[CRYPT_GENSALT_OUTPUT_SIZE];
@@ -69,16 +69,18 @@ static void hash_now(struct nodei_hash *hash)
     hash->rc = data ? BASE_OK : BASE_E_NOMEM;
     if (!data)
         return;
-    if (hash->make && !crypt_gensalt_rn(PREFIX, NODEI_HASH_COST_DEFAULT, (const char *)hash->salt,
-                                        sizeof hash->salt, setting, sizeof setting))
+    if (hash->creates_hash &&
+        !crypt_gensalt_rn(BCRYPT_PREFIX, NODEI_HASH_COST_DEFAULT, (const char *)hash->salt,
+                          sizeof hash->salt, setting, sizeof setting))
         hash->rc = BASE_E_INTERNAL;
-    const char *out =
-        hash->rc == BASE_OK ? crypt_r(hash->password, hash->make ? setting : stored, data) : NULL;
-    if (hash->rc == BASE_OK && hash->make) {
+    const char *out = hash->rc == BASE_OK
+                          ? crypt_r(hash->password, hash->creates_hash ? setting : stored, data)
+                          : NULL;
+    if (hash->rc == BASE_OK && hash->creates_hash) {
         if (!out || out[0] == '*')
             hash->rc = BASE_E_INTERNAL;
         else
-            snprintf(hash->made, sizeof hash->made, "%s", out);
+            snprintf(hash->new_hash, sizeof hash->new_hash, "%s", out);
     } else if (hash->rc == BASE_OK) {
         /* DUMMY is a valid hash, so the full computation has run. */
         BASE_ASSERT(is_stored || (out && out[0] != '*'));
@@ -90,16 +92,16 @@ static void hash_now(struct nodei_hash *hash)
 }
 
 /* Posts the first queued hash to the pool, unless one is running. */
-static void post_next(struct nodei_auth *auth);
+static void post_next_hash(struct nodei_auth *auth);
 
 /* Completes a hash on the loop's thread. */
-static void hash_ended(struct net_task *task)
+static void complete_hash(struct net_task *task)
 {
     struct nodei_hash *hash = BASE_CONTAINER(task, struct nodei_hash, task);
     struct nodei_auth *auth = nodei_auth_get_state(hash->cluster);
     BASE_ASSERT(auth->hashing == hash);
     auth->hashing = NULL;
-    post_next(auth);
+    post_next_hash(auth);
     hash->done(hash);
 }
 
@@ -107,9 +109,9 @@ static void hash_ended(struct net_task *task)
 static enum base_step step(struct base_job *job)
 {
     struct nodei_hash *hash = BASE_CONTAINER(job, struct nodei_hash, job);
-    hash_now(hash);
+    compute_hash(hash);
     explicit_bzero(hash->password, sizeof hash->password);
-    hash->task.run = hash_ended;
+    hash->task.run = complete_hash;
     nodei_cluster_post(hash->cluster, &hash->task);
     return BASE_STEP_DONE;
 }
@@ -121,7 +123,7 @@ static void cancelled(struct base_job *job)
     BASE_ASSERT(false);
 }
 
-static void post_next(struct nodei_auth *auth)
+static void post_next_hash(struct nodei_auth *auth)
 {
     struct nodei_hash *hash = auth->queue;
     if (!hash || auth->hashing)
@@ -134,22 +136,22 @@ static void post_next(struct nodei_auth *auth)
     base_executor_post(hash->cluster->node->executor, &hash->job);
 }
 
-static void refused(struct net_task *task)
+static void notify_rejected(struct net_task *task)
 {
     struct nodei_hash *hash = BASE_CONTAINER(task, struct nodei_hash, task);
     hash->done(hash);
 }
 
 /* Fails a hash with `rc`. Its `done` callback is called later, from the event loop. */
-static void refuse(struct nodei_hash *hash, int rc)
+static void reject_hash(struct nodei_hash *hash, int rc)
 {
     hash->rc = rc;
     explicit_bzero(hash->password, sizeof hash->password);
-    hash->task.run = refused;
+    hash->task.run = notify_rejected;
     nodei_cluster_post(hash->cluster, &hash->task);
 }
 
-void nodei_hash_refuse_all(struct nodei_auth *auth)
+void nodei_hash_cancel_queued(struct nodei_auth *auth)
 {
     while (auth->queue) {
         struct nodei_hash *hash = auth->queue;
@@ -178,7 +180,7 @@ static void enqueue_hash(struct nodei_auth *auth, struct nodei_hash *hash)
 }
 
 /* Rejects the last queued hash, which belongs to a client with the longest backlog. */
-static void refuse_last_hash(struct nodei_auth *auth)
+static void reject_last_hash(struct nodei_auth *auth)
 {
     struct nodei_hash **link = &auth->queue;
     while ((*link)->next)
@@ -186,7 +188,7 @@ static void refuse_last_hash(struct nodei_auth *auth)
     struct nodei_hash *last = *link;
     *link = NULL;
     auth->queued--;
-    refuse(last, BASE_E_OVERLOADED);
+    reject_hash(last, BASE_E_OVERLOADED);
 }
 
 void nodei_hash_start(struct node *node, struct nodei_hash *hash)
@@ -194,17 +196,17 @@ void nodei_hash_start(struct node *node, struct nodei_hash *hash)
     struct nodei_auth *auth = nodei_auth(node);
     hash->cluster = node->cluster;
     hash->matches = false;
-    hash->made[0] = 0;
+    hash->new_hash[0] = 0;
     if (!auth || auth->closing) {
-        refuse(hash, auth ? BASE_E_CLOSED : BASE_E_NOMEM);
+        reject_hash(hash, auth ? BASE_E_CLOSED : BASE_E_NOMEM);
         return;
     }
-    if (hash->make) {
+    if (hash->creates_hash) {
         struct base_random *random = nodei_random(node);
         random->ops->fill(random, hash->salt, sizeof hash->salt);
     }
     enqueue_hash(auth, hash);
     if (auth->queued > QUEUE_MAX)
-        refuse_last_hash(auth);
-    post_next(auth);
+        reject_last_hash(auth);
+    post_next_hash(auth);
 }

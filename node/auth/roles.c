@@ -58,14 +58,14 @@ static int check_table(const struct nodei_client *client, const struct base_tabl
                  : nodei_principal_check(client->principal, NODEI_RIGHTS_ORDINARY, err);
 }
 
-static int may_read(const struct nodei_client *client, const struct base_table *table,
-                    struct base_err *err)
+static int authorize_read(const struct nodei_client *client, const struct base_table *table,
+                          struct base_err *err)
 {
     return check_table(client, table, "SELECT", err);
 }
 
-static int may_write(const struct nodei_client *client, struct base_slice mutations, size_t count,
-                     struct base_err *err)
+static int authorize_write(const struct nodei_client *client, struct base_slice mutations,
+                           size_t count, struct base_err *err)
 {
     if (nodei_principal_get_rights(client->principal) == NODEI_RIGHTS_SUPERUSER)
         return BASE_OK;
@@ -79,8 +79,8 @@ static int may_write(const struct nodei_client *client, struct base_slice mutati
     return rc;
 }
 
-static int may_change(const struct nodei_client *client, const struct cql_statement *statement,
-                      struct base_slice keyspace, struct base_err *err)
+static int authorize_ddl(const struct nodei_client *client, const struct cql_statement *statement,
+                         struct base_slice keyspace, struct base_err *err)
 {
     if (statement->target.keyspace.data)
         keyspace = statement->target.keyspace;
@@ -123,8 +123,8 @@ static enum cql_statement_kind kind_of(const struct role_op *op)
     return cql_statement_kind(op->admin->statement);
 }
 
-static int invalid(struct role_op *op, const char *fmt, ...) BASE_PRINTF(2, 3);
-static int invalid(struct role_op *op, const char *fmt, ...)
+static int set_invalid_error(struct role_op *op, const char *fmt, ...) BASE_PRINTF(2, 3);
+static int set_invalid_error(struct role_op *op, const char *fmt, ...)
 {
     char text[400];
     va_list args;
@@ -162,12 +162,12 @@ static enum cql_progress authorize_and_look_up(struct role_op *op);
 
 /* Processes the result of the conditional write. If it was not applied, starts again with the
  * authorization, up to ATTEMPTS_MAX attempts. */
-static enum cql_progress write_take(struct role_op *op)
+static enum cql_progress handle_write_result(struct role_op *op)
 {
     struct base_err *err = &op->admin->err;
     struct base_slice applied = {0};
     int rc = op->query.rc;
-    const bool lost_race = rc == BASE_OK && !(nodei_query_row(&op->query, &applied, 1) &&
+    const bool lost_race = rc == BASE_OK && !(nodei_query_next_row(&op->query, &applied, 1) &&
                                               applied.len == 1 && applied.data[0]);
     if (rc == BASE_E_INVALID)
         base_err_set(err, rc, "cannot change role %s in system_auth.roles: %s", op->name,
@@ -180,25 +180,25 @@ static enum cql_progress write_take(struct role_op *op)
     if (lost_race && ++op->attempts < ATTEMPTS_MAX)
         return authorize_and_look_up(op);
     if (lost_race)
-        rc = invalid(op,
-                     "cannot change role %s: another client is creating or dropping it; try again",
-                     op->name);
+        rc = set_invalid_error(
+            op, "cannot change role %s: another client is creating or dropping it; try again",
+            op->name);
     return finish_op(op, rc);
 }
 
-static void write_done(struct nodei_query *query)
+static void on_write_done(struct nodei_query *query)
 {
-    (void)write_take(BASE_CONTAINER(query, struct role_op, query));
+    (void)handle_write_result(BASE_CONTAINER(query, struct role_op, query));
 }
 
 static enum cql_progress write_values(struct role_op *op, const char *text,
                                       const struct cql_value *values, size_t count)
 {
-    op->query.done = write_done;
+    op->query.done = on_write_done;
     return nodei_query_start(&op->query, op->node, text, values, count, BASE_CL_QUORUM) ==
                    CQL_PENDING
                ? mark_pending(op)
-               : write_take(op);
+               : handle_write_result(op);
 }
 
 static enum cql_progress write_columns(struct role_op *op, struct cql_value login,
@@ -234,7 +234,7 @@ static enum cql_progress write_role(struct role_op *op)
     if (op->has_superuser)
         superuser = nodei_value_bool(op->superuser);
     if (op->has_hash || op->has_password)
-        hash = nodei_value_text(op->has_hash ? op->hash_text : op->hash.made);
+        hash = nodei_value_text(op->has_hash ? op->hash_text : op->hash.new_hash);
     return write_columns(op, login, superuser, hash);
 }
 
@@ -261,27 +261,27 @@ static bool is_own_role(const struct role_op *op)
     return op->client->principal && strcmp(op->name, op->client->principal->role) == 0;
 }
 
-/* Checks the role's existence against the statement. On success, `go` is set to false if IF EXISTS
+/* Checks the role's existence against the statement. On success, `must_write` is set to false if IF EXISTS
  * or IF NOT EXISTS leaves nothing to write. */
-static int check_exists(struct role_op *op, bool *go)
+static int check_exists(struct role_op *op, bool *must_write)
 {
     const struct nodei_role *role = &op->lookup.role;
     bool conditional = op->admin->statement->conditional;
     bool create = kind_of(op) == CQL_CREATE_ROLE;
-    *go = role->exists != create;
-    if (!*go && conditional) {
+    *must_write = role->exists != create;
+    if (!*must_write && conditional) {
         /* The stored marker of a dropped default superuser may have a TTL, so it is replaced. */
-        *go = drops_default_role(op);
+        *must_write = drops_default_role(op);
         return BASE_OK;
     }
-    if (!*go && create)
-        return invalid(op, "%s already exists", op->name);
-    if (!*go)
-        return invalid(op,
-                       kind_of(op) == CQL_ALTER_ROLE ? "Role %s doesn't exist" : "%s doesn't exist",
-                       op->name);
+    if (!*must_write && create)
+        return set_invalid_error(op, "%s already exists", op->name);
+    if (!*must_write)
+        return set_invalid_error(
+            op, kind_of(op) == CQL_ALTER_ROLE ? "Role %s doesn't exist" : "%s doesn't exist",
+            op->name);
     if (kind_of(op) == CQL_DROP_ROLE && is_own_role(op))
-        return invalid(op, "Cannot DROP primary role for current login");
+        return set_invalid_error(op, "Cannot DROP primary role for current login");
     return BASE_OK;
 }
 
@@ -321,77 +321,79 @@ static int authorize_statement(struct role_op *op)
         principal->role);
 }
 
-static int check_open(struct role_op *op)
+static int check_not_closing(struct role_op *op)
 {
     return nodei_auth_get_state(op->node->cluster)->closing
-               ? base_err_set(&op->admin->err, BASE_E_CLOSED, "%s", base_err_words(BASE_E_CLOSED))
+               ? base_err_set(&op->admin->err, BASE_E_CLOSED, "%s",
+                              base_err_describe(BASE_E_CLOSED))
                : BASE_OK;
 }
 
 /* The steps of a statement, from the last to the first. */
 
 /* Checks the role that was read against the statement, and starts the write if one is needed. */
-static enum cql_progress lookup_take(struct role_op *op)
+static enum cql_progress handle_lookup_result(struct role_op *op)
 {
-    bool go = false;
+    bool must_write = false;
     int rc = op->lookup.rc;
     if (rc != BASE_OK)
         base_err_set(&op->admin->err, rc, "%s", op->lookup.err.text);
     else
-        rc = check_open(op);
+        rc = check_not_closing(op);
     if (rc == BASE_OK)
-        rc = check_exists(op, &go);
-    if (rc != BASE_OK || !go)
+        rc = check_exists(op, &must_write);
+    if (rc != BASE_OK || !must_write)
         return finish_op(op, rc);
     return kind_of(op) == CQL_DROP_ROLE ? write_drop(op) : write_role(op);
 }
 
-static void lookup_done(struct nodei_lookup *lookup)
+static void on_lookup_done(struct nodei_lookup *lookup)
 {
-    (void)lookup_take(BASE_CONTAINER(lookup, struct role_op, lookup));
+    (void)handle_lookup_result(BASE_CONTAINER(lookup, struct role_op, lookup));
 }
 
 static enum cql_progress authorize_and_look_up(struct role_op *op)
 {
-    int rc = check_open(op);
+    int rc = check_not_closing(op);
     if (rc == BASE_OK)
         rc = authorize_statement(op);
     if (rc != BASE_OK)
         return finish_op(op, rc);
-    op->lookup.done = lookup_done;
-    return nodei_lookup_start(&op->lookup, op->node, op->name) == CQL_PENDING ? mark_pending(op)
-                                                                              : lookup_take(op);
+    op->lookup.done = on_lookup_done;
+    return nodei_lookup_start(&op->lookup, op->node, op->name) == CQL_PENDING
+               ? mark_pending(op)
+               : handle_lookup_result(op);
 }
 
-static void own_role_done(struct nodei_role_wait *own_role)
+static void on_own_role_read(struct nodei_role_wait *own_role)
 {
     (void)authorize_and_look_up(BASE_CONTAINER(own_role, struct role_op, own_role));
 }
 
 static enum cql_progress read_own_role(struct role_op *op)
 {
-    op->own_role.done = own_role_done;
+    op->own_role.done = on_own_role_read;
     return nodei_principal_refresh(op->client->principal, &op->own_role) == CQL_PENDING
                ? mark_pending(op)
                : authorize_and_look_up(op);
 }
 
-static void hash_done(struct nodei_hash *hash)
+static void on_password_hashed(struct nodei_hash *hash)
 {
     struct role_op *op = BASE_CONTAINER(hash, struct role_op, hash);
     BASE_ASSERT(op->pending);
     if (hash->rc != BASE_OK)
         (void)finish_op(op, base_err_set(&op->admin->err, hash->rc, "cannot hash the password: %s",
-                                         base_err_words(hash->rc)));
+                                         base_err_describe(hash->rc)));
     else
         (void)read_own_role(op);
 }
 
 static enum cql_progress hash_password(struct role_op *op)
 {
-    op->hash.make = true;
+    op->hash.creates_hash = true;
     op->hash.client = op->client->principal ? op->client->principal->role : "";
-    op->hash.done = hash_done;
+    op->hash.done = on_password_hashed;
     enum cql_progress progress = mark_pending(op);
     nodei_hash_start(op->node, &op->hash);
     return progress;
@@ -399,85 +401,90 @@ static enum cql_progress hash_password(struct role_op *op)
 
 /* Parsing. */
 
-static int take_password(struct role_op *op, struct base_slice text, bool hashed)
+static int parse_password(struct role_op *op, struct base_slice text, bool hashed)
 {
     if (hashed && !nodei_hash_is_valid(text))
-        return invalid(op, "Invalid hashed password value. Please use jBcrypt.");
+        return set_invalid_error(op, "Invalid hashed password value. Please use jBcrypt.");
     if (text.len == 0)
-        return invalid(op,
-                       "cannot set the password of role %s: it is empty, and a login needs a "
-                       "password; choose one, or set LOGIN = false to disable the role",
-                       op->name);
+        return set_invalid_error(
+            op,
+            "cannot set the password of role %s: it is empty, and a login needs a "
+            "password; choose one, or set LOGIN = false to disable the role",
+            op->name);
     if (text.len > NODEI_PASSWORD_LEN_MAX)
-        return invalid(op,
-                       "cannot set the password of role %s: it is longer than %d bytes, and bcrypt "
-                       "would ignore the rest; choose a shorter password",
-                       op->name, NODEI_PASSWORD_LEN_MAX);
+        return set_invalid_error(
+            op,
+            "cannot set the password of role %s: it is longer than %d bytes, and bcrypt "
+            "would ignore the rest; choose a shorter password",
+            op->name, NODEI_PASSWORD_LEN_MAX);
     if (memchr(text.data, 0, text.len))
-        return invalid(op,
-                       "cannot set the password of role %s: it contains a NUL byte, and bcrypt "
-                       "would ignore the rest; choose another password",
-                       op->name);
+        return set_invalid_error(
+            op,
+            "cannot set the password of role %s: it contains a NUL byte, and bcrypt "
+            "would ignore the rest; choose another password",
+            op->name);
     memcpy(hashed ? op->hash_text : op->hash.password, text.data, text.len);
     op->has_hash = op->has_hash || hashed;
     op->has_password = op->has_password || !hashed;
     return BASE_OK;
 }
 
-static int take_option(struct role_op *op, const struct cql_property *p)
+static int parse_option(struct role_op *op, const struct cql_property *p)
 {
-    bool yes =
+    bool is_true =
         p->value->text.len && (p->value->text.data[0] == 't' || p->value->text.data[0] == 'T');
     if (base_slice_equal(p->name, BASE_SLICE_LIT("password")))
-        return take_password(op, p->value->text, false);
+        return parse_password(op, p->value->text, false);
     if (base_slice_equal(p->name, BASE_SLICE_LIT("hashed password")))
-        return take_password(op, p->value->text, true);
+        return parse_password(op, p->value->text, true);
     if (base_slice_equal(p->name, BASE_SLICE_LIT("superuser"))) {
         op->has_superuser = true;
-        op->superuser = yes;
+        op->superuser = is_true;
         return BASE_OK;
     }
     if (base_slice_equal(p->name, BASE_SLICE_LIT("login"))) {
         op->has_login = true;
-        op->login = yes;
+        op->login = is_true;
         return BASE_OK;
     }
     if (p->value->kind == CQL_TERM_WORD) /* ACCESS TO ALL DATACENTERS is always the case */
         return BASE_OK;
     return base_slice_equal(p->name, BASE_SLICE_LIT("options"))
-               ? invalid(op, "CassandraRoleManager doesn't support OPTIONS")
-               : invalid(op,
-                         "ACCESS %s is not supported: every role can access all data centres from "
-                         "any address",
-                         base_slice_equal(p->name, BASE_SLICE_LIT("access")) ? "TO DATACENTERS"
-                                                                             : "FROM CIDRS");
+               ? set_invalid_error(op, "CassandraRoleManager doesn't support OPTIONS")
+               : set_invalid_error(
+                     op,
+                     "ACCESS %s is not supported: every role can access all data centres from "
+                     "any address",
+                     base_slice_equal(p->name, BASE_SLICE_LIT("access")) ? "TO DATACENTERS"
+                                                                         : "FROM CIDRS");
 }
 
-static int take_statement(struct role_op *op)
+static int parse_statement(struct role_op *op)
 {
     const struct cql_statement *s = op->admin->statement;
     struct base_slice name = s->target.name;
     if (name.len == 0)
-        return invalid(op, "Role name can't be an empty string");
+        return set_invalid_error(op, "Role name can't be an empty string");
     if (name.len > NODEI_ROLE_LEN_MAX || memchr(name.data, 0, name.len))
-        return invalid(op,
-                       "a role name must be at most %d bytes long and must not contain a NUL byte",
-                       NODEI_ROLE_LEN_MAX);
+        return set_invalid_error(
+            op, "a role name must be at most %d bytes long and must not contain a NUL byte",
+            NODEI_ROLE_LEN_MAX);
     memcpy(op->name, name.data, name.len);
     for (const struct cql_property *p = s->properties; p;
          p = p->next) { /* The grammar allows each option once, and only one form of password. */
-        int rc = take_option(op, p);
+        int rc = parse_option(op, p);
         if (rc != BASE_OK)
             return rc;
     }
     if (kind_of(op) == CQL_ALTER_ROLE && !s->properties && !s->role.user)
-        return invalid(op, "ALTER [ROLE|USER] can't be empty");
+        return set_invalid_error(op, "ALTER [ROLE|USER] can't be empty");
     return BASE_OK;
 }
 
 /* Executes a role or user statement. Returns CQL_DONE, or CQL_PENDING if admin->ready will be
  * called. */
-static enum cql_progress administer(struct nodei_client *client, struct cql_admin *admin)
+static enum cql_progress execute_role_statement(struct nodei_client *client,
+                                                struct cql_admin *admin)
 {
     struct nodei_auth *auth = nodei_auth(client->node);
     if (cql_statement_kind(admin->statement) == CQL_LIST_ROLES)
@@ -491,13 +498,13 @@ static enum cql_progress administer(struct nodei_client *client, struct cql_admi
     op->client = client;
     op->node = client->node;
     op->admin = admin;
-    int rc = check_open(op);
+    int rc = check_not_closing(op);
     if (rc == BASE_OK)
-        rc = take_statement(op);
+        rc = parse_statement(op);
     if (rc != BASE_OK)
         return finish_op(op, rc);
     return op->has_password ? hash_password(op) : read_own_role(op);
 }
 
-const struct nodei_authorizer nodei_roles_authorizer = {may_read, may_write, may_change,
-                                                        administer};
+const struct nodei_authorizer nodei_roles_authorizer = {authorize_read, authorize_write,
+                                                        authorize_ddl, execute_role_statement};

@@ -6,7 +6,7 @@
 #include "replication/core/ports.h"
 
 static int open_export(struct lsm_store *store, struct repl_blocks *blocks,
-                       const struct lsm_tokens *tokens, struct base_err *err)
+                       const struct lsm_token_range *tokens, struct base_err *err)
 {
     struct lsm_export_info info;
     int rc = lsm_export_open(store, blocks->table_id, tokens, blocks->span_count, NULL, &info, err);
@@ -18,10 +18,10 @@ static int open_export(struct lsm_store *store, struct repl_blocks *blocks,
 
 int nodei_blocks_execute(struct lsm_store *store, struct repl_blocks *blocks, struct base_err *err)
 {
-    struct lsm_tokens tokens[REPL_BLOCKS_SPANS_MAX];
+    struct lsm_token_range tokens[REPL_BLOCKS_SPANS_MAX];
     BASE_ASSERT(blocks->span_count <= BASE_COUNT(tokens));
     for (size_t i = 0; i < blocks->span_count; i++)
-        tokens[i] = (struct lsm_tokens){blocks->spans[i].after, blocks->spans[i].upto};
+        tokens[i] = (struct lsm_token_range){blocks->spans[i].after, blocks->spans[i].upto};
     switch (blocks->step) {
     case REPL_BLOCKS_EXPORT:
         return open_export(store, blocks, tokens, err);
@@ -34,8 +34,8 @@ int nodei_blocks_execute(struct lsm_store *store, struct repl_blocks *blocks, st
     case REPL_BLOCKS_IMPORT:
         return lsm_import_open(store, blocks->table_id, tokens, blocks->span_count, &blocks->number,
                                err);
-    case REPL_BLOCKS_TAKE:
-        return lsm_import_take(store, blocks->number, base_buf_view(blocks->piece), err);
+    case REPL_BLOCKS_APPEND:
+        return lsm_import_add_piece(store, blocks->number, base_buf_view(blocks->piece), err);
     case REPL_BLOCKS_COMMIT:
         return lsm_import_commit(store, blocks->number, blocks->epoch, err);
     case REPL_BLOCKS_IMPORT_CLOSE:

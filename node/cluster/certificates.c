@@ -36,7 +36,7 @@ struct nodei_certificates {
     struct watched_listener listeners[NODEI_LISTENER_COUNT];
 };
 
-struct net_tls_config nodei_cluster_tls(const struct nodei_settings *s)
+struct net_tls_config nodei_cluster_get_tls_config(const struct nodei_settings *s)
 {
     if (!s->internode_encryption)
         return (struct net_tls_config){0};

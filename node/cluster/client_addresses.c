@@ -26,8 +26,8 @@ struct nodei_client_addresses {
     struct nodei_cluster *cluster;
     struct known *known;
     size_t count, cap;
-    bool changed, putting; /* the entries have unsaved changes; a write is in flight */
-    struct base_buf bytes; /* the encoded entries, which `put` writes to the catalog */
+    bool changed, is_saving; /* the entries have unsaved changes; a write is in flight */
+    struct base_buf bytes;   /* the encoded entries, which `put` writes to the catalog */
     struct repl_meta_op put;
 };
 
@@ -51,7 +51,7 @@ static int encode(const struct nodei_client_addresses *n, struct base_buf *out)
 }
 
 /* Decodes one entry. Returns false if it is malformed. */
-static bool get_known(struct base_reader *in, struct known *out)
+static bool decode_entry(struct base_reader *in, struct known *out)
 {
     struct base_slice host_id, address, release;
     uint64_t port;
@@ -69,7 +69,7 @@ static bool get_known(struct base_reader *in, struct known *out)
     return true;
 }
 
-static struct known *add_known(struct nodei_client_addresses *n)
+static struct known *append_entry(struct nodei_client_addresses *n)
 {
     if (base_array_reserve((void **)&n->known, &n->cap, n->count + 1, sizeof *n->known) != BASE_OK)
         return NULL;
@@ -77,20 +77,20 @@ static struct known *add_known(struct nodei_client_addresses *n)
 }
 
 /* Ignores whatever cannot be decoded, because the members announce their addresses again. */
-static void decode_known(struct nodei_client_addresses *n, struct base_slice bytes)
+static void decode_entries(struct nodei_client_addresses *n, struct base_slice bytes)
 {
     struct base_reader in = base_reader(bytes);
-    struct known known, *place;
+    struct known known, *slot;
     uint8_t version;
     if (!base_get_u8(&in, &version) || version != VERSION)
         return;
-    while (base_reader_left(&in) && get_known(&in, &known) && (place = add_known(n)))
-        *place = known;
+    while (base_reader_left(&in) && decode_entry(&in, &known) && (slot = append_entry(n)))
+        *slot = known;
 }
 
 /* Lookup and update. */
 
-static struct known *find_known(const struct nodei_client_addresses *n, struct base_uuid host_id)
+static struct known *find_entry(const struct nodei_client_addresses *n, struct base_uuid host_id)
 {
     for (size_t i = 0; i < n->count; i++)
         if (base_uuid_equal(n->known[i].host_id, host_id))
@@ -102,7 +102,7 @@ bool nodei_client_addresses_find(const struct nodei_cluster *cluster, struct bas
                                  struct repl_native *out)
 {
     const struct known *known =
-        cluster->client_addresses ? find_known(cluster->client_addresses, host_id) : NULL;
+        cluster->client_addresses ? find_entry(cluster->client_addresses, host_id) : NULL;
     if (known)
         *out = known->native;
     return known != NULL;
@@ -118,41 +118,42 @@ static bool is_same_address(const struct repl_native *a, const struct repl_nativ
 static void update_entry(struct nodei_client_addresses *n, struct base_uuid host_id,
                          const struct repl_native *native)
 {
-    struct known *known = find_known(n, host_id);
+    struct known *known = find_entry(n, host_id);
     if (known && is_same_address(&known->native, native))
         return;
     if (!known)
-        known = add_known(n);
+        known = append_entry(n);
     if (!known)
         return;
     *known = (struct known){host_id, *native};
     n->changed = true;
 }
 
-static void put_done(struct repl_meta_op *op);
+static void on_save_done(struct repl_meta_op *op);
 
 /* Starts saving the cache if it has changed, unless a write is in flight or the node is closing. */
-static void write_changed(struct nodei_client_addresses *n)
+static void save_if_changed(struct nodei_client_addresses *n)
 {
     struct nodei_cluster *cluster = n->cluster;
-    if (!n->changed || n->putting || cluster->close_deadline_ns || encode(n, &n->bytes) != BASE_OK)
+    if (!n->changed || n->is_saving || cluster->close_deadline_ns ||
+        encode(n, &n->bytes) != BASE_OK)
         return;
     n->changed = false;
     n->put = (struct repl_meta_op){.kind = REPL_META_PUT,
-                                   .done = put_done,
+                                   .done = on_save_done,
                                    .key = CLIENT_ADDRESSES_KEY,
                                    .value = base_buf_view(&n->bytes),
                                    .ctx = n};
-    n->putting = cluster->work.meta.ops->submit(&cluster->work.meta, &n->put) == REPL_PENDING;
-    n->changed = !n->putting && n->put.rc != BASE_OK;
+    n->is_saving = cluster->work.meta.ops->submit(&cluster->work.meta, &n->put) == REPL_PENDING;
+    n->changed = !n->is_saving && n->put.rc != BASE_OK;
 }
 
-static void put_done(struct repl_meta_op *op)
+static void on_save_done(struct repl_meta_op *op)
 {
     struct nodei_client_addresses *n = op->ctx;
-    n->putting = false;
+    n->is_saving = false;
     if (op->rc == BASE_OK)
-        write_changed(n);
+        save_if_changed(n);
     else
         n->changed = true;
 }
@@ -176,7 +177,7 @@ void nodei_client_addresses_refresh(struct nodei_cluster *cluster)
         if (info.native.address_len)
             update_entry(n, info.host_id, &info.native);
     }
-    write_changed(n);
+    save_if_changed(n);
 }
 
 /* Opening and closing. */
@@ -193,7 +194,7 @@ int nodei_client_addresses_open(struct nodei_cluster *cluster, struct base_err *
     base_buf_init(&n->bytes, BYTES_MAX);
     base_buf_init(&bytes, BYTES_MAX);
     if (cat_local_get(cluster->node->catalog, CLIENT_ADDRESSES_KEY, &bytes, NULL) == BASE_OK)
-        decode_known(n, base_buf_view(&bytes));
+        decode_entries(n, base_buf_view(&bytes));
     base_buf_fini(&bytes);
     return BASE_OK;
 }
@@ -203,7 +204,7 @@ void nodei_client_addresses_close(struct nodei_cluster *cluster)
     struct nodei_client_addresses *n = cluster->client_addresses;
     if (!n)
         return;
-    BASE_ASSERT(!n->putting);
+    BASE_ASSERT(!n->is_saving);
     base_buf_fini(&n->bytes);
     free(n->known);
     free(n);

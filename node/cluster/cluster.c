@@ -29,7 +29,7 @@
 #include "replication/replication.h"
 
 enum { STACK_SIZE = 1024 * 1024, CLOSE_POLL_NS = 2000000, BODY_SIZE_MAX = 40 << 20 };
-enum { LEAVE_POLLS = 50 }; /* shutdown polls allowed for sending the last responses */
+enum { DRAIN_POLLS_MAX = 50 }; /* shutdown polls allowed for sending the last responses */
 #define CLOSE_WAIT_NS UINT64_C(5000000000)
 #define SCRUBBER_DELAY_NS UINT64_C(2000000000) /* from the start to the first pass */
 #define LOAD_INTERVAL_NS UINT64_C(60000000000)
@@ -114,7 +114,7 @@ static int transport_send(struct repl_transport *t, struct base_slice address, s
 }
 
 /* Returns the wrapper to the free list. */
-static void inbound_free(struct nodei_cluster *cluster, struct inbound *in)
+static void recycle_inbound(struct nodei_cluster *cluster, struct inbound *in)
 {
     in->next = cluster->spare_inbound;
     cluster->spare_inbound = in;
@@ -126,7 +126,7 @@ static void transport_reply(struct repl_transport *t, struct repl_inbound *repl_
     struct nodei_cluster *cluster = BASE_CONTAINER(t, struct nodei_cluster, transport);
     struct inbound *in = BASE_CONTAINER(repl_in, struct inbound, repl);
     net_internode_reply(cluster->internode, in->net, message);
-    inbound_free(cluster, in);
+    recycle_inbound(cluster, in);
 }
 
 static void transport_drop(struct repl_transport *t, struct repl_inbound *repl_in)
@@ -134,7 +134,7 @@ static void transport_drop(struct repl_transport *t, struct repl_inbound *repl_i
     struct nodei_cluster *cluster = BASE_CONTAINER(t, struct nodei_cluster, transport);
     struct inbound *in = BASE_CONTAINER(repl_in, struct inbound, repl);
     net_internode_drop(cluster->internode, in->net);
-    inbound_free(cluster, in);
+    recycle_inbound(cluster, in);
 }
 
 static const struct repl_transport_ops transport_ops = {transport_send, transport_reply,
@@ -150,7 +150,7 @@ static void on_request(void *ctx, struct net_inbound *net_in)
         in = malloc(sizeof *in);
     if (!in || !cluster->repl) {
         if (in)
-            inbound_free(cluster, in);
+            recycle_inbound(cluster, in);
         net_internode_drop(cluster->internode, net_in);
         return;
     }
@@ -186,9 +186,9 @@ static void on_unanswered(void *ctx, uint64_t id)
 
 /* Credentials. */
 
-int nodei_cluster_credential(void *ctx, const char *host, uint16_t port,
-                             uint8_t out[NET_CREDENTIAL_LEN_MAX], size_t *len, bool *is_secret,
-                             struct base_err *err)
+int nodei_cluster_get_credential(void *ctx, const char *host, uint16_t port,
+                                 uint8_t out[NET_CREDENTIAL_LEN_MAX], size_t *len, bool *is_secret,
+                                 struct base_err *err)
 {
     struct nodei_cluster *cluster = ctx;
     char token[NET_TOKEN_LEN + 1];
@@ -303,7 +303,7 @@ static void report_degraded(void *ctx, struct base_degraded *report)
     if (atomic_load(&cluster->node->has_unfinished_truncation))
         base_degraded_add(report, BASE_DEGRADED_DISK_FULL,
                           "a TRUNCATE cannot be completed until there is space");
-    nodei_work_report_degraded(&cluster->work, report);
+    nodei_stages_report_degraded(&cluster->work, report);
     nodei_certificates_report_degraded(cluster, report);
     if (accept_errno)
         base_degraded_add(report, BASE_DEGRADED_CONNECTIONS_REFUSED,
@@ -354,7 +354,7 @@ static void on_fences_changed(void *ctx)
 }
 
 /* Updates the data size that gossip reports for this node, and rearms the timer. */
-static void on_load(struct net_timer *timer)
+static void update_load(struct net_timer *timer)
 {
     struct nodei_cluster *cluster = BASE_CONTAINER(timer, struct nodei_cluster, load_timer);
     struct lsm_stats stats;
@@ -392,7 +392,7 @@ static void *run_loop(void *ctx)
     nodei_secrets_watch(cluster);
     nodei_seeds_watch(cluster);
     if (!cluster->node->coordinator_only)
-        on_load(&cluster->load_timer);
+        update_load(&cluster->load_timer);
     if (!cluster->node->coordinator_only && cluster->node->settings.scrubber_interval_ns)
         net_loop_arm(cluster->loop, &cluster->scrubber_timer, SCRUBBER_DELAY_NS);
     if (net_loop_run(cluster->loop, &err) != BASE_OK)
@@ -411,8 +411,8 @@ static int start_thread(struct nodei_cluster *cluster, struct base_err *err)
                                   strerror(rc));
 }
 
-/* A call of nodei_on_loop(). `done` is protected by the cluster's mutex. */
-struct on_loop {
+/* A call of nodei_run_on_loop(). `done` is protected by the cluster's mutex. */
+struct loop_call {
     struct net_task task;
     struct nodei_cluster *cluster;
     void (*fn)(void *ctx, struct repl *repl);
@@ -422,7 +422,7 @@ struct on_loop {
 
 static void run_on_loop(struct net_task *task)
 {
-    struct on_loop *call = BASE_CONTAINER(task, struct on_loop, task);
+    struct loop_call *call = BASE_CONTAINER(task, struct loop_call, task);
     struct nodei_cluster *cluster = call->cluster;
     call->fn(call->ctx, cluster->repl);
     pthread_mutex_lock(&cluster->mutex);
@@ -431,8 +431,8 @@ static void run_on_loop(struct net_task *task)
     pthread_mutex_unlock(&cluster->mutex);
 }
 
-int nodei_on_loop(struct node *node, void (*fn)(void *ctx, struct repl *repl), void *ctx,
-                  struct base_err *err)
+int nodei_run_on_loop(struct node *node, void (*fn)(void *ctx, struct repl *repl), void *ctx,
+                      struct base_err *err)
 {
     struct nodei_cluster *cluster = node->cluster;
     if (!cluster || !cluster->thread_started)
@@ -441,7 +441,7 @@ int nodei_on_loop(struct node *node, void (*fn)(void *ctx, struct repl *repl), v
         fn(ctx, cluster->repl);
         return BASE_OK;
     }
-    struct on_loop call = {.task.run = run_on_loop, .cluster = cluster, .fn = fn, .ctx = ctx};
+    struct loop_call call = {.task.run = run_on_loop, .cluster = cluster, .fn = fn, .ctx = ctx};
     nodei_cluster_post(cluster, &call.task);
     pthread_mutex_lock(&cluster->mutex);
     while (!call.done)
@@ -452,7 +452,7 @@ int nodei_on_loop(struct node *node, void (*fn)(void *ctx, struct repl *repl), v
 
 /* Opening. */
 
-static int check_listener(struct nodei_cluster *cluster, struct base_err *err)
+static int check_listener_security(struct nodei_cluster *cluster, struct base_err *err)
 {
     const struct nodei_settings *s = &cluster->node->settings;
     bool tls = s->internode_encryption && s->internode_client_auth;
@@ -498,21 +498,21 @@ static int open_listener(struct nodei_cluster *cluster, struct base_err *err)
     snprintf(cluster->host, sizeof cluster->host, "%s",
              strcmp(s->listen_address, "localhost") == 0 ? "127.0.0.1" : s->listen_address);
     cluster->port = (uint16_t)s->storage_port;
-    int rc = check_listener(cluster, err);
+    int rc = check_listener_security(cluster, err);
     if (rc != BASE_OK)
         return rc;
     struct net_http_server_config config = {
         .host = cluster->host,
         .port = cluster->port,
-        .also_host = s->broadcast_address[0] ? s->broadcast_address : NULL,
+        .extra_host = s->broadcast_address[0] ? s->broadcast_address : NULL,
         /* a seed may be addressed by a name unknown to this node */
-        .any_host_below = "/internode/",
+        .any_host_path_prefix = "/internode/",
         .body_size_max = BODY_SIZE_MAX,
         .bodies_bytes_max = 4 * (size_t)BODY_SIZE_MAX,
         .connections_max = 1024,
         .idle_timeout_s = 300,
         .unauthenticated_timeout_s = 10,
-        .tls = nodei_cluster_tls(s),
+        .tls = nodei_cluster_get_tls_config(s),
         .handle = handle_http,
         .body_limit = body_limit,
         .ctx = cluster,
@@ -523,14 +523,14 @@ static int open_listener(struct nodei_cluster *cluster, struct base_err *err)
     nodei_certificates_watch(cluster, NODEI_LISTENER_INTERNODE,
                              net_http_server_get_tls(cluster->server));
     cluster->port = net_http_server_port(cluster->server);
-    const char *shown = s->broadcast_address[0] ? s->broadcast_address : cluster->host;
-    snprintf(cluster->address, sizeof cluster->address, strchr(shown, ':') ? "[%s]:%u" : "%s:%u",
-             shown, cluster->port);
-    if (strcmp(shown, "0.0.0.0") == 0 || strcmp(shown, "::") == 0)
+    const char *advertised = s->broadcast_address[0] ? s->broadcast_address : cluster->host;
+    snprintf(cluster->address, sizeof cluster->address,
+             strchr(advertised, ':') ? "[%s]:%u" : "%s:%u", advertised, cluster->port);
+    if (strcmp(advertised, "0.0.0.0") == 0 || strcmp(advertised, "::") == 0)
         return base_err_set(err, BASE_E_CONFIG,
                             "cannot listen on %s: peers cannot connect to a wildcard address; set "
                             "broadcast_address",
-                            shown);
+                            advertised);
     return BASE_OK;
 }
 
@@ -557,8 +557,8 @@ static int open_internode(struct nodei_cluster *cluster, struct base_err *err)
     config.cluster_name = node->coordinator_only ? "" : node->settings.cluster_name;
     config.secrets = &cluster->secrets.known;
     config.token = base_slice_str(cluster->token);
-    config.credential = nodei_cluster_credential;
-    config.tls = nodei_cluster_tls(&node->settings);
+    config.credential = nodei_cluster_get_credential;
+    config.tls = nodei_cluster_get_tls_config(&node->settings);
     config.https = node->settings.internode_encryption;
     config.queue_bytes_max = node->settings.internode_queue_size;
     config.is_peer = is_peer;
@@ -574,8 +574,8 @@ static int open_internode(struct nodei_cluster *cluster, struct base_err *err)
 /* Loads from the catalog the state with which replication starts. `initial` borrows the metadata
  * log's acceptor state from `acceptor`. The caller releases the schema and the ring, also after a
  * failure. */
-static int load_initial(struct node *node, struct repl_initial *initial, struct base_buf *acceptor,
-                        struct base_err *err)
+static int load_initial_state(struct node *node, struct repl_initial *initial,
+                              struct base_buf *acceptor, struct base_err *err)
 {
     *initial = (struct repl_initial){.schema = node_schema(node)};
     int rc = node->coordinator_only ? BASE_OK : nodei_ring_load(node, &initial->ring, err);
@@ -619,7 +619,7 @@ static int open_repl(struct nodei_cluster *cluster, struct base_err *err)
     repl_config_init(&config);
     config.host_id = node->identity.host_id;
     config.generation = node->identity.generation;
-    if (node->counting.is_kept)
+    if (node->counting.is_reused)
         config.counter_host = node->counting.host;
     config.versions = nodei_versions();
     config.clock_warn_ns = s->clock_warn_ns;
@@ -653,7 +653,7 @@ static int open_repl(struct nodei_cluster *cluster, struct base_err *err)
     int rc = nodei_seeds_list(node, &arena, &list, &config.seed_count, err);
     config.seeds = list;
     if (rc == BASE_OK)
-        rc = load_initial(node, &initial, &acceptor, err);
+        rc = load_initial_state(node, &initial, &acceptor, err);
     struct repl_ports ports = {
         .clock = &cluster->iteration_clock,
         .random = node->random,
@@ -696,7 +696,7 @@ static void announce_token(struct nodei_cluster *cluster)
 {
     struct base_err err = {0};
     cluster->announced =
-        net_token_announce(cluster->host, cluster->port, cluster->node->dir, &err) == BASE_OK;
+        net_token_register_path(cluster->host, cluster->port, cluster->node->dir, &err) == BASE_OK;
     if (!cluster->announced)
         base_logf(cluster->node->log, BASE_LOG_WARN,
                   "commands for this node require --secret-file %s/token, because the token's "
@@ -719,8 +719,8 @@ static int open_member(struct nodei_cluster *cluster, struct base_err *err)
     if (rc == BASE_OK)
         rc = open_listener(cluster, err);
     if (rc == BASE_OK)
-        rc = nodei_work_open(&cluster->work, node, cluster->loop, err);
-    nodei_long_work_init(&cluster->long_work, cluster->loop);
+        rc = nodei_stages_open(&cluster->work, node, cluster->loop, err);
+    nodei_offload_init(&cluster->offload, cluster->loop);
     nodei_read_admission_init(&cluster->read_admission, cluster->loop, node->clock,
                               (size_t)node->settings.native_read_data_max);
     NODEI_EACH_SERVICE(cluster, service, open)
@@ -733,19 +733,19 @@ static int open_member(struct nodei_cluster *cluster, struct base_err *err)
 
 /* Copies the current counter id from replication to the node, which saves it after a clean
  * shutdown. */
-static void keep_counter_host(struct nodei_cluster *cluster)
+static void record_counter_id(struct nodei_cluster *cluster)
 {
     static const struct base_uuid none;
     struct nodei_counter_id *counting = &cluster->node->counting;
     if (!cluster->repl)
         return;
-    counting->host = repl_counter_host(cluster->repl);
+    counting->host = repl_get_counter_id(cluster->repl);
     atomic_store(&counting->counts, !base_uuid_equal(counting->host, none));
 }
 
 /* Closes replication, the services and the network. Runs on the loop thread, or on the closing
  * thread if the loop never started (invariant 1). */
-static void close_parts(struct nodei_cluster *cluster)
+static void close_components(struct nodei_cluster *cluster)
 {
     NODEI_EACH_SERVICE(cluster, service, close)
     service->close(cluster);
@@ -754,7 +754,7 @@ static void close_parts(struct nodei_cluster *cluster)
     if (cluster->repl && atomic_load(&cluster->fences_posted))
         /* Deliver a pending fence first: the counter id must not be kept after a loss of data. */
         repl_on_fences(cluster->repl);
-    keep_counter_host(cluster);
+    record_counter_id(cluster);
     repl_close(cluster->repl);
     cluster->repl = NULL;
     NODEI_EACH_SERVICE(cluster, service, closed)
@@ -785,7 +785,7 @@ int nodei_cluster_open(struct node *node, const struct nodei_daemon *daemon,
     cluster->iteration_clock.ops = &iteration_clock_ops;
     cluster->transport.ops = &transport_ops;
     cluster->alarm_timer.fired = on_alarm;
-    cluster->load_timer.fired = on_load;
+    cluster->load_timer.fired = update_load;
     cluster->fences_task.run = report_fences;
     cluster->scrubber_timer.fired = start_scrubber;
     pthread_mutex_init(&cluster->mutex, NULL);
@@ -822,22 +822,22 @@ static void on_close_poll(struct net_timer *timer)
     struct nodei_cluster *cluster = BASE_CONTAINER(timer, struct nodei_cluster, close_timer);
     uint64_t now = base_clock_mono(cluster->node->clock).ns;
     bool idle = repl_is_idle(cluster->repl) || now >= cluster->close_deadline_ns;
-    bool asked = cluster->server && net_http_server_drain(cluster->server);
-    bool done = !asked || (idle && ++cluster->leave_polls > LEAVE_POLLS);
+    bool has_open_requests = cluster->server && net_http_server_drain(cluster->server);
+    bool done = !has_open_requests || (idle && ++cluster->drain_polls > DRAIN_POLLS_MAX);
     NODEI_EACH_SERVICE(cluster, service, is_done)
     done = service->is_done(cluster, now >= cluster->close_deadline_ns) && done;
-    if (cluster->work.pending > 0 || cluster->long_work.pending > 0 ||
-        cluster->changes_waiting > 0 || !idle || !done) {
+    if (cluster->work.pending > 0 || cluster->offload.pending > 0 || cluster->changes_waiting > 0 ||
+        !idle || !done) {
         net_loop_arm(cluster->loop, timer, CLOSE_POLL_NS);
         return;
     }
-    close_parts(cluster);
+    close_components(cluster);
     net_loop_stop(cluster->loop);
 }
 
 static void begin_close(struct net_task *task)
 {
-    struct on_loop *call = BASE_CONTAINER(task, struct on_loop, task);
+    struct loop_call *call = BASE_CONTAINER(task, struct loop_call, task);
     struct nodei_cluster *cluster = call->cluster;
     NODEI_EACH_SERVICE(cluster, service, stop)
     service->stop(cluster);
@@ -859,20 +859,20 @@ void nodei_cluster_close(struct node *node)
     if (!cluster)
         return;
     if (cluster->announced)
-        net_token_withdraw(cluster->host, cluster->port);
+        net_token_unregister_path(cluster->host, cluster->port);
     if (cluster->thread_started) {
-        struct on_loop call = {.task.run = begin_close, .cluster = cluster};
+        struct loop_call call = {.task.run = begin_close, .cluster = cluster};
         nodei_cluster_post(cluster, &call.task);
         pthread_join(cluster->thread, NULL);
     } else if (cluster->loop) {
-        close_parts(cluster);
+        close_components(cluster);
     }
-    nodei_work_close(&cluster->work);
+    nodei_stages_close(&cluster->work);
     nodei_client_addresses_close(cluster);
     NODEI_EACH_SERVICE(cluster, service, free)
     service->free(cluster);
     nodei_read_admission_fini(&cluster->read_admission);
-    nodei_long_work_fini(&cluster->long_work);
+    nodei_offload_fini(&cluster->offload);
     while (cluster->spare_inbound) {
         struct inbound *in = cluster->spare_inbound;
         cluster->spare_inbound = in->next;

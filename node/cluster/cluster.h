@@ -30,18 +30,18 @@ struct nodei_daemon;
 struct nodei_seeds;
 struct nodei_settings;
 struct nodei_stage_stats;
-struct nodei_work;
+struct nodei_stages;
 struct repl;
 
 /* The stages (stages.c). Each has one thread for operations that may block on the disk. */
 
-enum nodei_work_lane {
-    NODEI_WORK_WRITES,
-    NODEI_WORK_READS,
-    NODEI_WORK_LONG_READS, /* more than a few rows; kept apart so that short reads do not wait */
-    NODEI_WORK_METADATA,
-    NODEI_WORK_BLOCKS, /* streaming to and from other nodes */
-    NODEI_WORK_LANES
+enum nodei_stage_id {
+    NODEI_STAGE_WRITES,
+    NODEI_STAGE_READS,
+    NODEI_STAGE_LONG_READS, /* more than a few rows; kept apart so that short reads do not wait */
+    NODEI_STAGE_METADATA,
+    NODEI_STAGE_STREAMING, /* streaming to and from other nodes */
+    NODEI_STAGE_COUNT
 };
 
 /* The session and the buffer with which one thread accesses the store. */
@@ -50,10 +50,10 @@ struct nodei_writer {
     struct node_session *session;
     struct base_buf group; /* the combined mutations of several operations */
 };
-/* One stage: its thread and its queue. nodei_work.mutex protects the queue and the counters. */
+/* One stage: its thread and its queue. nodei_stages.mutex protects the queue and the counters. */
 struct nodei_worker {
-    struct nodei_work *work;
-    enum nodei_work_lane lane;
+    struct nodei_stages *work;
+    enum nodei_stage_id lane;
     pthread_t thread;
     bool started, sleeping;
     pthread_cond_t wake;
@@ -66,7 +66,7 @@ struct nodei_worker {
     struct base_source *spare; /* a released read iterator, kept for reuse */
 };
 /* the writes of the current loop iteration; `hook` executes them at its end */
-struct nodei_iteration {
+struct nodei_iteration_writes {
     struct net_hook hook;
     struct repl_store_op *first, **end;
     size_t count, bytes;
@@ -75,14 +75,14 @@ struct nodei_iteration {
     size_t writes, writes_before; /* in this iteration, and in the last one that had writes */
 };
 /* All stages of a node, and the results that they hand back to the event loop. */
-struct nodei_work {
+struct nodei_stages {
     struct node *node;
     struct net_loop *loop;
     struct repl_store store; /* the storage and metadata interfaces that replication calls */
     struct repl_meta meta;
     pthread_mutex_t mutex;
     bool stopping;
-    struct nodei_worker workers[NODEI_WORK_LANES];
+    struct nodei_worker workers[NODEI_STAGE_COUNT];
     /* completed operations whose callbacks have not run, newest first */
     struct repl_store_op *store_done;
     struct repl_meta_op *meta_done;
@@ -93,24 +93,24 @@ struct nodei_work {
     /* `pending` counts all operations that await their callbacks. `writes_on_stage` counts the
      * writes that are queued for or running on the write stage. */
     size_t pending, writes_on_stage;
-    struct nodei_iteration iteration;
+    struct nodei_iteration_writes iteration;
     struct repl_store_op *long_done, **long_done_end; /* long reads that await their callbacks */
     uint64_t backoff_until_ns; /* after a slow write, the loop itself does not write until then */
     struct nodei_writer writer;
     struct base_source *spare; /* a released read iterator, kept for reuse */
 };
 /* Initializes the stages and the ports work->store and work->meta in a zeroed `work`. Threads start
- * on first use. Call nodei_work_close afterwards, even if this fails. */
-BASE_MUST int nodei_work_open(struct nodei_work *work, struct node *node, struct net_loop *loop,
-                              struct base_err *err);
+ * on first use. Call nodei_stages_close afterwards, even if this fails. */
+BASE_MUST int nodei_stages_open(struct nodei_stages *work, struct node *node, struct net_loop *loop,
+                                struct base_err *err);
 /* Stores the name and the counters of a stage in *out. May be called from any thread. */
-void nodei_work_get_stats(struct nodei_work *work, enum nodei_work_lane lane,
-                          struct nodei_stage_stats *out);
+void nodei_stages_get_stats(struct nodei_stages *work, enum nodei_stage_id lane,
+                            struct nodei_stage_stats *out);
 /* Adds `disk_stalled` if the write, read or metadata stage makes no progress. Call on the loop
  * thread. */
-void nodei_work_report_degraded(struct nodei_work *work, struct base_degraded *report);
+void nodei_stages_report_degraded(struct nodei_stages *work, struct base_degraded *report);
 /* Joins the stage threads and frees their resources. No operation may be pending. */
-void nodei_work_close(struct nodei_work *work);
+void nodei_stages_close(struct nodei_stages *work);
 
 /* The persistent cache of the members' CQL addresses (client_addresses.c). */
 
@@ -135,8 +135,8 @@ struct nodei_row_sizes {
 
 /* The cluster secrets, which can be rotated while the node runs (secrets.c). */
 struct nodei_secrets {
-    struct net_secrets known; /* the first one is used for outgoing handshakes */
-    struct net_stamp stamp;   /* detects changes to the secret file */
+    struct net_secrets known;    /* the first one is used for outgoing handshakes */
+    struct net_file_stamp stamp; /* detects changes to the secret file */
     struct net_timer reload_timer;
 };
 
@@ -148,7 +148,7 @@ struct nodei_cluster {
     struct net_http_server *server;
     struct net_internode *internode;
     struct repl *repl;
-    struct nodei_work work;
+    struct nodei_stages work;
     struct base_clock iteration_clock; /* its monotonic time is constant during a loop iteration */
     struct repl_alarm alarm;           /* the wakeup timer that replication sets */
     uint64_t alarm_due_ns;             /* UINT64_MAX if the alarm is not set */
@@ -161,11 +161,11 @@ struct nodei_cluster {
     bool is_daemon, serves_clients; /* serves_clients: over the native protocol */
     const struct nodei_service *services[NODEI_SERVICES_MAX + 1]; /* NULL-terminated */
     void *service_states[NODEI_SERVICES_MAX];                     /* indexed like `services` */
-    const struct nodei_authorizer *guard;                         /* provided by a service */
-    const struct nodei_client_view *view; /* NULL unless CQL clients are served */
+    const struct nodei_authorizer *authorizer;                    /* provided by a service */
+    const struct nodei_client_stats_ops *view; /* NULL unless CQL clients are served */
     size_t changes_waiting; /* schema changes on a retry timer (node/session/backend_cluster.c) */
     struct nodei_read_admission read_admission;
-    struct nodei_long_work long_work;                /* the offload thread */
+    struct nodei_offload offload;                    /* the offload thread */
     struct nodei_row_sizes row_sizes[64];            /* cache indexed by table id */
     struct nodei_client_addresses *client_addresses; /* NULL on a coordinator-only node */
     /* the listen host, and the HOST:PORT that is advertised to peers */
@@ -180,9 +180,9 @@ struct nodei_cluster {
     _Atomic int stage;                       /* enum repl_stage, for other threads */
     _Atomic uint64_t schema_recheck_ns;      /* repl_schema_check.recheck_ns, for all sessions */
     pthread_mutex_t mutex;
-    pthread_cond_t changed;     /* signalled when `stage` changes or a nodei_on_loop call ends */
+    pthread_cond_t changed; /* signalled when `stage` changes or a nodei_run_on_loop call ends */
     uint64_t close_deadline_ns; /* monotonic; 0 until shutdown begins */
-    unsigned leave_polls;       /* idle shutdown polls that still found an unanswered request */
+    unsigned drain_polls;       /* idle shutdown polls that still found an unanswered request */
     void (*on_stage)(void *ctx, int stage); /* the daemon's callback; runs on the loop thread */
     void *on_stage_ctx;
     /* the `ringlet` program that runs this node; NULL if the node is embedded */
@@ -232,33 +232,33 @@ void nodei_cluster_close(struct node *node);
 bool nodei_is_clustered(const struct node *node);
 /* Runs `fn` on the loop thread and waits for it. On that thread, calls `fn` directly. Returns
  * CLOSED if the node is not in a cluster. */
-BASE_MUST int nodei_on_loop(struct node *node, void (*fn)(void *ctx, struct repl *repl), void *ctx,
-                            struct base_err *err);
+BASE_MUST int nodei_run_on_loop(struct node *node, void (*fn)(void *ctx, struct repl *repl),
+                                void *ctx, struct base_err *err);
 /* Returns the internode transport, or NULL if the node is not in a cluster. Use it on the loop
  * thread only. */
 struct net_internode *nodei_internode(struct node *node);
 /* Returns the node's internode address as HOST:PORT, or "" if it has none. */
 const char *nodei_cluster_address(const struct node *node);
 
-/* Stores the statistics of `stage`, an enum nodei_work_lane, in *out. Without a cluster the name is
+/* Stores the statistics of `stage`, an enum nodei_stage_id, in *out. Without a cluster the name is
  * empty and the counters are zero. */
 void nodei_cluster_get_stage_stats(struct node *node, int stage, struct nodei_stage_stats *out);
 /* Returns BASE_OK if the node serves requests, and otherwise STOPPED with the reason. */
-BASE_MUST int nodei_cluster_ready(struct node *node, struct base_err *err);
+BASE_MUST int nodei_cluster_check_ready(struct node *node, struct base_err *err);
 /* Copies the reason why the cluster refused this node into `text`, or "" if there is none. */
-void nodei_cluster_refusal(struct node *node, char *text, size_t size);
+void nodei_cluster_get_refusal(struct node *node, char *text, size_t size);
 /* Stores in `out` the credential with which this node authenticates to the node at host:port. That
  * is the cluster secret if there is one (*is_secret is set), or else the other node's token, found
  * through net_token_find. `ctx` is the cluster. */
-BASE_MUST int nodei_cluster_credential(void *ctx, const char *host, uint16_t port,
-                                       uint8_t out[NET_CREDENTIAL_LEN_MAX], size_t *len,
-                                       bool *is_secret, struct base_err *err);
+BASE_MUST int nodei_cluster_get_credential(void *ctx, const char *host, uint16_t port,
+                                           uint8_t out[NET_CREDENTIAL_LEN_MAX], size_t *len,
+                                           bool *is_secret, struct base_err *err);
 /* Returns the internode TLS configuration, which is zeroed if internode encryption is off. */
-struct net_tls_config nodei_cluster_tls(const struct nodei_settings *settings);
+struct net_tls_config nodei_cluster_get_tls_config(const struct nodei_settings *settings);
 /* Returns true if the request's Authorization header has one of the cluster secrets as its bearer
  * token. */
-bool nodei_cluster_secret_in_request(const struct node *node,
-                                     const struct net_http_request *request);
+bool nodei_request_has_cluster_secret(const struct node *node,
+                                      const struct net_http_request *request);
 
 /* Returns the estimated row and partition size of a local table, cached for one second. The result
  * is valid until the next call. Call on the loop thread. */

@@ -40,6 +40,6 @@ void nodei_change_fence(struct lsm_store *store, struct repl_store_op *op)
 {
     const struct repl_fence *fence = op->fence;
     op->rc = op->kind == REPL_STORE_RAISE_FENCE
-                 ? lsm_fence_raise(store, fence->table_id, fence->first, fence->last, &op->err)
+                 ? lsm_fence_add(store, fence->table_id, fence->first, fence->last, &op->err)
                  : lsm_fence_clear(store, fence->table_id, fence->id, &fence->keys, &op->err);
 }

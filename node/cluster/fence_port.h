@@ -13,7 +13,7 @@ struct repl_store_op;
  * on failure. */
 BASE_MUST int nodei_list_fences(struct lsm_store *store, struct repl_fence **out, size_t *count);
 /* Executes REPL_STORE_RAISE_FENCE, which creates a fence, or REPL_STORE_CLEAR_FENCE, which removes
- * one. Sets op->rc to the result of lsm_fence_raise or lsm_fence_clear. Blocks on the disk. */
+ * one. Sets op->rc to the result of lsm_fence_add or lsm_fence_clear. Blocks on the disk. */
 void nodei_change_fence(struct lsm_store *store, struct repl_store_op *op);
 
 #endif

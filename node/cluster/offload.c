@@ -13,11 +13,11 @@
 enum { STACK_SIZE = 1 << 20 }; /* enough for the parser's deepest recursion */
 
 /* Calls `done` for the oldest finished job. Runs on the loop thread. */
-static void run_done(struct net_task *task)
+static void deliver_result(struct net_task *task)
 {
-    struct nodei_long_work *work = BASE_CONTAINER(task, struct nodei_long_work, task);
+    struct nodei_offload *work = BASE_CONTAINER(task, struct nodei_offload, task);
     pthread_mutex_lock(&work->mutex);
-    struct nodei_long_job *job = work->done;
+    struct nodei_offload_job *job = work->done;
     if (job && !(work->done = job->next))
         work->done_end = &work->done;
     bool more = work->posted = work->done != NULL;
@@ -30,12 +30,12 @@ static void run_done(struct net_task *task)
     }
 }
 
-static void *work_main(void *ctx)
+static void *run_offload_thread(void *ctx)
 {
-    struct nodei_long_work *work = ctx;
+    struct nodei_offload *work = ctx;
     pthread_mutex_lock(&work->mutex);
     for (;;) {
-        struct nodei_long_job *job = work->waiting;
+        struct nodei_offload_job *job = work->waiting;
         if (!job) {
             if (work->stopping)
                 break;
@@ -59,26 +59,25 @@ static void *work_main(void *ctx)
     return NULL;
 }
 
-void nodei_long_work_init(struct nodei_long_work *work, struct net_loop *loop)
+void nodei_offload_init(struct nodei_offload *work, struct net_loop *loop)
 {
-    *work = (struct nodei_long_work){.loop = loop, .task.run = run_done};
+    *work = (struct nodei_offload){.loop = loop, .task.run = deliver_result};
     work->done_end = &work->done;
     pthread_mutex_init(&work->mutex, NULL);
     pthread_cond_init(&work->wake, NULL);
 }
 
-bool nodei_long_work_submit(struct nodei_long_work *work, struct nodei_long_job *job,
-                            uint64_t *turn)
+bool nodei_offload_submit(struct nodei_offload *work, struct nodei_offload_job *job, uint64_t *turn)
 {
     if (!work->started)
-        work->started =
-            nodei_thread_start(&work->thread, "ringlet-long", STACK_SIZE, work_main, work) == 0;
+        work->started = nodei_thread_start(&work->thread, "ringlet-long", STACK_SIZE,
+                                           run_offload_thread, work) == 0;
     if (!work->started)
         return false;
     work->pending++;
     pthread_mutex_lock(&work->mutex);
     *turn = job->turn = (*turn > work->turn ? *turn : work->turn) + 1;
-    struct nodei_long_job **at = &work->waiting;
+    struct nodei_offload_job **at = &work->waiting;
     while (*at && (*at)->turn <= job->turn)
         at = &(*at)->next;
     job->next = *at;
@@ -88,7 +87,7 @@ bool nodei_long_work_submit(struct nodei_long_work *work, struct nodei_long_job 
     return true;
 }
 
-void nodei_long_work_fini(struct nodei_long_work *work)
+void nodei_offload_fini(struct nodei_offload *work)
 {
     if (!work->loop) /* never initialized, as on a coordinator-only node */
         return;

@@ -9,10 +9,10 @@
 #include "ring/members.h"
 
 /* Converts `count` pairs of bounds to token ranges. */
-static void set_tokens(const int64_t *bounds, size_t count, struct lsm_tokens *tokens)
+static void set_tokens(const int64_t *bounds, size_t count, struct lsm_token_range *tokens)
 {
     for (size_t i = 0; i < count; i++)
-        tokens[i] = (struct lsm_tokens){bounds[2 * i], bounds[2 * i + 1]};
+        tokens[i] = (struct lsm_token_range){bounds[2 * i], bounds[2 * i + 1]};
 }
 
 /* Gives each table of the keyspace the ranges for which this node receives writes, those for which
@@ -22,7 +22,7 @@ static void update_keyspace_ranges(struct lsm_store *store, struct base_uuid hos
 {
     struct ring_placement *placement = NULL;
     int64_t *bounds = NULL;
-    struct lsm_tokens *tokens = NULL, *read = NULL;
+    struct lsm_token_range *tokens = NULL, *read = NULL;
     /* Defaults if memory runs out or there is no placement: no rows are dropped and nothing counts
      * as repaired. */
     size_t count = LSM_TOKENS_ALL, read_count = LSM_TOKENS_ALL;
@@ -33,19 +33,20 @@ static void update_keyspace_ranges(struct lsm_store *store, struct base_uuid hos
         read = malloc(placement->range_count * sizeof *read);
     }
     if (bounds && tokens && read) {
-        count = ring_placement_written(placement, host_id, bounds);
+        count = ring_placement_get_write_ranges(placement, host_id, bounds);
         set_tokens(bounds, count, tokens);
-        read_count = ring_placement_read(placement, host_id, bounds);
+        read_count = ring_placement_get_read_ranges(placement, host_id, bounds);
         set_tokens(bounds, read_count, read);
     }
     for (size_t i = 0; i < keyspace->table_count; i++) {
         struct lsm_table *table = lsm_table_find(store, keyspace->tables[i]->id);
         if (!table)
             continue;
-        lsm_table_own(table, tokens, count);
-        lsm_table_keep_repaired(table, read, read_count);
-        lsm_table_keep_deletions(table, base_gc_repaired(&keyspace->tables[i]->options,
-                                                         placement ? placement->repaired_s : 0));
+        lsm_table_set_owned_ranges(table, tokens, count);
+        lsm_table_restrict_repaired(table, read, read_count);
+        lsm_table_keep_deletions(table,
+                                 base_gc_get_repair_limit_s(&keyspace->tables[i]->options,
+                                                            placement ? placement->repaired_s : 0));
     }
     free(bounds);
     free(tokens);

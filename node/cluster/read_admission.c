@@ -4,33 +4,35 @@
  *  1. A client's reads are admitted in request order, and an admitted read never waits for memory
  *     again. The reads that a statement prefetches therefore cannot block its current read.
  *  2. A read always fits if no memory is held, so a page may be larger than the whole budget.
- *  3. `go` is called only from the timer, never from within a call made by a read. */
+ *  3. `on_resume` is called only from the timer, never from within a call made by a read. */
 #include "node/cluster/read_admission.h"
 
-enum { SMALL_BYTES = 64 << 10, STEPS = 64 /* rows between two clock checks */ };
+enum { SMALL_BYTES = 64 << 10, ROWS_PER_CLOCK_CHECK = 64 /* rows between two clock checks */ };
 #define TIME_SLICE_NS UINT64_C(300000)
 
-static void resume(struct net_timer *timer);
+static void resume_reads(struct net_timer *timer);
 
 void nodei_read_admission_init(struct nodei_read_admission *admission, struct net_loop *loop,
                                struct base_clock *clock, size_t bytes_max)
 {
-    *admission = (struct nodei_read_admission){
-        .loop = loop, .clock = clock, .bytes_max = bytes_max, .again = {.fired = resume}};
+    *admission = (struct nodei_read_admission){.loop = loop,
+                                               .clock = clock,
+                                               .bytes_max = bytes_max,
+                                               .resume_timer = {.fired = resume_reads}};
     admission->waiting_end = &admission->waiting;
 }
 
 void nodei_read_admission_fini(struct nodei_read_admission *admission)
 {
     BASE_ASSERT(!admission->waiting && admission->held == 0);
-    if (admission->again.armed)
-        net_loop_disarm(admission->loop, &admission->again);
+    if (admission->resume_timer.armed)
+        net_loop_disarm(admission->loop, &admission->resume_timer);
 }
 
 void nodei_read_schedule_resume(struct nodei_read_admission *admission)
 {
-    if (admission->waiting && !admission->again.armed)
-        net_loop_arm(admission->loop, &admission->again, 1);
+    if (admission->waiting && !admission->resume_timer.armed)
+        net_loop_arm(admission->loop, &admission->resume_timer, 1);
 }
 
 /* Wait queues. */
@@ -57,14 +59,14 @@ static void unqueue_reader(struct nodei_read_admission *admission, struct nodei_
 
 /* Queues a read. One that has only yielded (`wanted` is 0) goes ahead of the client's reads that
  * await admission. */
-static void wait_for(struct nodei_read_admission *admission, struct nodei_read_ticket *ticket,
-                     size_t wanted)
+static void enqueue_read(struct nodei_read_admission *admission, struct nodei_read_ticket *ticket,
+                         size_t wanted)
 {
     struct nodei_reader *reader = ticket->reader;
-    BASE_ASSERT(!ticket->waits);
+    BASE_ASSERT(!ticket->is_waiting);
     if (!reader->waiting)
         reader->waiting_end = &reader->waiting;
-    ticket->waits = true;
+    ticket->is_waiting = true;
     ticket->wanted = wanted;
     struct nodei_read_ticket **at = wanted ? reader->waiting_end : &reader->waiting;
     ticket->next = *at;
@@ -86,7 +88,7 @@ static void stop_waiting(struct nodei_read_admission *admission, struct nodei_re
     if (!ticket->next)
         reader->waiting_end = at;
     ticket->next = NULL;
-    ticket->waits = false;
+    ticket->is_waiting = false;
     admission->waiting_count--;
     if (!reader->waiting)
         unqueue_reader(admission, reader);
@@ -111,40 +113,40 @@ static bool has_budget(const struct nodei_read_admission *admission, struct node
            (!reader->may_read || reader->may_read(reader, bytes));
 }
 
-void nodei_read_hold(struct nodei_read_admission *admission, struct nodei_read_ticket *ticket,
-                     size_t bytes)
+void nodei_read_set_reserved(struct nodei_read_admission *admission,
+                             struct nodei_read_ticket *ticket, size_t bytes)
 {
-    bool less = bytes < ticket->held;
+    bool is_shrinking = bytes < ticket->held;
     if (!ticket->reader)
         return;
     BASE_ASSERT(admission->held >= ticket->held && ticket->reader->held >= ticket->held);
     admission->held += bytes - ticket->held;
     ticket->reader->held += bytes - ticket->held;
     ticket->held = bytes;
-    if (less)
+    if (is_shrinking)
         nodei_read_schedule_resume(admission);
 }
 
-bool nodei_read_enter(struct nodei_read_admission *admission, struct nodei_read_ticket *ticket,
-                      size_t bytes)
+bool nodei_read_try_reserve(struct nodei_read_admission *admission,
+                            struct nodei_read_ticket *ticket, size_t bytes)
 {
     struct nodei_reader *reader = ticket->reader;
     if (!reader)
         return true;
-    if (!ticket->admitted && (reader->waiting || !has_budget(admission, reader, bytes))) {
-        wait_for(admission, ticket, bytes);
+    if (!ticket->is_admitted && (reader->waiting || !has_budget(admission, reader, bytes))) {
+        enqueue_read(admission, ticket, bytes);
         return false;
     }
-    ticket->admitted = false;
-    nodei_read_hold(admission, ticket, bytes);
+    ticket->is_admitted = false;
+    nodei_read_set_reserved(admission, ticket, bytes);
     return true;
 }
 
-void nodei_read_leave(struct nodei_read_admission *admission, struct nodei_read_ticket *ticket)
+void nodei_read_release(struct nodei_read_admission *admission, struct nodei_read_ticket *ticket)
 {
-    if (ticket->waits)
+    if (ticket->is_waiting)
         stop_waiting(admission, ticket);
-    nodei_read_hold(admission, ticket, 0);
+    nodei_read_set_reserved(admission, ticket, 0);
 }
 
 /* Time slices. */
@@ -154,29 +156,32 @@ static bool is_time_slice_over(const struct nodei_read_admission *admission)
     return base_clock_mono(admission->clock).ns - net_loop_now(admission->loop).ns > TIME_SLICE_NS;
 }
 
-bool nodei_read_step(struct nodei_read_admission *admission, struct nodei_read_ticket *ticket)
+bool nodei_read_try_next_row(struct nodei_read_admission *admission,
+                             struct nodei_read_ticket *ticket)
 {
     struct nodei_reader *reader = ticket->reader;
-    if (!reader || ++reader->steps % STEPS != 0)
+    if (!reader || ++reader->steps % ROWS_PER_CLOCK_CHECK != 0)
         return true;
     uint64_t iteration_ns = net_loop_now(admission->loop).ns;
-    bool fresh =
-        reader->iteration_ns != iteration_ns; /* a client gets `STEPS` rows in every iteration */
+    bool is_new_iteration =
+        reader->iteration_ns !=
+        iteration_ns; /* a client gets `ROWS_PER_CLOCK_CHECK` rows in every iteration */
     reader->iteration_ns = iteration_ns;
-    if (fresh || !is_time_slice_over(admission))
+    if (is_new_iteration || !is_time_slice_over(admission))
         return true;
-    wait_for(admission, ticket, 0);
+    enqueue_read(admission, ticket, 0);
     nodei_read_schedule_resume(admission);
     return false;
 }
 
-bool nodei_read_page(struct nodei_read_admission *admission, struct nodei_read_ticket *ticket)
+bool nodei_read_try_next_page(struct nodei_read_admission *admission,
+                              struct nodei_read_ticket *ticket)
 {
-    bool goes_on = ticket->goes_on;
-    ticket->goes_on = false;
-    if (!ticket->reader || goes_on || !is_time_slice_over(admission))
+    bool was_resumed = ticket->was_resumed;
+    ticket->was_resumed = false;
+    if (!ticket->reader || was_resumed || !is_time_slice_over(admission))
         return true;
-    wait_for(admission, ticket, 0);
+    enqueue_read(admission, ticket, 0);
     nodei_read_schedule_resume(admission);
     return false;
 }
@@ -184,29 +189,29 @@ bool nodei_read_page(struct nodei_read_admission *admission, struct nodei_read_t
 /* Resumes the first waiting read of each client, round-robin, until the time slice ends or no
  * client's read fits. The first read that fits is resumed even after the slice has ended, because
  * other work could use up every slice. */
-static void resume(struct net_timer *timer)
+static void resume_reads(struct net_timer *timer)
 {
     struct nodei_read_admission *admission =
-        BASE_CONTAINER(timer, struct nodei_read_admission, again);
-    struct nodei_reader *refused = NULL;
-    for (bool any = false; admission->waiting && admission->waiting != refused;) {
+        BASE_CONTAINER(timer, struct nodei_read_admission, resume_timer);
+    struct nodei_reader *first_blocked = NULL;
+    for (bool has_resumed = false; admission->waiting && admission->waiting != first_blocked;) {
         struct nodei_reader *reader = admission->waiting;
         struct nodei_read_ticket *ticket = reader->waiting;
-        if (any && is_time_slice_over(admission)) {
+        if (has_resumed && is_time_slice_over(admission)) {
             nodei_read_schedule_resume(admission);
             return;
         }
         unqueue_reader(admission, reader);
         queue_reader(admission, reader); /* move to the back of the queue */
         if (ticket->wanted && !has_budget(admission, reader, ticket->wanted)) {
-            refused = refused ? refused : reader;
+            first_blocked = first_blocked ? first_blocked : reader;
             continue;
         }
-        refused = NULL;
-        any = true;
+        first_blocked = NULL;
+        has_resumed = true;
         stop_waiting(admission, ticket);
-        ticket->admitted = ticket->wanted > 0;
-        ticket->goes_on = true;
-        ticket->go(ticket);
+        ticket->is_admitted = ticket->wanted > 0;
+        ticket->was_resumed = true;
+        ticket->on_resume(ticket);
     }
 }

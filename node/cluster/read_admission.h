@@ -30,17 +30,17 @@ struct nodei_reader {
     uint64_t iteration_ns; /* start of the loop iteration in which `steps` was last checked */
     uint32_t steps;        /* rows processed; the clock is checked only every few rows */
 };
-/* The state of one read, owned by the caller. Zero it and set `reader` and `go`. */
+/* The state of one read, owned by the caller. Zero it and set `reader` and `on_resume`. */
 struct nodei_read_ticket {
-    struct nodei_reader *reader;                  /* NULL for internal reads, which never wait */
-    void (*go)(struct nodei_read_ticket *ticket); /* the wait has ended: repeat the call */
+    struct nodei_reader *reader; /* NULL for internal reads, which never wait */
+    void (*on_resume)(struct nodei_read_ticket *ticket); /* the wait has ended: repeat the call */
     struct nodei_read_ticket *next;
     size_t wanted; /* bytes that it waits for; 0 if it has only yielded */
     size_t held;   /* bytes reserved by this read */
-    /* `waits` is set while the read is in its client's queue. The other two are set when it is
-     * resumed: `admitted` lets the repeated nodei_read_enter() succeed without a check, and
-     * `goes_on` does the same for the next nodei_read_page(). */
-    bool waits, admitted, goes_on;
+    /* `is_waiting` is set while the read is in its client's queue. The other two are set when it is
+     * resumed: `is_admitted` lets the repeated nodei_read_try_reserve() succeed without a check, and
+     * `was_resumed` does the same for the next nodei_read_try_next_page(). */
+    bool is_waiting, is_admitted, was_resumed;
 };
 struct nodei_read_admission {
     struct net_loop *loop;
@@ -48,8 +48,8 @@ struct nodei_read_admission {
     size_t bytes_max, held; /* the budget, and the bytes reserved by all reads */
     /* the clients that have waiting reads, in round-robin order */
     struct nodei_reader *waiting, **waiting_end;
-    size_t waiting_count;   /* number of waiting reads */
-    struct net_timer again; /* resumes waiting reads */
+    size_t waiting_count;          /* number of waiting reads */
+    struct net_timer resume_timer; /* resumes waiting reads */
 };
 
 void nodei_read_admission_init(struct nodei_read_admission *admission, struct net_loop *loop,
@@ -57,23 +57,23 @@ void nodei_read_admission_init(struct nodei_read_admission *admission, struct ne
 /* Cancels the timer. No read may be waiting or holding memory. */
 void nodei_read_admission_fini(struct nodei_read_admission *admission);
 
-/* Requests permission to process one row. Returns false if the read must yield; `go` is called when
+/* Requests permission to process one row. Returns false if the read must yield; `on_resume` is called when
  * it may continue. */
-BASE_MUST bool nodei_read_step(struct nodei_read_admission *admission,
-                               struct nodei_read_ticket *ticket);
+BASE_MUST bool nodei_read_try_next_row(struct nodei_read_admission *admission,
+                                       struct nodei_read_ticket *ticket);
 /* Requests permission to fetch another page after one that produced no result. Like
- * nodei_read_step, but checks the clock on every call. */
-BASE_MUST bool nodei_read_page(struct nodei_read_admission *admission,
-                               struct nodei_read_ticket *ticket);
+ * nodei_read_try_next_row, but checks the clock on every call. */
+BASE_MUST bool nodei_read_try_next_page(struct nodei_read_admission *admission,
+                                        struct nodei_read_ticket *ticket);
 /* Reserves an estimated `bytes` for the read's first page. Returns false if the read must wait;
- * call this function again when `go` is called. */
-BASE_MUST bool nodei_read_enter(struct nodei_read_admission *admission,
-                                struct nodei_read_ticket *ticket, size_t bytes);
+ * call this function again when `on_resume` is called. */
+BASE_MUST bool nodei_read_try_reserve(struct nodei_read_admission *admission,
+                                      struct nodei_read_ticket *ticket, size_t bytes);
 /* Sets the read's reservation to the number of bytes that it actually holds. */
-void nodei_read_hold(struct nodei_read_admission *admission, struct nodei_read_ticket *ticket,
-                     size_t bytes);
+void nodei_read_set_reserved(struct nodei_read_admission *admission,
+                             struct nodei_read_ticket *ticket, size_t bytes);
 /* Ends the read, whether or not it is waiting, and releases its reservation. */
-void nodei_read_leave(struct nodei_read_admission *admission, struct nodei_read_ticket *ticket);
+void nodei_read_release(struct nodei_read_admission *admission, struct nodei_read_ticket *ticket);
 /* Schedules another attempt to admit waiting reads. Call when a client has consumed responses. */
 void nodei_read_schedule_resume(struct nodei_read_admission *admission);
 

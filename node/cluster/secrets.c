@@ -8,7 +8,7 @@
 
 #define RELOAD_INTERVAL_NS UINT64_C(1000000000)
 
-static const char *path_of(const struct nodei_cluster *cluster)
+static const char *get_secret_path(const struct nodei_cluster *cluster)
 {
     return cluster->node->settings.cluster_secret_file;
 }
@@ -16,21 +16,21 @@ static const char *path_of(const struct nodei_cluster *cluster)
 int nodei_secrets_open(struct nodei_cluster *cluster, struct base_err *err)
 {
     struct nodei_secrets *s = &cluster->secrets;
-    if (!path_of(cluster)[0])
+    if (!get_secret_path(cluster)[0])
         return BASE_OK;
-    s->stamp = net_stamp_of(path_of(cluster));
-    return net_secrets_read(path_of(cluster), &s->known, err);
+    s->stamp = net_file_stamp_read(get_secret_path(cluster));
+    return net_secrets_read(get_secret_path(cluster), &s->known, err);
 }
 
 /* Returns true if a secret of `before` is missing from `now`. */
 static bool is_any_removed(const struct net_secrets *before, const struct net_secrets *now)
 {
     for (size_t i = 0; i < NET_SECRETS; i++) {
-        bool there = before->len[i] == 0;
+        bool is_present = before->len[i] == 0;
         for (size_t k = 0; k < NET_SECRETS; k++)
-            there |= before->len[i] == now->len[k] &&
-                     memcmp(before->text[i], now->text[k], now->len[k]) == 0;
-        if (!there)
+            is_present |= before->len[i] == now->len[k] &&
+                          memcmp(before->text[i], now->text[k], now->len[k]) == 0;
+        if (!is_present)
             return true;
     }
     return false;
@@ -43,13 +43,13 @@ static void reload_timer(struct net_timer *timer)
     struct nodei_cluster *cluster =
         BASE_CONTAINER(timer, struct nodei_cluster, secrets.reload_timer);
     struct nodei_secrets *s = &cluster->secrets;
-    const struct net_stamp stamp = net_stamp_of(path_of(cluster));
+    const struct net_file_stamp stamp = net_file_stamp_read(get_secret_path(cluster));
     struct net_secrets fresh;
     struct base_err err = {0};
     net_loop_arm(cluster->loop, timer, RELOAD_INTERVAL_NS);
-    if (net_stamp_equal(&stamp, &s->stamp))
+    if (net_file_stamp_equal(&stamp, &s->stamp))
         return;
-    const int rc = net_secrets_read(path_of(cluster), &fresh, &err);
+    const int rc = net_secrets_read(get_secret_path(cluster), &fresh, &err);
     if (rc != BASE_E_IO && rc != BASE_E_NOMEM) /* possibly transient: the next check retries */
         s->stamp = stamp;
     if (rc != BASE_OK) {
@@ -57,10 +57,10 @@ static void reload_timer(struct net_timer *timer)
                   "cannot reload the cluster secret, keeping the current one: %s", err.text);
         return;
     }
-    bool ends = is_any_removed(&s->known, &fresh);
+    bool ends_sessions = is_any_removed(&s->known, &fresh);
     s->known = fresh;
     explicit_bzero(&fresh, sizeof fresh);
-    if (ends)
+    if (ends_sessions)
         net_internode_end_sessions(cluster->internode);
     base_logf(cluster->node->log, BASE_LOG_INFO, "reloaded the cluster secret: %s",
               s->known.len[1] ? "a second secret is also accepted" : "no other secret is accepted");
@@ -69,7 +69,7 @@ static void reload_timer(struct net_timer *timer)
 void nodei_secrets_watch(struct nodei_cluster *cluster)
 {
     cluster->secrets.reload_timer.fired = reload_timer;
-    if (path_of(cluster)[0])
+    if (get_secret_path(cluster)[0])
         net_loop_arm(cluster->loop, &cluster->secrets.reload_timer, RELOAD_INTERVAL_NS);
 }
 
@@ -79,8 +79,8 @@ void nodei_secrets_close(struct nodei_cluster *cluster)
     explicit_bzero(&cluster->secrets.known, sizeof cluster->secrets.known);
 }
 
-bool nodei_cluster_secret_in_request(const struct node *node,
-                                     const struct net_http_request *request)
+bool nodei_request_has_cluster_secret(const struct node *node,
+                                      const struct net_http_request *request)
 {
     const struct nodei_cluster *cluster = node->cluster;
     static const char scheme[] = "Bearer ";
@@ -88,14 +88,14 @@ bool nodei_cluster_secret_in_request(const struct node *node,
     const size_t prefix = sizeof scheme - 1;
     if (!cluster || header.len < prefix || memcmp(header.data, scheme, prefix) != 0)
         return false;
-    bool is_one = false;
+    bool matches_any = false;
     for (size_t i = 0; i < NET_SECRETS; i++) {
         const size_t len = cluster->secrets.known.len[i];
-        const bool fits = len && header.len == prefix + len;
+        const bool is_same_length = len && header.len == prefix + len;
         unsigned differ = 0; /* constant-time comparison */
-        for (size_t k = 0; fits && k < len; k++)
+        for (size_t k = 0; is_same_length && k < len; k++)
             differ |= (unsigned)(header.data[prefix + k] ^ cluster->secrets.known.text[i][k]);
-        is_one |= fits && !differ;
+        matches_any |= is_same_length && !differ;
     }
-    return is_one;
+    return matches_any;
 }

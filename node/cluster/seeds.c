@@ -65,7 +65,7 @@ static void publish_addresses(const struct nodei_seeds *s)
     repl_set_resolved_seeds(s->cluster->repl, addresses, s->address_count);
 }
 
-static void release(struct nodei_seeds *s)
+static void release_seeds(struct nodei_seeds *s)
 {
     if (atomic_fetch_sub(&s->refs, 1) == 1)
         free(s);
@@ -74,7 +74,7 @@ static void release(struct nodei_seeds *s)
 static void *run_lookup(void *ctx)
 {
     resolve_all(ctx);
-    release(ctx);
+    release_seeds(ctx);
     return NULL;
 }
 
@@ -195,6 +195,6 @@ void nodei_seeds_close(struct nodei_cluster *cluster)
     if (!cluster->seeds)
         return;
     net_loop_disarm(cluster->loop, &cluster->seeds->timer);
-    release(cluster->seeds);
+    release_seeds(cluster->seeds);
     cluster->seeds = NULL;
 }

@@ -18,8 +18,8 @@ void nodei_services_add(struct nodei_cluster *cluster, const struct nodei_servic
         size_t i = find_service(cluster, *services);
         BASE_ASSERT(i < NODEI_SERVICES_MAX && !cluster->services[i]);
         cluster->services[i] = *services;
-        if ((*services)->guard)
-            cluster->guard = (*services)->guard;
+        if ((*services)->authorizer)
+            cluster->authorizer = (*services)->authorizer;
     }
 }
 

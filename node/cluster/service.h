@@ -48,7 +48,7 @@ struct nodei_service {
     void (*closed)(struct nodei_cluster *cluster);
     void (*free)(struct nodei_cluster *cluster);
     /* Set by the service that authorizes requests (node/query/authorizer.h). */
-    const struct nodei_authorizer *guard;
+    const struct nodei_authorizer *authorizer;
 };
 
 /* Appends a NULL-terminated list, which may itself be NULL, to the cluster's services. */
@@ -66,7 +66,7 @@ void nodei_service_set_state(struct nodei_cluster *cluster, const struct nodei_s
 /* Reports on CQL clients for system_views and the metrics. The service that serves them stores this
  * in nodei_cluster.view while its listener exists. `clients` enumerates the clients. `prepared`
  * enumerates the prepared statements and reports how many are cached and how many were evicted. */
-struct nodei_client_view {
+struct nodei_client_stats_ops {
     void (*get_stats)(struct nodei_cluster *cluster, struct nodei_native_stats *out);
     void (*clients)(struct nodei_cluster *cluster,
                     void (*each)(void *ctx, const struct nodei_native_client *client), void *ctx);

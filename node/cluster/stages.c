@@ -7,14 +7,14 @@
  *  1. An operation is pending from its submission until its `done`, which runs on the loop thread.
  *  2. A result is queued for the loop as soon as it is ready, before the next read begins. One
  *     wakeup of the loop delivers all queued results. Results of long reads are processed for
- *     LONG_NS per loop iteration, but at least one of them, and then yield to other work.
+ *     LONG_READ_SLICE_NS per loop iteration, but at least one of them, and then yield to other work.
  *  3. Group commit: queued writes with the same durability and epoch form one commit log group of
  *     up to GROUP_BYTES, so that under load one write() serves many. If the store rejects a group,
  *     its writes are retried individually and each gets its own result.
  *  4. The writes of one loop iteration are grouped and executed at its end, after messages have
  *     been sent. The loop writes the group itself if it is small, no earlier write is in flight,
  *     and the store needs only one write() to an existing file. That saves two wakeups
- *     (docs/decisions/0011). If such a write takes longer than SLOW_NS, all writes go to the thread
+ *     (docs/decisions/0011). If such a write takes longer than SLOW_WRITE_NS, all writes go to the thread
  *     for SLOW_DISK_BACKOFF_NS. When writes arrive one at a time, each is executed and completed
  *     immediately.
  *  5. A thread starts with its first operation, blocks all signals, and sleeps without a
@@ -32,47 +32,47 @@
 #include "node/os/os.h"
 #include "replication/replication.h"
 
-enum { GROUP_BYTES = 1 << 20, STACK_SIZE = 512 * 1024, ITERATION_BYTES = 16 << 10 };
-#define SLOW_NS UINT64_C(2000000)
+enum { GROUP_BYTES = 1 << 20, STACK_SIZE = 512 * 1024, LOOP_WRITE_BYTES_MAX = 16 << 10 };
+#define SLOW_WRITE_NS UINT64_C(2000000)
 #define SLOW_DISK_BACKOFF_NS UINT64_C(10000000000)
 #define STALLED_NS UINT64_C(5000000000)
-#define LONG_NS UINT64_C(300000)
+#define LONG_READ_SLICE_NS UINT64_C(300000)
 
 /* `stage` is the Cassandra-style name that tpstats shows. */
 static const struct {
     const char *stage, *thread;
-} lanes[NODEI_WORK_LANES] = {
-    [NODEI_WORK_WRITES] = {"MutationStage", "ringlet-writes"},
-    [NODEI_WORK_READS] = {"ReadStage", "ringlet-reads"},
-    [NODEI_WORK_LONG_READS] = {"LongReadStage", "ringlet-pages"},
-    [NODEI_WORK_METADATA] = {"MetadataLogStage", "ringlet-meta"},
-    [NODEI_WORK_BLOCKS] = {"StreamStage", "ringlet-blocks"},
+} stage_names[NODEI_STAGE_COUNT] = {
+    [NODEI_STAGE_WRITES] = {"MutationStage", "ringlet-writes"},
+    [NODEI_STAGE_READS] = {"ReadStage", "ringlet-reads"},
+    [NODEI_STAGE_LONG_READS] = {"LongReadStage", "ringlet-pages"},
+    [NODEI_STAGE_METADATA] = {"MetadataLogStage", "ringlet-meta"},
+    [NODEI_STAGE_STREAMING] = {"StreamStage", "ringlet-blocks"},
 };
 
 /* Returns the stage that executes the operation. */
-static enum nodei_work_lane lane_of(const struct repl_store_op *op)
+static enum nodei_stage_id choose_stage(const struct repl_store_op *op)
 {
     bool is_long = (op->kind == REPL_STORE_READ && !op->is_short) ||
                    op->kind == REPL_STORE_REPAIR_BEGIN || op->kind == REPL_STORE_REPAIR_END;
     bool is_transfer = op->kind == REPL_STORE_BLOCKS || op->kind == REPL_STORE_RAISE_FENCE ||
                        op->kind == REPL_STORE_CLEAR_FENCE || op->is_streamed;
-    return is_transfer                    ? NODEI_WORK_BLOCKS
-           : op->kind == REPL_STORE_WRITE ? NODEI_WORK_WRITES
-           : is_long                      ? NODEI_WORK_LONG_READS
-                                          : NODEI_WORK_READS;
+    return is_transfer                    ? NODEI_STAGE_STREAMING
+           : op->kind == REPL_STORE_WRITE ? NODEI_STAGE_WRITES
+           : is_long                      ? NODEI_STAGE_LONG_READS
+                                          : NODEI_STAGE_READS;
 }
 
 /* Delivery of results, on the loop thread. */
 
-static void end_store_op(struct nodei_work *work, struct repl_store_op *op)
+static void complete_store_op(struct nodei_stages *work, struct repl_store_op *op)
 {
     work->pending--;
     op->done(op);
 }
 
-/* Runs the callbacks of completed long reads for at most LONG_NS, and leaves the rest to the next
+/* Runs the callbacks of completed long reads for at most LONG_READ_SLICE_NS, and leaves the rest to the next
  * loop iteration (invariant 2). */
-static void run_long_done(struct nodei_work *work)
+static void deliver_long_reads(struct nodei_stages *work)
 {
     const uint64_t iteration_ns = net_loop_now(work->loop).ns;
     do {
@@ -81,8 +81,8 @@ static void run_long_done(struct nodei_work *work)
             return;
         if (!(work->long_done = op->next))
             work->long_done_end = &work->long_done;
-        end_store_op(work, op);
-    } while (base_clock_mono(work->node->clock).ns - iteration_ns < LONG_NS);
+        complete_store_op(work, op);
+    } while (base_clock_mono(work->node->clock).ns - iteration_ns < LONG_READ_SLICE_NS);
     if (!work->long_done)
         return;
     pthread_mutex_lock(&work->mutex);
@@ -94,9 +94,9 @@ static void run_long_done(struct nodei_work *work)
 }
 
 /* Runs the callbacks of the operations that the stages have completed. */
-static void run_done(struct net_task *task)
+static void deliver_results(struct net_task *task)
 {
-    struct nodei_work *work = BASE_CONTAINER(task, struct nodei_work, done_task);
+    struct nodei_stages *work = BASE_CONTAINER(task, struct nodei_stages, done_task);
     pthread_mutex_lock(&work->mutex);
     struct repl_store_op *store = work->store_done;
     struct repl_meta_op *meta = work->meta_done;
@@ -113,9 +113,9 @@ static void run_done(struct net_task *task)
     }
     for (struct repl_store_op *next; store_list; store_list = next) {
         next = store_list->next;
-        work->writes_on_stage -= lane_of(store_list) == NODEI_WORK_WRITES;
-        if (lane_of(store_list) != NODEI_WORK_LONG_READS) {
-            end_store_op(work, store_list);
+        work->writes_on_stage -= choose_stage(store_list) == NODEI_STAGE_WRITES;
+        if (choose_stage(store_list) != NODEI_STAGE_LONG_READS) {
+            complete_store_op(work, store_list);
             continue;
         }
         store_list->next = NULL;
@@ -133,7 +133,7 @@ static void run_done(struct net_task *task)
         work->pending--;
         meta_list->done(meta_list);
     }
-    run_long_done(work);
+    deliver_long_reads(work);
 }
 
 /* Writes. */
@@ -148,10 +148,10 @@ static int write_group(struct nodei_writer *writer, const struct repl_store_op *
         [REPL_DURABLE_LOG] = LSM_DURABLE_LOG,
         [REPL_DURABLE_SYNCED] = LSM_DURABLE_SYNCED,
     };
-    nodei_enter(writer->session);
+    nodei_enter_store(writer->session);
     int rc = lsm_write_at(writer->node->store, first->accepted_epoch, group, count,
                           levels[first->durability], timeout_ns, err);
-    nodei_leave(writer->session);
+    nodei_leave_store(writer->session);
     return rc;
 }
 
@@ -200,8 +200,8 @@ static bool applies_to_each_write(int rc)
 }
 
 /* Gives the group's result to each of its writes, from `first` up to `end` (exclusive). */
-static void end_group(struct repl_store_op *first, const struct repl_store_op *end, int rc,
-                      const struct base_err *err)
+static void set_group_result(struct repl_store_op *first, const struct repl_store_op *end, int rc,
+                             const struct base_err *err)
 {
     for (struct repl_store_op *op = first; op != end; op = op->next) {
         op->rc = rc;
@@ -225,7 +225,7 @@ static struct repl_store_op *run_writes(struct nodei_writer *writer, struct repl
     }
     int rc = write_group(writer, first, group, count, timeout_ns, &err);
     if (applies_to_each_write(rc) || end == first->next)
-        end_group(first, end, rc, &err);
+        set_group_result(first, end, rc, &err);
     else
         for (struct repl_store_op *op = first; op != end; op = op->next)
             write_single(writer, op);
@@ -242,7 +242,7 @@ static void execute_read(struct node *node, struct node_session *session,
 {
     struct base_source *source = NULL, *reuse = *spare;
     *spare = NULL;
-    nodei_enter(session);
+    nodei_enter_store(session);
     struct lsm_table *table = lsm_table_find(node->store, op->cmd->table_id);
     if (!table) {
         op->rc = base_err_set(&op->err, BASE_E_NOTFOUND, "the table does not exist on this node");
@@ -255,53 +255,53 @@ static void execute_read(struct node *node, struct node_session *session,
     }
     if (op->rc == BASE_OK && op->accepted_epoch)
         op->rc = lsm_table_check_epoch(table, op->accepted_epoch, &op->err);
-    nodei_leave(session);
+    nodei_leave_store(session);
     if (op->rc == BASE_OK)
         op->rc = op->consume(op, source, &op->err);
     if (source) {
-        lsm_read_park(source);
+        lsm_read_release_pins(source);
         *spare = source;
     }
 }
 
 /* Executes a read on the loop thread if it is for one row in memory, which is cheaper than passing
  * it to a stage. Returns false if the read may block and was not executed. */
-static bool try_read_on_loop(struct nodei_work *work, struct repl_store_op *op)
+static bool try_read_on_loop(struct nodei_stages *work, struct repl_store_op *op)
 {
-    nodei_enter(work->writer.session);
+    nodei_enter_store(work->writer.session);
     struct lsm_table *table = lsm_table_find(work->node->store, op->cmd->table_id);
-    bool here = table && !lsm_read_may_wait(table, op->cmd);
-    nodei_leave(work->writer.session);
-    if (here)
+    bool is_in_memory = table && !lsm_read_may_wait(table, op->cmd);
+    nodei_leave_store(work->writer.session);
+    if (is_in_memory)
         execute_read(work->node, work->writer.session, &work->spare, op);
-    return here;
+    return is_in_memory;
 }
 
 static void sync_store(struct nodei_worker *worker, struct repl_store_op *op)
 {
-    nodei_enter(worker->writer.session);
+    nodei_enter_store(worker->writer.session);
     op->rc = lsm_sync(worker->work->node->store, &op->err);
-    nodei_leave(worker->writer.session);
+    nodei_leave_store(worker->writer.session);
 }
 
 /* Creates or removes a fence, which marks a token range in which this replica may have lost
  * data. */
 static void change_fence(struct nodei_worker *worker, struct repl_store_op *op)
 {
-    nodei_enter(worker->writer.session);
+    nodei_enter_store(worker->writer.session);
     nodei_change_fence(worker->work->node->store, op);
-    nodei_leave(worker->writer.session);
+    nodei_leave_store(worker->writer.session);
 }
 
 /* Executes REPL_STORE_COUNT with the table's secondary indexes. */
 static void count(struct nodei_worker *worker, struct repl_store_op *op)
 {
-    nodei_enter(worker->writer.session);
+    nodei_enter_store(worker->writer.session);
     struct lsm_table *table = lsm_table_find(worker->work->node->store, op->cmd->table_id);
     op->rc = table
-                 ? lsm_index_counts(table, op->cmd, op->counts, &op->err)
+                 ? lsm_index_estimate_rows(table, op->cmd, op->counts, &op->err)
                  : base_err_set(&op->err, BASE_E_NOTFOUND, "the table does not exist on this node");
-    nodei_leave(worker->writer.session);
+    nodei_leave_store(worker->writer.session);
 }
 
 /* Records the beginning or the end of an incremental repair in the store. */
@@ -309,13 +309,13 @@ static void repair(struct nodei_worker *worker, struct repl_store_op *op)
 {
     struct lsm_store *store = worker->work->node->store;
     struct repl_store_repair *r = op->repair;
-    nodei_enter(worker->writer.session);
+    nodei_enter_store(worker->writer.session);
     if (op->kind == REPL_STORE_REPAIR_BEGIN)
         lsm_repair_begin(store, r->tables, r->table_count, r->since_s, &r->mark, r->bytes);
     else
         op->rc = lsm_repair_end(store, r->mark, r->at_s, r->since_s, r->repaired, r->repaired_count,
                                 &op->err);
-    nodei_leave(worker->writer.session);
+    nodei_leave_store(worker->writer.session);
 }
 
 /* Executes the first operation of a list, together with any writes that can share its group.
@@ -376,10 +376,10 @@ static void run_meta_ops(struct nodei_worker *worker, struct repl_meta_op *list)
         case REPL_META_INSTALL:
             op->rc = nodei_schema_append(node, op, &op->err);
             if (op->rc == BASE_OK) {
-                nodei_enter(worker->writer.session);
+                nodei_enter_store(worker->writer.session);
                 nodei_update_owned_ranges(node->store, &node->identity.host_id, op->schema_after,
                                           op->ring_after, node->log);
-                nodei_leave(worker->writer.session);
+                nodei_leave_store(worker->writer.session);
             }
             break;
         case REPL_META_PUT:
@@ -400,7 +400,7 @@ static void run_meta_ops(struct nodei_worker *worker, struct repl_meta_op *list)
 static void queue_results(struct nodei_worker *worker, struct repl_store_op *store,
                           const struct repl_store_op *end, struct repl_meta_op *meta)
 {
-    struct nodei_work *work = worker->work;
+    struct nodei_stages *work = worker->work;
     for (struct repl_store_op *next; store != end; store = next) {
         next = store->next;
         store->next = work->store_done;
@@ -427,8 +427,8 @@ static void queue_results(struct nodei_worker *worker, struct repl_store_op *sto
 static void *worker_main(void *ctx)
 {
     struct nodei_worker *worker = ctx;
-    struct nodei_work *work = worker->work;
-    if (worker->lane == NODEI_WORK_BLOCKS)
+    struct nodei_stages *work = worker->work;
+    if (worker->lane == NODEI_STAGE_STREAMING)
         nodei_thread_lower_priority(
             10); /* streaming yields to the client traffic of this and neighbouring nodes */
     pthread_mutex_lock(&work->mutex);
@@ -475,14 +475,14 @@ static bool worker_start(struct nodei_worker *worker, bool *asleep)
     worker->sleeping = false;
     if (worker->started)
         return true;
-    worker->started = nodei_thread_start(&worker->thread, lanes[worker->lane].thread, STACK_SIZE,
-                                         worker_main, worker) == 0;
+    worker->started = nodei_thread_start(&worker->thread, stage_names[worker->lane].thread,
+                                         STACK_SIZE, worker_main, worker) == 0;
     return worker->started;
 }
 
 /* Queues `count` operations for the stage `lane`, from `first` to the link `end`. Returns false if
  * the stage's thread cannot be started. */
-static bool submit_to_stage(struct nodei_work *work, enum nodei_work_lane lane,
+static bool submit_to_stage(struct nodei_stages *work, enum nodei_stage_id lane,
                             struct repl_store_op *first, struct repl_store_op **end, size_t count)
 {
     struct nodei_worker *worker = &work->workers[lane];
@@ -500,7 +500,7 @@ static bool submit_to_stage(struct nodei_work *work, enum nodei_work_lane lane,
     return ready;
 }
 
-static int no_thread(struct base_err *err)
+static int report_thread_failure(struct base_err *err)
 {
     return base_err_set(err, BASE_E_NOMEM, "cannot start a store thread");
 }
@@ -509,9 +509,9 @@ static int no_thread(struct base_err *err)
 
 /* Returns true if the loop may execute the write itself: it is small and will not block, the disk
  * has not been slow recently, and no earlier write is in flight. */
-static bool can_write_on_loop(const struct nodei_work *work, size_t bytes, bool synced)
+static bool can_write_on_loop(const struct nodei_stages *work, size_t bytes, bool synced)
 {
-    return bytes <= ITERATION_BYTES && !synced && work->writes_on_stage == 0 &&
+    return bytes <= LOOP_WRITE_BYTES_MAX && !synced && work->writes_on_stage == 0 &&
            net_loop_now(work->loop).ns >= work->backoff_until_ns &&
            !lsm_write_may_wait(work->node->store, bytes);
 }
@@ -519,7 +519,7 @@ static bool can_write_on_loop(const struct nodei_work *work, size_t bytes, bool 
 /* Writes the first group of the list on the loop thread, and returns the first operation that
  * remains. Returns `first` if the store rejected the group, which is then left to the write stage:
  * that can block, and can find the write that caused the error. */
-static struct repl_store_op *write_on_loop(struct nodei_work *work, struct repl_store_op *first)
+static struct repl_store_op *write_on_loop(struct nodei_stages *work, struct repl_store_op *first)
 {
     struct base_slice group;
     size_t count;
@@ -531,11 +531,11 @@ static struct repl_store_op *write_on_loop(struct nodei_work *work, struct repl_
     uint64_t start = base_clock_mono(work->node->clock).ns;
     int rc = write_group(&work->writer, first, group, count, 0, &err);
     uint64_t now = base_clock_mono(work->node->clock).ns;
-    if (now - start > SLOW_NS)
+    if (now - start > SLOW_WRITE_NS)
         work->backoff_until_ns = now + SLOW_DISK_BACKOFF_NS;
     if (!applies_to_each_write(rc))
         return first;
-    end_group(first, end, rc, &err);
+    set_group_result(first, end, rc, &err);
     return end;
 }
 
@@ -543,42 +543,43 @@ static struct repl_store_op *write_on_loop(struct nodei_work *work, struct repl_
  * on the write stage (invariant 4). */
 static void flush_iteration_writes(struct net_hook *hook)
 {
-    struct nodei_work *work = BASE_CONTAINER(hook, struct nodei_work, iteration.hook);
-    struct nodei_iteration iteration = work->iteration;
-    struct repl_store_op *left = iteration.first;
+    struct nodei_stages *work = BASE_CONTAINER(hook, struct nodei_stages, iteration.hook);
+    struct nodei_iteration_writes iteration = work->iteration;
+    struct repl_store_op *remaining = iteration.first;
     work->iteration.first = NULL; /* the callbacks may submit new writes */
     work->iteration.end = &work->iteration.first;
     work->iteration.count = work->iteration.bytes = 0;
     work->iteration.synced = false;
     if (can_write_on_loop(work, iteration.bytes, iteration.synced))
-        for (struct repl_store_op *next; left && (next = write_on_loop(work, left)) != left;)
-            left = next;
+        for (struct repl_store_op *next;
+             remaining && (next = write_on_loop(work, remaining)) != remaining;)
+            remaining = next;
     size_t done = 0;
-    for (struct repl_store_op *op = iteration.first, *next; op != left; op = next, done++) {
+    for (struct repl_store_op *op = iteration.first, *next; op != remaining; op = next, done++) {
         next = op->next;
-        end_store_op(work, op);
+        complete_store_op(work, op);
     }
     atomic_fetch_add_explicit(&work->written_on_loop, done, memory_order_relaxed);
-    if (!left)
+    if (!remaining)
         return;
     work->writes_on_stage += iteration.count - done;
-    if (submit_to_stage(work, NODEI_WORK_WRITES, left, iteration.end, iteration.count - done))
+    if (submit_to_stage(work, NODEI_STAGE_WRITES, remaining, iteration.end, iteration.count - done))
         return;
     work->writes_on_stage -= iteration.count - done;
-    for (struct repl_store_op *next; left; left = next) {
-        next = left->next;
-        left->rc = no_thread(&left->err);
-        end_store_op(work, left);
+    for (struct repl_store_op *next; remaining; remaining = next) {
+        next = remaining->next;
+        remaining->rc = report_thread_failure(&remaining->err);
+        complete_store_op(work, remaining);
     }
 }
 
 /* Counts a write, and returns true if it is probably the only one of this loop iteration: it is the
  * first, and the previous iteration had at most one. A client that sends one statement at a time
  * then gets its response immediately. */
-static bool is_only_write(struct nodei_work *work)
+static bool is_only_write(struct nodei_stages *work)
 {
     uint64_t now = net_loop_now(work->loop).ns;
-    struct nodei_iteration *iteration = &work->iteration;
+    struct nodei_iteration_writes *iteration = &work->iteration;
     if (now != iteration->began_ns) {
         iteration->writes_before = iteration->writes;
         iteration->writes = 0;
@@ -587,9 +588,9 @@ static bool is_only_write(struct nodei_work *work)
     return ++iteration->writes == 1 && iteration->writes_before <= 1;
 }
 
-static enum repl_progress submit_write(struct nodei_work *work, struct repl_store_op *op)
+static enum repl_progress submit_write(struct nodei_stages *work, struct repl_store_op *op)
 {
-    struct nodei_iteration *iteration = &work->iteration;
+    struct nodei_iteration_writes *iteration = &work->iteration;
     bool synced = op->durability == REPL_DURABLE_SYNCED;
     if (is_only_write(work) && can_write_on_loop(work, op->group.len, synced) &&
         !write_on_loop(work, op)) {
@@ -602,13 +603,13 @@ static enum repl_progress submit_write(struct nodei_work *work, struct repl_stor
     iteration->bytes += op->group.len;
     iteration->synced |= synced;
     work->pending++;
-    net_loop_at_end(work->loop, &iteration->hook);
+    net_loop_schedule_hook(work->loop, &iteration->hook);
     return REPL_PENDING;
 }
 
 static enum repl_progress submit_store(struct repl_store *store, struct repl_store_op *op)
 {
-    struct nodei_work *work = BASE_CONTAINER(store, struct nodei_work, store);
+    struct nodei_stages *work = BASE_CONTAINER(store, struct nodei_stages, store);
     op->next = NULL;
     op->rc = BASE_OK;
     if (op->kind == REPL_STORE_WRITE && !op->is_streamed)
@@ -616,17 +617,17 @@ static enum repl_progress submit_store(struct repl_store *store, struct repl_sto
     if (op->kind == REPL_STORE_READ && try_read_on_loop(work, op))
         return REPL_DONE;
     work->pending++;
-    if (submit_to_stage(work, lane_of(op), op, &op->next, 1))
+    if (submit_to_stage(work, choose_stage(op), op, &op->next, 1))
         return REPL_PENDING;
     work->pending--;
-    op->rc = no_thread(&op->err);
+    op->rc = report_thread_failure(&op->err);
     return REPL_DONE;
 }
 
 static enum repl_progress submit_meta(struct repl_meta *meta, struct repl_meta_op *op)
 {
-    struct nodei_work *work = BASE_CONTAINER(meta, struct nodei_work, meta);
-    struct nodei_worker *worker = &work->workers[NODEI_WORK_METADATA];
+    struct nodei_stages *work = BASE_CONTAINER(meta, struct nodei_stages, meta);
+    struct nodei_worker *worker = &work->workers[NODEI_STAGE_METADATA];
     enum repl_progress progress = REPL_PENDING;
     bool asleep;
     op->next = NULL;
@@ -658,7 +659,7 @@ static int writer_init(struct nodei_writer *writer, struct node *node, struct ba
 {
     writer->node = node;
     base_buf_init(&writer->group, 2 * GROUP_BYTES);
-    return nodei_session_internal(node, &writer->session, err);
+    return nodei_session_internal_new(node, &writer->session, err);
 }
 
 static void writer_fini(struct nodei_writer *writer)
@@ -667,8 +668,8 @@ static void writer_fini(struct nodei_writer *writer)
     base_buf_fini(&writer->group);
 }
 
-int nodei_work_open(struct nodei_work *work, struct node *node, struct net_loop *loop,
-                    struct base_err *err)
+int nodei_stages_open(struct nodei_stages *work, struct node *node, struct net_loop *loop,
+                      struct base_err *err)
 {
     int rc = BASE_OK;
     work->node = node;
@@ -677,14 +678,14 @@ int nodei_work_open(struct nodei_work *work, struct node *node, struct net_loop 
     work->iteration.hook.run = flush_iteration_writes;
     work->iteration.end = &work->iteration.first;
     work->meta.ops = &meta_ops;
-    work->done_task.run = run_done;
+    work->done_task.run = deliver_results;
     work->long_done_end = &work->long_done;
     pthread_mutex_init(&work->mutex, NULL);
     rc = writer_init(&work->writer, node, err);
-    for (int i = 0; i < NODEI_WORK_LANES; i++) {
+    for (int i = 0; i < NODEI_STAGE_COUNT; i++) {
         struct nodei_worker *worker = &work->workers[i];
         worker->work = work;
-        worker->lane = (enum nodei_work_lane)i;
+        worker->lane = (enum nodei_stage_id)i;
         worker->store_end = &worker->store_head;
         worker->meta_end = &worker->meta_head;
         pthread_cond_init(&worker->wake, NULL);
@@ -694,11 +695,11 @@ int nodei_work_open(struct nodei_work *work, struct node *node, struct net_loop 
     return rc;
 }
 
-void nodei_work_get_stats(struct nodei_work *work, enum nodei_work_lane lane,
-                          struct nodei_stage_stats *out)
+void nodei_stages_get_stats(struct nodei_stages *work, enum nodei_stage_id lane,
+                            struct nodei_stage_stats *out)
 {
-    _Static_assert(NODEI_WORK_LANES == NODEI_STAGES, "each lane must have one stage");
-    out->name = lanes[lane].stage;
+    _Static_assert(NODEI_STAGE_COUNT == NODEI_STAGES, "each lane must have one stage");
+    out->name = stage_names[lane].stage;
     if (!work->loop) /* not opened, as on a coordinator-only node */
         return;
     pthread_mutex_lock(&work->mutex);
@@ -706,15 +707,15 @@ void nodei_work_get_stats(struct nodei_work *work, enum nodei_work_lane lane,
     out->active = worker->active > 0; /* a stage has one thread */
     out->pending = worker->active - out->active;
     out->completed = worker->completed;
-    if (lane == NODEI_WORK_WRITES)
+    if (lane == NODEI_STAGE_WRITES)
         out->completed += atomic_load_explicit(&work->written_on_loop, memory_order_relaxed);
     pthread_mutex_unlock(&work->mutex);
 }
 
-void nodei_work_report_degraded(struct nodei_work *work, struct base_degraded *report)
+void nodei_stages_report_degraded(struct nodei_stages *work, struct base_degraded *report)
 {
-    static const enum nodei_work_lane watched[] = {NODEI_WORK_WRITES, NODEI_WORK_READS,
-                                                   NODEI_WORK_METADATA};
+    static const enum nodei_stage_id watched[] = {NODEI_STAGE_WRITES, NODEI_STAGE_READS,
+                                                  NODEI_STAGE_METADATA};
     const uint64_t now_ns = net_loop_now(work->loop).ns;
     pthread_mutex_lock(&work->mutex);
     for (size_t i = 0; i < BASE_COUNT(watched); i++) {
@@ -722,22 +723,22 @@ void nodei_work_report_degraded(struct nodei_work *work, struct base_degraded *r
         if (worker->active && now_ns > worker->progress_ns + STALLED_NS)
             base_degraded_add(
                 report, BASE_DEGRADED_DISK_STALLED, "%s has been waiting for the disk for %.0f s",
-                lanes[watched[i]].stage, (double)(now_ns - worker->progress_ns) / 1e9);
+                stage_names[watched[i]].stage, (double)(now_ns - worker->progress_ns) / 1e9);
     }
     pthread_mutex_unlock(&work->mutex);
 }
 
-void nodei_work_close(struct nodei_work *work)
+void nodei_stages_close(struct nodei_stages *work)
 {
     if (!work->loop)
         return;
     BASE_ASSERT(work->pending == 0);
     pthread_mutex_lock(&work->mutex);
     work->stopping = true;
-    for (int i = 0; i < NODEI_WORK_LANES; i++)
+    for (int i = 0; i < NODEI_STAGE_COUNT; i++)
         pthread_cond_signal(&work->workers[i].wake);
     pthread_mutex_unlock(&work->mutex);
-    for (int i = 0; i < NODEI_WORK_LANES; i++) {
+    for (int i = 0; i < NODEI_STAGE_COUNT; i++) {
         struct nodei_worker *worker = &work->workers[i];
         if (worker->started)
             pthread_join(worker->thread, NULL);
@@ -754,7 +755,7 @@ void nodei_work_close(struct nodei_work *work)
 
 /* Row size estimates. */
 
-#define SIZES_NS UINT64_C(1000000000)
+#define ROW_SIZES_TTL_NS UINT64_C(1000000000)
 enum { ROW_SIZE_GUESS = 1024 };
 
 const struct nodei_row_sizes *nodei_row_sizes(struct nodei_cluster *cluster,
@@ -766,15 +767,15 @@ const struct nodei_row_sizes *nodei_row_sizes(struct nodei_cluster *cluster,
     if (base_uuid_equal(sizes->table_id, table_id) && now < sizes->until_ns)
         return sizes;
     struct lsm_table_stats stats = {0};
-    nodei_enter(cluster->work.writer.session);
+    nodei_enter_store(cluster->work.writer.session);
     struct lsm_table *table = lsm_table_find(cluster->node->store, table_id);
     if (table)
         lsm_table_get_stats(table, &stats);
-    nodei_leave(cluster->work.writer.session);
+    nodei_leave_store(cluster->work.writer.session);
     uint64_t bytes = stats.data_bytes_uncompressed + stats.memtable_bytes;
     *sizes = (struct nodei_row_sizes){
         .table_id = table_id,
-        .until_ns = now + SIZES_NS,
+        .until_ns = now + ROW_SIZES_TTL_NS,
         .row = stats.row_count_estimate ? bytes / stats.row_count_estimate : ROW_SIZE_GUESS,
         .partition = stats.partition_estimate ? bytes / stats.partition_estimate : ROW_SIZE_GUESS};
     return sizes;

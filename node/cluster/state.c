@@ -16,7 +16,7 @@ void nodei_cluster_get_stage_stats(struct node *node, int stage, struct nodei_st
 {
     *out = (struct nodei_stage_stats){.name = ""};
     if (node->cluster)
-        nodei_work_get_stats(&node->cluster->work, (enum nodei_work_lane)stage, out);
+        nodei_stages_get_stats(&node->cluster->work, (enum nodei_stage_id)stage, out);
 }
 
 const char *nodei_cluster_address(const struct node *node)
@@ -24,7 +24,7 @@ const char *nodei_cluster_address(const struct node *node)
     return node->cluster ? node->cluster->address : "";
 }
 
-int nodei_cluster_ready(struct node *node, struct base_err *err)
+int nodei_cluster_check_ready(struct node *node, struct base_err *err)
 {
     static const char *const words[] = {
         [REPL_STARTING] = "discovering the cluster",
@@ -42,7 +42,7 @@ int nodei_cluster_ready(struct node *node, struct base_err *err)
     return base_err_set(err, BASE_E_STOPPED, "this node is not serving: it is %s", words[stage]);
 }
 
-void nodei_cluster_refusal(struct node *node, char *text, size_t size)
+void nodei_cluster_get_refusal(struct node *node, char *text, size_t size)
 {
     text[0] = 0;
     if (!node->cluster)

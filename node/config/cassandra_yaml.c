@@ -317,7 +317,7 @@ static const char *normalize_value(const char *value)
 }
 
 /* Returns true if `value` matches `list`, which is a rule's `accepted` or `warned`. */
-static bool has_value(const char *list, const char *value)
+static bool matches_value(const char *list, const char *value)
 {
     struct base_slice word;
     uint64_t least, size;
@@ -332,7 +332,7 @@ static bool has_value(const char *list, const char *value)
 }
 
 /* Appends `name` to the list "a, b" unless it is there already or does not fit. */
-static void note_name(char *list, size_t size, struct base_slice name)
+static void append_unique_name(char *list, size_t size, struct base_slice name)
 {
     const size_t len = strlen(list);
     struct base_slice word;
@@ -358,15 +358,15 @@ int nodei_check_unimplemented_option(struct nodei_settings *settings, const char
     const struct rule *rule = find_rule(name, &matched);
     BASE_ASSERT(rule);
     if (!rule->reason) {
-        note_name(settings->ignored, sizeof settings->ignored, matched);
+        append_unique_name(settings->ignored, sizeof settings->ignored, matched);
         return BASE_OK;
     }
     if (!value)
         return base_err_set(err, BASE_E_CONFIG, "%s: expected a plain value", name);
-    if (!value[0] || has_value(rule->accepted, normalize_value(value)))
+    if (!value[0] || matches_value(rule->accepted, normalize_value(value)))
         return BASE_OK;
-    if (has_value(rule->warned, normalize_value(value))) {
-        note_name(settings->unenforced, sizeof settings->unenforced, matched);
+    if (matches_value(rule->warned, normalize_value(value))) {
+        append_unique_name(settings->unenforced, sizeof settings->unenforced, matched);
         return BASE_OK;
     }
     const int first_len = (int)strcspn(rule->accepted, " ");

@@ -66,9 +66,9 @@ struct node_daemon_config {
 /* The effective value of an option, as reported by node_config_list_options(). */
 struct node_option_info {
     const char *name, *value;
-    const char *usual;  /* the default value */
-    const char *source; /* origin of the value: "default", a file, "command line" */
-    const char *what;   /* one-line description */
+    const char *default_value; /* the default value */
+    const char *source;        /* origin of the value: "default", a file, "command line" */
+    const char *what;          /* one-line description */
 };
 
 #endif

@@ -30,7 +30,8 @@ static const struct number_option {
     {"timeout", offsetof(struct node_location, timeout_ms), 1, 3600000},
 };
 
-static int reject(const struct node_location *location, const char *problem, struct base_err *err)
+static int reject_url(const struct node_location *location, const char *problem,
+                      struct base_err *err)
 {
     return base_err_set(err, BASE_E_INVALID, "invalid cluster URL: %s; expected %s", problem,
                         location->protocol == NODE_PROTOCOL_NATIVE
@@ -46,7 +47,7 @@ static bool contains(struct base_slice text, char c)
 
 /* Removes the text up to and including the first `separator` from `rest`, and returns it without
  * the separator. Takes all of `rest` if there is no separator. */
-static struct base_slice cut(struct base_slice *rest, char separator)
+static struct base_slice cut_until(struct base_slice *rest, char separator)
 {
     const struct base_slice all = *rest;
     const uint8_t *at = all.len ? memchr(all.data, separator, all.len) : NULL;
@@ -109,9 +110,9 @@ static int add_endpoint(struct node_location *out, const struct scheme *scheme,
     char address[128];
     const struct scheme *repeated = cut_scheme(&text);
     if (repeated && repeated != scheme)
-        return reject(out, "all hosts must use the same scheme", err);
+        return reject_url(out, "all hosts must use the same scheme", err);
     if (out->endpoint_count == NODE_LOCATION_ENDPOINTS_MAX)
-        return reject(out, "it has too many hosts", err);
+        return reject_url(out, "it has too many hosts", err);
     while (text.len && text.data[text.len - 1] == '/')
         text.len--;
     struct node_endpoint *endpoint = &out->endpoints[out->endpoint_count++];
@@ -119,7 +120,7 @@ static int add_endpoint(struct node_location *out, const struct scheme *scheme,
     if (!copy_text(text, address, sizeof address) ||
         net_address_parse(address, endpoint->host, &endpoint->port, NULL) != BASE_OK ||
         endpoint->port == 0 || !normalize_host(endpoint->host))
-        return reject(out, "a host or a port is malformed", err);
+        return reject_url(out, "a host or a port is malformed", err);
     return BASE_OK;
 }
 
@@ -129,24 +130,25 @@ static int parse_authority(struct node_location *out, const struct scheme *schem
 {
     int rc = BASE_OK;
     if (contains(text, '@')) {
-        const struct base_slice user = cut(&text, '@');
+        const struct base_slice user = cut_until(&text, '@');
         if (out->protocol != NODE_PROTOCOL_NATIVE || contains(user, ':'))
-            return reject(out,
-                          "it must not contain a password or a secret (pass 'secret_file=PATH' to "
-                          "ringlet_connect, or set RINGLET_PASSWORD)",
-                          err);
+            return reject_url(
+                out,
+                "it must not contain a password or a secret (pass 'secret_file=PATH' to "
+                "ringlet_connect, or set RINGLET_PASSWORD)",
+                err);
         if (!copy_text(user, out->user, sizeof out->user))
-            return reject(out, "the user name is empty or too long", err);
+            return reject_url(out, "the user name is empty or too long", err);
     }
     while (rc == BASE_OK && text.len) {
-        struct base_slice item = cut(&text, ',');
+        struct base_slice item = cut_until(&text, ',');
         while (rc == BASE_OK && item.len) {
-            const struct base_slice word = cut(&item, ' ');
+            const struct base_slice word = cut_until(&item, ' ');
             rc = word.len ? add_endpoint(out, scheme, word, err) : BASE_OK;
         }
     }
     if (rc == BASE_OK && out->endpoint_count == 0)
-        return reject(out, "it specifies no host", err);
+        return reject_url(out, "it specifies no host", err);
     return rc;
 }
 
@@ -216,7 +218,7 @@ static int format_url(struct node_location *out, const struct scheme *scheme, st
     if (rc != BASE_OK)
         rc = base_err_no_memory(err, "cluster URL");
     else if (!copy_text(base_buf_view(&url), out->url, sizeof out->url))
-        rc = reject(out, "it is too long", err);
+        rc = reject_url(out, "it is too long", err);
     base_buf_fini(&url);
     return rc;
 }
@@ -226,18 +228,18 @@ int node_location_parse(struct base_slice text, struct node_location *out, struc
     memset(out, 0, sizeof *out);
     const struct scheme *scheme = node_is_url(text) ? cut_scheme(&text) : &schemes[0];
     if (!scheme)
-        return reject(out, "the scheme must be http://, https:// or cassandra://", err);
+        return reject_url(out, "the scheme must be http://, https:// or cassandra://", err);
     out->protocol = scheme->protocol;
     out->tls = scheme->tls;
     for (size_t i = 0; i < text.len; i++)
         if (text.data[i] < ' ' || text.data[i] == 0x7f)
-            return reject(out, "it contains a control character", err);
-    int rc = parse_authority(out, scheme, cut(&text, '?'), err);
+            return reject_url(out, "it contains a control character", err);
+    int rc = parse_authority(out, scheme, cut_until(&text, '?'), err);
     while (rc == BASE_OK && text.len) {
-        struct base_slice value = cut(&text, '&');
-        const struct base_slice name = cut(&value, '=');
+        struct base_slice value = cut_until(&text, '&');
+        const struct base_slice name = cut_until(&value, '=');
         if (!set_option(out, name, value))
-            rc = reject(out, "an option is unknown or has an invalid value", err);
+            rc = reject_url(out, "an option is unknown or has an invalid value", err);
     }
     return rc == BASE_OK ? format_url(out, scheme, err) : rc;
 }

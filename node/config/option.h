@@ -32,7 +32,7 @@ struct nodei_option {
     const char *const *words; /* NODEI_KIND_WORD: the value is an index into this */
     const char *what;         /* one-line description for docs/operations.md */
 };
-enum { NODEI_OPTIONS_MAX = 128, NODEI_OPTION_TEXT = 1024 };
+enum { NODEI_OPTIONS_MAX = 128, NODEI_OPTION_TEXT_SIZE = 1024 };
 extern const struct nodei_option nodei_options[];
 extern const size_t nodei_option_count;
 
@@ -49,7 +49,7 @@ bool nodei_parse_size(const char *text, uint64_t *bytes);
 
 struct nodei_settings;
 /* Returns true if `name` is the option's name or alias. */
-bool nodei_option_is(const struct nodei_option *o, const char *name);
+bool nodei_option_has_name(const struct nodei_option *o, const char *name);
 /* Writes the value as text in the form that sets it, but without the credentials of a URL. */
 void nodei_option_print(const struct nodei_settings *settings, const struct nodei_option *o,
                         char *text, size_t size);

@@ -13,14 +13,14 @@
 
 /* Fields. */
 
-static uint64_t number_of(const struct nodei_settings *settings, const struct nodei_option *o)
+static uint64_t get_number(const struct nodei_settings *settings, const struct nodei_option *o)
 {
     uint64_t n;
     memcpy(&n, (const char *)settings + o->offset, sizeof n);
     return n;
 }
 
-static void number_put(struct nodei_settings *settings, const struct nodei_option *o, uint64_t n)
+static void put_number(struct nodei_settings *settings, const struct nodei_option *o, uint64_t n)
 {
     memcpy((char *)settings + o->offset, &n, sizeof n);
 }
@@ -123,7 +123,7 @@ void nodei_option_print(const struct nodei_settings *settings, const struct node
     if (o->kind == NODEI_KIND_TEXT)
         base_redact_url((const char *)settings + o->offset, text, size);
     else
-        print_number(o, number_of(settings, o), text, size);
+        print_number(o, get_number(settings, o), text, size);
 }
 
 /* Setting. */
@@ -164,7 +164,7 @@ static int set_word(struct nodei_settings *settings, const struct nodei_option *
     uint64_t index;
     int rc = find_word(o, base_slice_str(value), &index, err);
     if (rc == BASE_OK)
-        number_put(settings, o, index);
+        put_number(settings, o, index);
     return rc;
 }
 
@@ -183,7 +183,7 @@ static int set_words(struct nodei_settings *settings, const struct nodei_option 
         mask |= UINT64_C(1) << index;
         value += word.len + strspn(value + word.len, separators);
     } while (*value);
-    number_put(settings, o, mask);
+    put_number(settings, o, mask);
     return BASE_OK;
 }
 
@@ -191,7 +191,7 @@ static int set_number(struct nodei_settings *settings, const struct nodei_option
                       const char *value, struct base_err *err)
 {
     static const struct unit none[] = {{"", 1}, {NULL, 0}};
-    static const char *const shapes[] = {
+    static const char *const expected_formats[] = {
         [NODEI_KIND_NUMBER] = "a whole number",
         [NODEI_KIND_SIZE] = "a whole number with B, KiB, MiB, GiB or TiB, like 64MiB",
         [NODEI_KIND_RATE] =
@@ -206,7 +206,7 @@ static int set_number(struct nodei_settings *settings, const struct nodei_option
         value = "0"; /* Cassandra's "no limit" */
     if (!parse_units(value, units, o->kind == NODEI_KIND_RATE ? "/s" : "", &n))
         return base_err_set(err, BASE_E_CONFIG, "%s: \"%s\" is not %s", o->name, value,
-                            shapes[o->kind]);
+                            expected_formats[o->kind]);
     if (n < o->min || n > o->max) {
         char min[32], max[32];
         print_number(o, o->min, min, sizeof min);
@@ -215,13 +215,13 @@ static int set_number(struct nodei_settings *settings, const struct nodei_option
                             "%s: \"%s\" is out of range; must be between %s and %s", o->name, value,
                             min, max);
     }
-    number_put(settings, o, n);
+    put_number(settings, o, n);
     return BASE_OK;
 }
 
 static int report_unknown_option(const char *name, struct base_err *err)
 {
-    struct base_nearest nearest = base_nearest_to(base_slice_str(name));
+    struct base_nearest nearest = base_nearest_begin(base_slice_str(name));
     for (size_t i = 0; i < nodei_option_count; i++) {
         base_nearest_offer(&nearest, base_slice_str(nodei_options[i].name));
         if (nodei_options[i].alias)
@@ -243,7 +243,7 @@ static int set_listen(struct nodei_settings *settings, const char *value, struct
         return base_err_wrap(err, BASE_E_CONFIG, "listen");
     memcpy(settings->listen_address, host, sizeof settings->listen_address);
     settings->storage_port = port;
-    settings->listens = true;
+    settings->is_cluster_member = true;
     return BASE_OK;
 }
 
@@ -261,27 +261,27 @@ static int set_cql(struct nodei_settings *settings, const char *value, struct ba
     return BASE_OK;
 }
 
-bool nodei_option_is(const struct nodei_option *o, const char *name)
+bool nodei_option_has_name(const struct nodei_option *o, const char *name)
 {
     return strcmp(name, o->name) == 0 || (o->alias && strcmp(name, o->alias) == 0);
 }
 
-static const struct nodei_option *find(const char *name)
+static const struct nodei_option *find_option(const char *name)
 {
     size_t i = 0;
-    while (i < nodei_option_count && !nodei_option_is(&nodei_options[i], name))
+    while (i < nodei_option_count && !nodei_option_has_name(&nodei_options[i], name))
         i++;
     return i < nodei_option_count ? &nodei_options[i] : NULL;
 }
 
 int nodei_settings_check_name(const char *name, struct base_err *err)
 {
-    return find(name) ? BASE_OK : report_unknown_option(name, err);
+    return find_option(name) ? BASE_OK : report_unknown_option(name, err);
 }
 
 bool nodei_settings_takes_list(const char *name)
 {
-    const struct nodei_option *o = find(name);
+    const struct nodei_option *o = find_option(name);
     return o && o->kind == NODEI_KIND_SET;
 }
 
@@ -299,7 +299,7 @@ int nodei_settings_set(struct nodei_settings *settings, const char *name, const 
         return set_cql(settings, value, err);
     if (strcmp(name, "listen") == 0)
         return set_listen(settings, value, err);
-    const struct nodei_option *o = find(name);
+    const struct nodei_option *o = find_option(name);
     if (!o)
         return report_unknown_option(name, err);
     int rc = o->kind == NODEI_KIND_TEXT   ? set_text(settings, o, value, err)
@@ -307,7 +307,7 @@ int nodei_settings_set(struct nodei_settings *settings, const char *name, const 
              : o->kind == NODEI_KIND_SET  ? set_words(settings, o, value, err)
                                           : set_number(settings, o, value, err);
     if (rc == BASE_OK && strcmp(o->name, "seeds") == 0)
-        settings->listens = value[0] != 0;
+        settings->is_cluster_member = value[0] != 0;
     return rc;
 }
 
@@ -318,7 +318,7 @@ static bool is_safe(const struct nodei_settings *settings, const struct nodei_op
     for (size_t i = 0; o && i < nodei_safe_option_count; i++) {
         const struct nodei_safe_option *safe = &nodei_safe_options[i];
         if (strcmp(safe->name, o->name) == 0)
-            return !safe->max || number_of(settings, o) <= safe->max;
+            return !safe->max || get_number(settings, o) <= safe->max;
     }
     return false;
 }
@@ -330,10 +330,10 @@ int nodei_settings_set_untrusted(struct nodei_settings *settings, const char *na
     int rc = nodei_settings_set(&changed, name, value, err);
     if (rc != BASE_OK)
         return rc;
-    if (is_safe(&changed, find(name)))
+    if (is_safe(&changed, find_option(name)))
         *settings = changed;
-    else if (!settings->withheld[0])
-        snprintf(settings->withheld, sizeof settings->withheld, "%s", name);
+    else if (!settings->rejected_option[0])
+        snprintf(settings->rejected_option, sizeof settings->rejected_option, "%s", name);
     return BASE_OK;
 }
 
@@ -353,12 +353,12 @@ void nodei_settings_init(struct nodei_settings *settings)
     if (settings->file_cache_size > eighth)
         settings->file_cache_size = eighth > 8 * MIB ? eighth / MIB * MIB : 8 * MIB;
     /* On small machines, also scale down the memory that clients can make the node hold. */
-    uint64_t part = eighth / 8 > 8 * MIB ? eighth / 8 / MIB * MIB : 8 * MIB;
+    uint64_t client_limit = eighth / 8 > 8 * MIB ? eighth / 8 / MIB * MIB : 8 * MIB;
     uint64_t *const held[] = {&settings->native_read_data_max, &settings->native_response_data_max,
                               &settings->native_transport_max_request_data};
     for (size_t i = 0; i < BASE_COUNT(held); i++)
-        if (*held[i] > part)
-            *held[i] = part;
+        if (*held[i] > client_limit)
+            *held[i] = client_limit;
 }
 
 void nodei_settings_finish(struct nodei_settings *settings)
@@ -373,7 +373,7 @@ int nodei_settings_check_equal(const struct nodei_settings *open,
                                const struct nodei_settings *wanted, struct base_err *err)
 {
     for (size_t i = 0; i < nodei_option_count; i++) {
-        char a[NODEI_OPTION_TEXT], b[NODEI_OPTION_TEXT];
+        char a[NODEI_OPTION_TEXT_SIZE], b[NODEI_OPTION_TEXT_SIZE];
         nodei_option_print(open, &nodei_options[i], a, sizeof a);
         nodei_option_print(wanted, &nodei_options[i], b, sizeof b);
         if (strcmp(a, b) != 0)
@@ -389,7 +389,7 @@ int nodei_settings_each(const struct nodei_settings *settings,
 {
     int rc = BASE_OK;
     for (size_t i = 0; i < nodei_option_count && rc == BASE_OK; i++) {
-        char value[NODEI_OPTION_TEXT];
+        char value[NODEI_OPTION_TEXT_SIZE];
         nodei_option_print(settings, &nodei_options[i], value, sizeof value);
         rc = each(ctx, nodei_options[i].name, value);
     }

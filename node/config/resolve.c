@@ -23,7 +23,7 @@ static void note_source(struct nodei_sources *sources, const struct nodei_settin
                         const char *source)
 {
     for (size_t i = 0; i < nodei_option_count; i++) {
-        char before[NODEI_OPTION_TEXT], after[NODEI_OPTION_TEXT];
+        char before[NODEI_OPTION_TEXT_SIZE], after[NODEI_OPTION_TEXT_SIZE];
         nodei_option_print(&sources->before, &nodei_options[i], before, sizeof before);
         nodei_option_print(now, &nodei_options[i], after, sizeof after);
         if (!sources->of[i] || strcmp(before, after) != 0)
@@ -86,8 +86,8 @@ int nodei_settings_resolve(const struct node_config *config, const struct nodei_
         rc = nodei_settings_set(settings, "listen", daemon->listen, err);
     if (sources)
         note_source(sources, settings, "command line");
-    settings->listens = settings->listens || daemon;
-    if (settings->listens && settings->transaction_size_max > CLUSTER_TRANSACTION_MAX)
+    settings->is_cluster_member = settings->is_cluster_member || daemon;
+    if (settings->is_cluster_member && settings->transaction_size_max > CLUSTER_TRANSACTION_MAX)
         settings->transaction_size_max = CLUSTER_TRANSACTION_MAX;
     nodei_settings_finish(settings);
     if (sources)
@@ -111,9 +111,9 @@ int node_config_list_options(const struct node_daemon_config *config, const char
         rc = nodei_settings_resolve(&config->node, &daemon, settings, &given, sources, err);
     for (size_t i = 0; rc == BASE_OK && i < nodei_option_count; i++) {
         const struct nodei_option *o = &nodei_options[i];
-        char value[NODEI_OPTION_TEXT];
+        char value[NODEI_OPTION_TEXT_SIZE];
         nodei_option_print(settings, o, value, sizeof value);
-        if (!only || nodei_option_is(o, only))
+        if (!only || nodei_option_has_name(o, only))
             rc = each(
                 ctx, &(struct node_option_info){o->name, value, o->value, sources->of[i], o->what});
     }

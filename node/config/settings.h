@@ -17,7 +17,7 @@ struct nodei_settings {
     char seed_provider[64];
     char internode_certificate[1024], internode_key[1024], internode_ca[1024];
     /* True if the node is a cluster member: `listen` or `seeds` was set, or it is a daemon. */
-    uint64_t listens;
+    uint64_t is_cluster_member;
     uint64_t storage_port, num_tokens;
     /* Indexes into the options' lists of words. */
     uint64_t snitch, internode_compression, internode_encryption, internode_client_auth;
@@ -63,7 +63,7 @@ struct nodei_settings {
     char ignored[8192];       /* ignored cassandra.yaml options, as "a, b" */
     char unenforced[1024];    /* likewise, the options that are logged as warnings */
     /* The first option in an untrusted ringlet.yaml that was not applied; empty: none. */
-    char withheld[192];
+    char rejected_option[192];
     uint64_t drop_keyspace_enabled, drop_truncate_table_enabled;
     uint64_t client_protocols, internode_protocols; /* bit masks of enum net_tls_protocol */
     /* The EC2 snitches (snitch.h): */
@@ -98,7 +98,7 @@ void nodei_settings_finish(struct nodei_settings *settings);
 BASE_MUST int nodei_settings_load(struct nodei_settings *settings, const char *path,
                                   struct base_err *err);
 /* Loads DIR/ringlet.yaml, if it exists, without following a symbolic link. If `untrusted` is set,
- * applies only the options that are safe (option_table.c), and notes another in `withheld`. */
+ * applies only the options that are safe (option_table.c), and notes another in `rejected_option`. */
 BASE_MUST int nodei_settings_load_directory(struct nodei_settings *settings, const char *dir,
                                             bool untrusted, struct base_err *err);
 /* Like nodei_settings_set, for an option from an untrusted ringlet.yaml. */

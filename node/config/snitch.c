@@ -190,7 +190,7 @@ int nodei_snitch_locate(struct nodei_settings *settings, struct base_log *log, s
     const enum nodei_snitch snitch = get_snitch(settings);
     const char *name = nodei_snitch_class(settings) + strlen(NODEI_SNITCH_PACKAGE);
     struct imds imds = {.settings = settings};
-    if (!settings->listens ||
+    if (!settings->is_cluster_member ||
         (snitch != NODEI_SNITCH_EC2 && snitch != NODEI_SNITCH_EC2_MULTI_REGION))
         return BASE_OK;
     int rc = settings->ec2_metadata_type == NODEI_EC2_IMDS_V2 ? open_session(&imds, err) : BASE_OK;

@@ -21,13 +21,13 @@ struct file {
                struct base_err *err);
 };
 
-static int fail(const struct file *f, struct base_err *err, const char *what)
+static int report_error(const struct file *f, struct base_err *err, const char *what)
 {
     return base_err_set(err, BASE_E_CONFIG, "%s line %zu: %s", f->path,
                         f->event.start_mark.line + 1, what);
 }
 
-static int next(struct file *f, struct base_err *err)
+static int next_event(struct file *f, struct base_err *err)
 {
     if (f->has_event)
         yaml_event_delete(&f->event);
@@ -62,7 +62,7 @@ static int read_scalar(struct file *f, struct nodei_settings *settings, const ch
     size_t line = f->event.start_mark.line + 1;
     int rc;
     if (!scalar(f))
-        return fail(f, err, "value contains a NUL byte");
+        return report_error(f, err, "value contains a NUL byte");
     if (nodei_is_unimplemented_option(name))
         rc = nodei_check_unimplemented_option(settings, name, is_null(f) ? "" : scalar(f), err);
     else
@@ -78,11 +78,11 @@ static int read_list(struct file *f, struct nodei_settings *settings, const char
     const size_t line = f->event.start_mark.line + 1;
     char list[256] = "";
     int rc;
-    while ((rc = next(f, err)) == BASE_OK && f->event.type != YAML_SEQUENCE_END_EVENT) {
+    while ((rc = next_event(f, err)) == BASE_OK && f->event.type != YAML_SEQUENCE_END_EVENT) {
         const size_t len = strlen(list);
         if (f->event.type != YAML_SCALAR_EVENT || !scalar(f) ||
             snprintf(list + len, sizeof list - len, "%s,", scalar(f)) >= (int)(sizeof list - len))
-            return fail(f, err, "expected a short list of plain values");
+            return report_error(f, err, "expected a short list of plain values");
     }
     if (rc != BASE_OK)
         return rc;
@@ -101,7 +101,7 @@ static int read_value(struct file *f, struct nodei_settings *settings, const cha
 {
     int rc = BASE_OK;
     if (depth > DEPTH_MAX)
-        return fail(f, err, "options are nested too deeply");
+        return report_error(f, err, "options are nested too deeply");
     const bool is_unimplemented = nodei_is_unimplemented_option(name);
     switch (f->event.type) {
     case YAML_SCALAR_EVENT:
@@ -112,13 +112,13 @@ static int read_value(struct file *f, struct nodei_settings *settings, const cha
         if (nodei_settings_takes_list(name))
             return read_list(f, settings, name, err);
         for (;;) {
-            rc = next(f, err);
+            rc = next_event(f, err);
             if (rc != BASE_OK || f->event.type == YAML_SEQUENCE_END_EVENT)
                 return rc;
             if (f->event.type == YAML_SCALAR_EVENT && !is_unimplemented) {
                 char text[256];
                 snprintf(text, sizeof text, "option \"%s\" requires a single plain value", name);
-                return fail(f, err, text);
+                return report_error(f, err, text);
             }
             rc = read_value(f, settings, name, depth + 1, err);
             if (rc != BASE_OK)
@@ -126,7 +126,7 @@ static int read_value(struct file *f, struct nodei_settings *settings, const cha
         }
     default: /* an alias */
         return is_unimplemented ? nodei_check_unimplemented_option(settings, name, NULL, err)
-                                : fail(f, err, "expected a plain value");
+                                : report_error(f, err, "expected a plain value");
     }
 }
 
@@ -136,13 +136,13 @@ static int read_mapping(struct file *f, struct nodei_settings *settings, const c
 {
     for (;;) {
         char name[192];
-        int rc = next(f, err);
+        int rc = next_event(f, err);
         if (rc != BASE_OK || f->event.type == YAML_MAPPING_END_EVENT)
             return rc;
         if (f->event.type != YAML_SCALAR_EVENT || !scalar(f))
-            return fail(f, err, "expected the name of an option");
+            return report_error(f, err, "expected the name of an option");
         snprintf(name, sizeof name, "%s%s%s", prefix, prefix[0] ? "." : "", scalar(f));
-        rc = next(f, err);
+        rc = next_event(f, err);
         if (rc == BASE_OK)
             rc = read_value(f, settings, name, depth, err);
         if (rc != BASE_OK)
@@ -152,18 +152,18 @@ static int read_mapping(struct file *f, struct nodei_settings *settings, const c
 
 static int read_document(struct file *f, struct nodei_settings *settings, struct base_err *err)
 {
-    int rc = next(f, err); /* stream start */
+    int rc = next_event(f, err); /* stream start */
     if (rc == BASE_OK)
-        rc = next(f, err);
+        rc = next_event(f, err);
     if (rc != BASE_OK || f->event.type == YAML_STREAM_END_EVENT) /* only comments */
         return rc;
-    rc = next(f, err);
+    rc = next_event(f, err);
     if (rc != BASE_OK)
         return rc;
     if (f->event.type == YAML_SCALAR_EVENT && f->event.data.scalar.length == 0) /* only "---" */
         return BASE_OK;
     if (f->event.type != YAML_MAPPING_START_EVENT)
-        return fail(f, err, "expected lines of the form \"option: value\"");
+        return report_error(f, err, "expected lines of the form \"option: value\"");
     return read_mapping(f, settings, "", 0, err);
 }
 

@@ -32,7 +32,7 @@ struct nodei_cluster;
 struct nodei_foreign;
 struct nodei_attachment;
 struct nodei_backend;
-struct nodei_sharing;
+struct nodei_ipc_server;
 struct nodei_write_call;
 
 struct repl_meta_op;
@@ -111,7 +111,8 @@ struct nodei_counter_id {
     /* Set once this process has applied a counter update under `host`. Otherwise
      * nodei_counter_id_close() does not save the id. */
     atomic_bool counts;
-    bool is_kept; /* `host` is reused from a clean shutdown, so the store has all of its updates */
+    bool
+        is_reused; /* `host` is reused from a clean shutdown, so the store has all of its updates */
     bool closed_cleanly; /* the store was closed without losing data */
 };
 /* Reuses the counter id of the last clean shutdown, or generates a new one. Call it before opening
@@ -127,7 +128,7 @@ enum nodei_state { NODEI_OPENING, NODEI_OPEN, NODEI_CLOSING };
 #define NODEI_CONDITION_LOCKS 64
 /* One open data directory, or one client of a cluster. All callers in a process share it. */
 struct node {
-    const struct nodei_lifecycle *life;
+    const struct nodei_lifecycle *lifecycle;
     /* Protected by the registry's mutex: */
     struct node *next;
     int refs;
@@ -181,7 +182,7 @@ struct node {
         /* The operations that are forwarded to the process that owns the store. NULL if this
          * process is the owner, so it also serves as the test for "another process owns the
          * store". */
-        elsewhere;
+        remote_owner;
 
     /* Partition locks for conditional writes and transactions on a standalone node. They are held
      * across the read and the write, and are acquired in array order. */
@@ -202,7 +203,7 @@ struct node {
     struct nodei_foreign *foreign; /* client of a cluster over the native protocol */
     _Atomic(const struct nodei_backend *) backend; /* see node/session/backend.h */
     /* Sharing the directory between processes (node/ipc/): */
-    struct nodei_sharing *sharing;       /* set in the owner */
+    struct nodei_ipc_server *sharing;    /* set in the owner */
     struct nodei_attachment *attachment; /* set in an attached process */
     /* Reading without owning the directory (docs/decisions/0041): */
     atomic_bool is_reader;   /* the node does not become the owner before node_enable_writes */
@@ -224,7 +225,7 @@ struct nodei_lifecycle {
     void (*stop)(struct node *node);
     /* Attaches to a new owner, or becomes the owner, after the previous one has gone. Called with
      * owner_lock held. */
-    int (*succeed)(struct node *node, struct base_err *err);
+    int (*replace_owner)(struct node *node, struct base_err *err);
     void (*fork)(struct node *node, enum nodei_fork_phase phase);
     /* Gives up the directory to a daemon, if possible. No attached process is being served any
      * more. */
@@ -233,9 +234,9 @@ struct nodei_lifecycle {
     int (*enable_writes)(struct node *node, struct base_err *err);
 };
 
-/* Returns a new reference to the open node that matches `config`, or starts one through `life`.
+/* Returns a new reference to the open node that matches `config`, or starts one through `lifecycle`.
  * `daemon` may be NULL. Thread-safe. */
-BASE_MUST int nodei_registry_open(const struct nodei_lifecycle *life,
+BASE_MUST int nodei_registry_open(const struct nodei_lifecycle *lifecycle,
                                   const struct node_config *config,
                                   const struct nodei_daemon *daemon, struct node **out,
                                   struct base_err *err);
@@ -245,7 +246,7 @@ BASE_MUST int nodei_check_usable(const struct node *node,
                                  struct base_err *err); /* CLOSED if node_is_forked() */
 /* Implements GET /healthz. Returns STOPPED if the store has stopped writing, NOSPACE if it recently
  * rejected a write because the disk was full, and OK otherwise. */
-BASE_MUST int nodei_health(struct node *node, struct base_err *err);
+BASE_MUST int nodei_check_health(struct node *node, struct base_err *err);
 struct base_random *nodei_random(struct node *node);
 void nodei_listen_address(const struct node *node, char *address,
                           size_t size); /* writes e.g. "127.0.0.1:7000" */
@@ -309,10 +310,10 @@ struct nodei_txn {
      * not been copied to `buf` yet. */
     struct base_shared *first;
     struct base_slice first_mutations;
-    int consistency;               /* in a cluster: the strongest level of any write */
-    bool counts;                   /* the writes are counter updates */
-    struct nodei_savepoint *marks; /* the open savepoints */
-    size_t mark_count, mark_cap;
+    int consistency;                    /* in a cluster: the strongest level of any write */
+    bool counts;                        /* the writes are counter updates */
+    struct nodei_savepoint *savepoints; /* the open savepoints */
+    size_t savepoint_count, savepoint_cap;
     /* lets reads see the buffered writes; NULL until the transaction's first read */
     struct lsm_overlay *overlay;
     size_t overlay_upto; /* bytes of `buf` applied to the overlay */
@@ -343,7 +344,7 @@ struct node_session {
     void *interrupt_ctx;
     int (*check_write)(void *ctx, struct base_err *err); /* may be NULL */
     void *check_write_ctx;
-    bool is_callers;      /* created by a caller and holds a node reference; false if internal */
+    bool is_external;     /* created by a caller and holds a node reference; false if internal */
     bool unlogged;        /* commits are unlogged batches (node_session_set_batch()) */
     uint64_t write_epoch; /* standalone: the schema epoch when the current write began, or 0 */
     bool has_locks; /* standalone: holds the condition_mutexes of the partitions being accessed */
@@ -354,21 +355,21 @@ struct node_session {
 };
 /* Creates an internal session, such as those of the cluster's worker threads. It holds no reference
  * to the node. Free it with nodei_session_internal_free(). */
-BASE_MUST int nodei_session_internal(struct node *node, struct node_session **out,
-                                     struct base_err *err);
+BASE_MUST int nodei_session_internal_new(struct node *node, struct node_session **out,
+                                         struct base_err *err);
 void nodei_session_internal_free(struct node_session *session);
 
 /* Enter and leave the store. In between, every table that was in the schema on entry keeps its
  * lsm_table, because DROP waits for the session. Keep the section short, and do not call user code
  * in it. */
-void nodei_enter(struct node_session *session);
-void nodei_leave(struct node_session *session);
+void nodei_enter_store(struct node_session *session);
+void nodei_leave_store(struct node_session *session);
 /* Looks up the table in the store. Returns NOTFOUND if it was dropped. Call it only between
- * nodei_enter() and nodei_leave(). */
+ * nodei_enter_store() and nodei_leave_store(). */
 BASE_MUST int nodei_table_find(struct node_session *session, const struct base_table *table,
                                struct nodei_table_ref *out, struct base_err *err);
 /* Sets is_built in the session's cached reference to the view, if it has one. Call it only between
- * nodei_enter() and nodei_leave(). */
+ * nodei_enter_store() and nodei_leave_store(). */
 void nodei_table_mark_built(struct node_session *session, const struct base_table *view);
 /* Waits until all sessions that entered the store before `epoch` have left. Call it after
  * publishing `epoch`. */
@@ -420,7 +421,8 @@ void nodei_schema_close(struct node *node);
 void nodei_store_options_init(struct node *node, const char *dir, struct lsm_options *options);
 /* Fills in the store's description of `table`. `name_text` is a buffer of 2 * BASE_NAME_LEN_MAX + 2
  * bytes, to which the description points. */
-void nodei_table_desc(const struct base_table *table, char *name_text, struct lsm_table_desc *out);
+void nodei_fill_table_desc(const struct base_table *table, char *name_text,
+                           struct lsm_table_desc *out);
 
 /* Makes `schema` the current snapshot and publishes its epoch. Takes over the reference. */
 void nodei_schema_publish(struct node *node, struct base_schema *schema);

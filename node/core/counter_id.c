@@ -23,7 +23,7 @@
  * Restoring a file changes its ctime even if the contents are the same. */
 static uint64_t fingerprint_directory(const char *dir)
 {
-    uint64_t stamp = 0;
+    uint64_t fingerprint = 0;
     int fd;
     DIR *d = nodei_open_directory(dir, O_RDONLY, &fd, NULL) == BASE_OK ? fdopendir(fd) : NULL;
     const struct dirent *entry;
@@ -31,33 +31,33 @@ static uint64_t fingerprint_directory(const char *dir)
         struct stat st;
         if (fstatat(dirfd(d), entry->d_name, &st, AT_SYMLINK_NOFOLLOW) != 0 || !S_ISREG(st.st_mode))
             continue;
-        const uint64_t of[] = {st.st_ino, (uint64_t)st.st_size, (uint64_t)st.st_ctim.tv_sec,
-                               (uint64_t)st.st_ctim.tv_nsec};
-        stamp ^= base_checksum_seeded(entry->d_name, strlen(entry->d_name),
-                                      base_checksum(of, sizeof of));
+        const uint64_t attributes[] = {st.st_ino, (uint64_t)st.st_size, (uint64_t)st.st_ctim.tv_sec,
+                                       (uint64_t)st.st_ctim.tv_nsec};
+        fingerprint ^= base_checksum_seeded(entry->d_name, strlen(entry->d_name),
+                                            base_checksum(attributes, sizeof attributes));
     }
     if (d)
         closedir(d);
     else if (fd >= 0)
         close(fd);
-    return stamp;
+    return fingerprint;
 }
 
 static uint64_t fingerprint_store(const struct node *node)
 {
     static const char *const dirs[] = {"", "/commitlog", "/sst"};
     char path[NODEI_PATH_LEN_MAX];
-    uint64_t stamp = 0;
+    uint64_t fingerprint = 0;
     for (size_t i = 0; i < BASE_COUNT(dirs); i++) {
         snprintf(path, sizeof path, "%s/store%s", node->dir, dirs[i]);
-        stamp ^= fingerprint_directory(path);
+        fingerprint ^= fingerprint_directory(path);
     }
-    return stamp;
+    return fingerprint;
 }
 
 /* Encodes the saved record: the id, the node's generation (start count) and the store's
  * fingerprint. */
-static void put_value(const struct node *node, uint8_t out[VALUE_LEN])
+static void encode_saved_id(const struct node *node, uint8_t out[VALUE_LEN])
 {
     memcpy(out, node->counting.host.b, 16);
     base_put_le32(out + 16, node->identity.generation);
@@ -71,20 +71,20 @@ int nodei_counter_id_open(struct node *node, struct base_err *err)
     struct nodei_counter_id *c = &node->counting;
     base_buf_init(&value, VALUE_LEN);
     int rc = cat_local_get(node->catalog, COUNTER_HOST, &value, err);
-    c->is_kept = c->closed_cleanly = false;
+    c->is_reused = c->closed_cleanly = false;
     if (rc == BASE_OK && value.len == VALUE_LEN) {
         memcpy(c->host.b, value.data, 16);
-        put_value(node, expected);
+        encode_saved_id(node, expected);
         base_put_le32(expected + 16, node->identity.generation - 1);
-        c->is_kept = memcmp(expected, value.data, VALUE_LEN) == 0;
-        if (!c->is_kept)
+        c->is_reused = memcmp(expected, value.data, VALUE_LEN) == 0;
+        if (!c->is_reused)
             base_logf(node->log, BASE_LOG_INFO,
                       "counters will use a new id because the node did not shut down cleanly");
     }
     base_buf_fini(&value);
-    if (!c->is_kept)
+    if (!c->is_reused)
         c->host = nodei_uuid_v4(node->random);
-    atomic_store(&c->counts, c->is_kept);
+    atomic_store(&c->counts, c->is_reused);
     if (rc != BASE_E_NOTFOUND && rc != BASE_E_LIMIT)
         return rc;
     base_err_clear(err);
@@ -97,7 +97,7 @@ void nodei_counter_id_close(struct node *node)
     struct base_err err = {0};
     if (!node->counting.closed_cleanly || node->temporary || !atomic_load(&node->counting.counts))
         return;
-    put_value(node, value);
+    encode_saved_id(node, value);
     if (cat_local_put(node->catalog, COUNTER_HOST, base_slice(value, sizeof value), &err) !=
         BASE_OK)
         base_logf(node->log, BASE_LOG_WARN,

@@ -57,10 +57,10 @@ int node_enable_writes(struct node *node, struct base_err *err)
 {
     if (BASE_LIKELY(!atomic_load_explicit(&node->is_reader, memory_order_acquire)))
         return BASE_OK;
-    return node->life->enable_writes(node, err);
+    return node->lifecycle->enable_writes(node, err);
 }
 
-int nodei_health(struct node *node, struct base_err *err)
+int nodei_check_health(struct node *node, struct base_err *err)
 {
     struct lsm_stats stats;
     if (node->coordinator_only)

@@ -3,54 +3,55 @@
 
 enum { IDLE_MAX_DEFAULT = 32 };
 
-void nodei_pool_add(struct nodei_pool *pool, struct nodei_pooled *one)
+void nodei_pool_add(struct nodei_pool *pool, struct nodei_pooled *connection)
 {
     pthread_mutex_lock(&pool->mutex);
-    one->older = pool->all;
-    if (one->older)
-        one->older->newer = one;
-    pool->all = one;
+    connection->older = pool->all;
+    if (connection->older)
+        connection->older->newer = connection;
+    pool->all = connection;
     pool->count++;
     pthread_mutex_unlock(&pool->mutex);
 }
 
-void nodei_pool_remove(struct nodei_pool *pool, struct nodei_pooled *one)
+void nodei_pool_remove(struct nodei_pool *pool, struct nodei_pooled *connection)
 {
     pthread_mutex_lock(&pool->mutex);
-    if (one->newer)
-        one->newer->older = one->older;
+    if (connection->newer)
+        connection->newer->older = connection->older;
     else
-        pool->all = one->older;
-    if (one->older)
-        one->older->newer = one->newer;
+        pool->all = connection->older;
+    if (connection->older)
+        connection->older->newer = connection->newer;
     pool->count--;
     pthread_mutex_unlock(&pool->mutex);
 }
 
 struct nodei_pooled *nodei_pool_take(struct nodei_pool *pool,
-                                     bool (*fits)(const struct nodei_pooled *one, const void *ctx),
+                                     bool (*fits)(const struct nodei_pooled *connection,
+                                                  const void *ctx),
                                      const void *ctx)
 {
     pthread_mutex_lock(&pool->mutex);
     struct nodei_pooled **at = &pool->idle;
     while (*at && fits && !fits(*at, ctx))
         at = &(*at)->next;
-    struct nodei_pooled *one = *at;
-    if (one) {
-        *at = one->next;
+    struct nodei_pooled *connection = *at;
+    if (connection) {
+        *at = connection->next;
         pool->idle_count--;
     }
     pthread_mutex_unlock(&pool->mutex);
-    return one;
+    return connection;
 }
 
-bool nodei_pool_put(struct nodei_pool *pool, struct nodei_pooled *one)
+bool nodei_pool_put(struct nodei_pool *pool, struct nodei_pooled *connection)
 {
     pthread_mutex_lock(&pool->mutex);
     bool kept = pool->idle_count < (pool->idle_max ? pool->idle_max : IDLE_MAX_DEFAULT);
     if (kept) {
-        one->next = pool->idle;
-        pool->idle = one;
+        connection->next = pool->idle;
+        pool->idle = connection;
         pool->idle_count++;
     }
     pthread_mutex_unlock(&pool->mutex);

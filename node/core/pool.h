@@ -20,16 +20,17 @@ struct nodei_pool {
 };
 
 /* Registers a new connection, which starts out in use. */
-void nodei_pool_add(struct nodei_pool *pool, struct nodei_pooled *one);
+void nodei_pool_add(struct nodei_pool *pool, struct nodei_pooled *connection);
 /* Unregisters a connection that is in use. The caller frees it. */
-void nodei_pool_remove(struct nodei_pool *pool, struct nodei_pooled *one);
+void nodei_pool_remove(struct nodei_pool *pool, struct nodei_pooled *connection);
 /* Takes an idle connection for which `fits` returns true, or any idle one if `fits` is NULL.
  * Returns NULL if there is none. */
 struct nodei_pooled *nodei_pool_take(struct nodei_pool *pool,
-                                     bool (*fits)(const struct nodei_pooled *one, const void *ctx),
+                                     bool (*fits)(const struct nodei_pooled *connection,
+                                                  const void *ctx),
                                      const void *ctx);
 /* Returns a connection to the idle list. If that list is full, the result is false and the caller
  * must remove the connection. */
-bool nodei_pool_put(struct nodei_pool *pool, struct nodei_pooled *one);
+bool nodei_pool_put(struct nodei_pool *pool, struct nodei_pooled *connection);
 
 #endif

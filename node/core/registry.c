@@ -34,7 +34,7 @@ static void run_fork_handlers(enum nodei_fork_phase phase)
 {
     for (struct node *node = registry.nodes; node; node = node->next)
         if (node->state == NODEI_OPEN)
-            node->life->fork(node, phase);
+            node->lifecycle->fork(node, phase);
 }
 
 static void before_fork(void)
@@ -98,7 +98,7 @@ static int identify_client(const struct node_config *config, struct base_buf *ke
         rc = parts[i] ? base_buf_put(key, parts[i], strlen(parts[i]) + 1) : base_buf_put_u8(key, 0);
     return rc == BASE_OK ? rc
                          : base_err_set(err, rc, "credentials for %s: %s", config->location->url,
-                                        base_err_words(rc));
+                                        base_err_describe(rc));
 }
 
 /* Creates the data directory if necessary. `dir` receives its canonical path and `st` its device
@@ -192,7 +192,7 @@ static struct node *new_node(const struct node_config *config, const struct iden
     return node;
 }
 
-static void unlist(struct node *node)
+static void unregister_node(struct node *node)
 {
     struct node **at = &registry.nodes;
     while (*at && *at != node)
@@ -230,14 +230,14 @@ static int start_node(struct node *node, const struct node_config *config,
         rc = nodei_snitch_locate(&node->settings, config->log, err);
     }
     if (rc == BASE_OK)
-        rc = node->life->start(node, daemon, err);
+        rc = node->lifecycle->start(node, daemon, err);
     if (rc != BASE_OK)
         base_err_wrap(err, rc, "open %s", node->dir);
     pthread_mutex_lock(&registry.mutex);
     if (rc == BASE_OK)
         node->state = NODEI_OPEN;
     else
-        unlist(node);
+        unregister_node(node);
     pthread_cond_broadcast(&registry.changed);
     pthread_mutex_unlock(&registry.mutex);
     if (rc != BASE_OK)
@@ -245,7 +245,7 @@ static int start_node(struct node *node, const struct node_config *config,
     return rc;
 }
 
-static int find_or_start(const struct nodei_lifecycle *life, const struct node_config *config,
+static int find_or_start(const struct nodei_lifecycle *lifecycle, const struct node_config *config,
                          const struct nodei_daemon *daemon, const struct identity *id,
                          struct node **out, struct base_err *err)
 {
@@ -261,7 +261,7 @@ static int find_or_start(const struct nodei_lifecycle *life, const struct node_c
     } else if (is_new) {
         node = new_node(config, id);
         if (node) {
-            node->life = life;
+            node->lifecycle = lifecycle;
             node->next = registry.nodes;
             registry.nodes = node;
         } else {
@@ -280,7 +280,7 @@ static int find_or_start(const struct nodei_lifecycle *life, const struct node_c
     return rc;
 }
 
-int nodei_registry_open(const struct nodei_lifecycle *life, const struct node_config *config,
+int nodei_registry_open(const struct nodei_lifecycle *lifecycle, const struct node_config *config,
                         const struct nodei_daemon *daemon, struct node **out, struct base_err *err)
 {
     struct identity id = {0};
@@ -289,7 +289,7 @@ int nodei_registry_open(const struct nodei_lifecycle *life, const struct node_co
     int rc = config->location ? identify_client(config, &id.client_key, err)
                               : identify_directory(config, id.dir, &id.st, err);
     if (rc == BASE_OK)
-        rc = find_or_start(life, config, daemon, &id, out, err);
+        rc = find_or_start(lifecycle, config, daemon, &id, out, err);
     base_buf_fini(&id.client_key);
     return rc;
 }
@@ -317,9 +317,9 @@ void node_release(struct node *node)
     pthread_mutex_unlock(&registry.mutex);
     if (!last)
         return;
-    node->life->stop(node);
+    node->lifecycle->stop(node);
     pthread_mutex_lock(&registry.mutex);
-    unlist(node);
+    unregister_node(node);
     pthread_cond_broadcast(&registry.changed);
     pthread_mutex_unlock(&registry.mutex);
     free_node(node);

@@ -46,8 +46,8 @@
 #include "replication/replication.h"
 #include "ring/members.h"
 
-#define TRUNCATED_EPOCH "truncated_epoch"
-#define TRUNCATING "truncating"
+#define TRUNCATED_EPOCH_KEY "truncated_epoch"
+#define TRUNCATING_KEY "truncating"
 #define TRUNCATION_RETRY_NS UINT64_C(1000000000)
 #define RING_SIZE_MAX ((size_t)64 << 20)
 
@@ -55,12 +55,12 @@
 
 struct base_schema *node_schema(struct node *node)
 {
-    const struct nodei_remote_owner_ops *elsewhere =
-        atomic_load_explicit(&node->elsewhere, memory_order_acquire);
-    if (elsewhere &&
+    const struct nodei_remote_owner_ops *remote_owner =
+        atomic_load_explicit(&node->remote_owner, memory_order_acquire);
+    if (remote_owner &&
         (atomic_load(&node->reads_files) ||
          atomic_load(&node->schema_epoch) != atomic_load(&node->shared_state->schema_epoch)))
-        elsewhere->follow_schema(node);
+        remote_owner->follow_schema(node);
     pthread_mutex_lock(&node->schema_mutex);
     struct base_schema *schema = base_schema_acquire(node->schema);
     pthread_mutex_unlock(&node->schema_mutex);
@@ -78,7 +78,7 @@ uint64_t node_schema_epoch(struct node *node)
 
 /* Makes `schema` the current snapshot and returns the previous one, which the caller releases. The
  * caller holds schema_mutex. */
-static struct base_schema *replace(struct node *node, struct base_schema *schema)
+static struct base_schema *swap_schema(struct node *node, struct base_schema *schema)
 {
     struct base_schema *before = node->schema;
     node->schema = schema;
@@ -94,7 +94,7 @@ static struct base_schema *replace(struct node *node, struct base_schema *schema
 void nodei_schema_publish(struct node *node, struct base_schema *schema)
 {
     pthread_mutex_lock(&node->schema_mutex);
-    struct base_schema *before = replace(node, schema);
+    struct base_schema *before = swap_schema(node, schema);
     atomic_store(&node->shared_state->schema_epoch, schema->epoch);
     pthread_mutex_unlock(&node->schema_mutex);
     if (before)
@@ -107,7 +107,7 @@ void nodei_schema_follow(struct node *node, struct base_schema *schema)
     /* Responses can arrive out of order, and this process may have become the owner meanwhile. */
     bool is_current = !node->schema || schema->epoch > node->schema->epoch ||
                       schema->epoch == atomic_load(&node->shared_state->schema_epoch);
-    struct base_schema *other = is_current ? replace(node, schema) : schema;
+    struct base_schema *other = is_current ? swap_schema(node, schema) : schema;
     pthread_mutex_unlock(&node->schema_mutex);
     if (other)
         base_schema_release(other);
@@ -134,8 +134,9 @@ void nodei_store_options_init(struct node *node, const char *dir, struct lsm_opt
     options->cache_size_max = node->settings.file_cache_size;
 }
 
-/* `gone` describes the table's dropped columns. */
-void nodei_table_desc(const struct base_table *table, char *name_text, struct lsm_table_desc *out)
+/* `drop_filters` describes the table's dropped columns. */
+void nodei_fill_table_desc(const struct base_table *table, char *name_text,
+                           struct lsm_table_desc *out)
 {
     const struct base_table_options *o = &table->options;
     struct cql_storage storage;
@@ -145,16 +146,16 @@ void nodei_table_desc(const struct base_table *table, char *name_text, struct ls
     *out = (struct lsm_table_desc){
         .id = table->id,
         .name = name_text,
-        .gc_grace_s = base_gc_grace(o),
+        .gc_grace_s = base_gc_get_grace_s(o),
         .keep_expired_cells = table->view || table->view_count,
         .bloom_fp_chance = o->bloom_filter_fp_chance,
         .compressor = storage.compressor,
         .compression_level = storage.compression_level,
         .compaction_enabled = storage.compaction_enabled,
-        .gone = table->gone,
-        .gone_count = table->dropped_count,
+        .drop_filters = table->drop_filters,
+        .drop_filter_count = table->dropped_count,
     };
-    lsm_compaction_from(&o->compaction, &out->compaction);
+    lsm_compaction_parse_options(&o->compaction, &out->compaction);
 }
 
 static int open_table(struct node *node, const struct base_table *table, struct base_err *err)
@@ -164,9 +165,9 @@ static int open_table(struct node *node, const struct base_table *table, struct 
     struct lsm_table *stored;
     if (lsm_table_find(node->store, table->id))
         return BASE_OK; /* left by an earlier attempt at the same change */
-    nodei_table_desc(table, name, &desc);
+    nodei_fill_table_desc(table, name, &desc);
     desc.keep_deletions =
-        node->settings.listens || /* nodei_update_owned_ranges() enables purging */
+        node->settings.is_cluster_member || /* nodei_update_owned_ranges() enables purging */
         base_tombstone_gc(&table->options) == BASE_TOMBSTONE_GC_DISABLED;
     int rc = base_indexer_new(table, &desc.indexer, err);
     if (rc == BASE_OK)
@@ -240,7 +241,7 @@ static int truncate_table(struct node *node, const struct base_schema *schema, s
         rc = stored ? lsm_table_truncate(stored, err) : BASE_OK;
     }
     if (rc == BASE_OK && !node->is_secondary)
-        rc = cat_local_put_i64(node->catalog, TRUNCATED_EPOCH, (int64_t)epoch, err);
+        rc = cat_local_put_i64(node->catalog, TRUNCATED_EPOCH_KEY, (int64_t)epoch, err);
     for (size_t i = 0; table && i < table->view_count; i++)
         set_suspended(node, table->views[i]->id, rc != BASE_OK);
     set_suspended(node, id, rc != BASE_OK);
@@ -260,7 +261,7 @@ static int truncate_listed(struct node *node, struct base_slice ids, struct base
             rc = lsm_table_truncate(stored, err);
     }
     if (rc == BASE_OK && ids.len && !node->is_secondary)
-        rc = cat_local_put(node->catalog, TRUNCATING, (struct base_slice){0}, err);
+        rc = cat_local_put(node->catalog, TRUNCATING_KEY, (struct base_slice){0}, err);
     for (size_t at = 0; ids.len - at >= 16; at += 16) {
         struct base_uuid id;
         memcpy(id.b, ids.data + at, 16);
@@ -306,11 +307,11 @@ static int recover_install(struct node *node, bool is_applied, struct base_err *
 {
     struct base_buf ids;
     base_buf_init(&ids, NODEI_CHANGE_SIZE_MAX);
-    int rc = cat_local_get(node->catalog, TRUNCATING, &ids, err);
+    int rc = cat_local_get(node->catalog, TRUNCATING_KEY, &ids, err);
     if (rc == BASE_OK && !is_applied)
         rc = truncate_listed(node, base_buf_view(&ids), err);
     else if (rc == BASE_OK && ids.len && !node->is_secondary)
-        rc = cat_local_put(node->catalog, TRUNCATING, (struct base_slice){0}, err);
+        rc = cat_local_put(node->catalog, TRUNCATING_KEY, (struct base_slice){0}, err);
     base_buf_fini(&ids);
     if (rc != BASE_E_NOTFOUND)
         return rc;
@@ -333,16 +334,16 @@ static int recover_truncations(struct node *node, struct base_err *err)
 {
     uint64_t epoch = node->schema->epoch;
     int64_t truncated = 0;
-    bool there = false;
+    bool has_entry = false;
     if (epoch == 0)
         return BASE_OK;
     const bool is_applied = nodei_progress_read(node).epoch >= epoch;
     int rc = recover_install(node, is_applied, err);
     if (rc == BASE_OK)
-        rc = has_last_entry(node, &there, err);
-    if (rc != BASE_OK || !there)
+        rc = has_last_entry(node, &has_entry, err);
+    if (rc != BASE_OK || !has_entry)
         return rc == BASE_OK ? rc : base_err_wrap(err, rc, "read the schema state");
-    rc = cat_local_get_i64(node->catalog, TRUNCATED_EPOCH, &truncated, err);
+    rc = cat_local_get_i64(node->catalog, TRUNCATED_EPOCH_KEY, &truncated, err);
     if (rc != BASE_OK && rc != BASE_E_NOTFOUND)
         return base_err_wrap(err, rc, "read the schema state");
     base_err_clear(err);
@@ -464,7 +465,7 @@ static int alter_in_store(struct node *node, const struct base_table *table, str
     struct lsm_table_desc desc;
     struct lsm_table *stored = lsm_table_find(node->store, table->id);
     BASE_ASSERT(stored);
-    nodei_table_desc(table, name, &desc);
+    nodei_fill_table_desc(table, name, &desc);
     int rc = base_indexer_new(table, &desc.indexer, err);
     if (rc == BASE_OK)
         rc = lsm_table_alter(stored, &desc, err);
@@ -474,8 +475,8 @@ static int alter_in_store(struct node *node, const struct base_table *table, str
 
 /* Updates the keyspace's indexed tables after ALTER TYPE. Indexes depend on the fields of
  * user-defined types, and new values may have more fields. */
-static int alter_indexed(struct node *node, const struct base_schema *after,
-                         struct base_slice keyspace, struct base_err *err)
+static int alter_indexed_tables(struct node *node, const struct base_schema *after,
+                                struct base_slice keyspace, struct base_err *err)
 {
     const struct base_keyspace *ks = base_schema_keyspace(after, keyspace);
     int rc = BASE_OK;
@@ -501,9 +502,9 @@ static int alter_view_bases(struct node *node, const struct base_schema *before,
 }
 
 /* Performs the store's part of a change that follows the log append and precedes publication. */
-static int follow_store(struct node *node, const struct base_change *change,
-                        const struct base_schema *before, const struct base_schema *after,
-                        struct base_err *err)
+static int apply_to_store(struct node *node, const struct base_change *change,
+                          const struct base_schema *before, const struct base_schema *after,
+                          struct base_err *err)
 {
     if (before->view_count != after->view_count)
         return alter_view_bases(node, before, after, err);
@@ -512,7 +513,7 @@ static int follow_store(struct node *node, const struct base_change *change,
         return truncate_table(node, after, change->table_id, after->epoch, err);
     }
     if (change->kind == BASE_CHANGE_TYPE_ALTER)
-        return alter_indexed(node, after, change->keyspace, err);
+        return alter_indexed_tables(node, after, change->keyspace, err);
     if (change->kind != BASE_CHANGE_TABLE_ALTER)
         return BASE_OK;
     const struct base_table *table = base_schema_table(after, change->keyspace, change->name);
@@ -557,9 +558,9 @@ int nodei_schema_apply_change(struct node *node, const struct base_change *chang
     if (rc == BASE_OK)
         rc = prepare_store(node, change, after, err);
     if (rc == BASE_OK) {
-        const struct cat_log_keep keep = {.entries = node->settings.metadata_log_entries,
-                                          .bytes = REPL_LOG_BYTES_MAX,
-                                          .state_bytes_max = REPL_CHECKPOINT_SIZE_MAX};
+        const struct cat_log_retention keep = {.entries = node->settings.metadata_log_entries,
+                                               .bytes = REPL_LOG_BYTES_MAX,
+                                               .state_bytes_max = REPL_CHECKPOINT_SIZE_MAX};
         rc = cat_log_append(node->catalog, after->epoch, entry, after, ring, &keep, err);
         if (rc == BASE_E_STALE && is_recorded(node, after->epoch, entry))
             rc = BASE_OK;
@@ -570,7 +571,7 @@ int nodei_schema_apply_change(struct node *node, const struct base_change *chang
         base_schema_release(before);
         return rc;
     }
-    rc = follow_store(node, change, before, after, err);
+    rc = apply_to_store(node, change, before, after, err);
     if (rc != BASE_OK && ring.len) { /* a member retries the change and publishes it then */
         base_schema_release(before);
         return rc;
@@ -597,16 +598,16 @@ int nodei_schema_apply_change(struct node *node, const struct base_change *chang
 
 /* Installing a checkpoint. */
 
-static bool is_new(const struct base_schema *before, const struct base_table *table)
+static bool is_missing_from(const struct base_schema *before, const struct base_table *table)
 {
     return !base_schema_table_by_id(before, table->id);
 }
 
 /* Opens the new tables and appends the ids of the truncated ones to `truncated`. Runs before the
  * catalog is updated. On failure the new tables are dropped again. */
-static int install_prepare(struct node *node, const struct base_schema *before,
-                           const struct base_schema *after, struct base_buf *truncated,
-                           struct base_err *err)
+static int prepare_checkpoint(struct node *node, const struct base_schema *before,
+                              const struct base_schema *after, struct base_buf *truncated,
+                              struct base_err *err)
 {
     int rc = BASE_OK;
     size_t i = 0;
@@ -619,53 +620,53 @@ static int install_prepare(struct node *node, const struct base_schema *before,
             rc = base_buf_put(truncated, table->id.b, sizeof table->id.b);
     }
     for (; rc != BASE_OK && i > 0; i--)
-        if (is_new(before, after->tables_by_id[i - 1]))
+        if (is_missing_from(before, after->tables_by_id[i - 1]))
             drop_table(node, after->tables_by_id[i - 1]->id);
     return rc;
 }
 
 /* Truncates and alters the existing tables. Runs after the catalog is updated and before the schema
  * is published. */
-static int install_follow(struct node *node, const struct base_schema *before,
-                          const struct base_schema *after, struct base_slice truncated,
-                          struct base_err *err)
+static int apply_checkpoint_to_store(struct node *node, const struct base_schema *before,
+                                     const struct base_schema *after, struct base_slice truncated,
+                                     struct base_err *err)
 {
     nodei_refuse_truncated_writes(node->store, before, after);
     int rc = truncate_listed(node, truncated, err);
     for (size_t i = 0; rc == BASE_OK && i < after->table_count; i++)
-        if (!is_new(before, after->tables_by_id[i]))
+        if (!is_missing_from(before, after->tables_by_id[i]))
             rc = alter_in_store(node, after->tables_by_id[i], err);
     return rc;
 }
 
 /* Installs a checkpoint: replaces the catalog's log with `after` and `ring`, updates the store's
  * tables and publishes `after`. The caller holds ddl_mutex. */
-static int install(struct node *node, struct base_schema *after, struct base_slice ring,
-                   struct base_err *err)
+static int install_checkpoint(struct node *node, struct base_schema *after, struct base_slice ring,
+                              struct base_err *err)
 {
     struct base_schema *before = base_schema_acquire(node->schema);
     struct base_buf truncated;
     base_buf_init(&truncated, NODEI_CHANGE_SIZE_MAX);
-    int rc = install_prepare(node, before, after, &truncated, err);
+    int rc = prepare_checkpoint(node, before, after, &truncated, err);
     if (rc == BASE_OK) {
-        rc =
-            cat_log_install(node->catalog, after, ring, TRUNCATING, base_buf_view(&truncated), err);
+        rc = cat_log_install(node->catalog, after, ring, TRUNCATING_KEY, base_buf_view(&truncated),
+                             err);
         uint64_t first;
         if (rc == BASE_E_STALE && cat_log_first(node->catalog, &first, NULL) == BASE_OK &&
             first == after->epoch + 1)
             rc = BASE_OK; /* an earlier attempt recorded it */
         for (size_t i = 0; rc != BASE_OK && i < after->table_count; i++)
-            if (is_new(before, after->tables_by_id[i]))
+            if (is_missing_from(before, after->tables_by_id[i]))
                 drop_table(node, after->tables_by_id[i]->id);
     }
     if (rc == BASE_OK)
-        rc = install_follow(node, before, after, base_buf_view(&truncated), err);
+        rc = apply_checkpoint_to_store(node, before, after, base_buf_view(&truncated), err);
     if (rc == BASE_OK) {
         nodei_progress_advance(node, after->epoch, 0);
         nodei_schema_publish(node, base_schema_acquire(after));
         nodei_wait_for_sessions(node, after->epoch);
         for (size_t i = 0; i < before->table_count; i++)
-            if (is_new(after, before->tables_by_id[i]))
+            if (is_missing_from(after, before->tables_by_id[i]))
                 drop_table(node, before->tables_by_id[i]->id);
     }
     base_buf_fini(&truncated);
@@ -706,7 +707,8 @@ int nodei_schema_append(struct node *node, const struct repl_meta_op *op, struct
     base_buf_init(&ring, NODEI_CHANGE_SIZE_MAX);
     int rc = ring_state_encode(op->ring_after, &ring);
     if (rc != BASE_OK)
-        rc = base_err_set(err, rc, "cannot encode the cluster membership: %s", base_err_words(rc));
+        rc = base_err_set(err, rc, "cannot encode the cluster membership: %s",
+                          base_err_describe(rc));
     pthread_mutex_lock(&node->ddl_mutex);
     const bool is_published = node->schema->epoch == op->epoch; /* by an earlier attempt */
     struct base_schema *before = base_schema_acquire(node->schema);
@@ -722,7 +724,7 @@ int nodei_schema_append(struct node *node, const struct repl_meta_op *op, struct
     if (rc == BASE_OK && !is_published)
         rc = nodei_discard_before_change(&change, err);
     if (rc == BASE_OK && !is_published && op->kind == REPL_META_INSTALL)
-        rc = install(node, op->schema_after, base_buf_view(&ring), err);
+        rc = install_checkpoint(node, op->schema_after, base_buf_view(&ring), err);
     else if (rc == BASE_OK && !is_published)
         rc = nodei_schema_apply_change(node, op->change, op->entry, base_buf_view(&ring),
                                        op->schema_after, err);

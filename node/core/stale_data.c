@@ -20,7 +20,7 @@
 
 /* Sorted, disjoint token ranges. */
 struct token_set {
-    struct lsm_tokens *ranges;
+    struct lsm_token_range *ranges;
     size_t count, capacity;
 };
 
@@ -29,7 +29,7 @@ struct stale_ranges {
     struct token_set regained; /* other nodes owned these in the meantime */
     struct token_set orphaned; /* regained, but all other owners are gone */
     struct token_set excluded; /* to be fetched again after exclusion from repair */
-    bool keeps_some;           /* this node owns a range that is in none of the sets */
+    bool has_valid_ranges;     /* this node owns a range that is in none of the sets */
     bool has_sole_ranges;      /* it is the only replica of such a range */
 };
 
@@ -50,7 +50,7 @@ static int add_range(struct token_set *set, int64_t after, int64_t upto)
     int rc = base_array_reserve((void **)&set->ranges, &set->capacity, set->count + 1,
                                 sizeof *set->ranges);
     if (rc == BASE_OK)
-        set->ranges[set->count++] = (struct lsm_tokens){after, upto};
+        set->ranges[set->count++] = (struct lsm_token_range){after, upto};
     return rc;
 }
 
@@ -58,7 +58,7 @@ static int add_range(struct token_set *set, int64_t after, int64_t upto)
 static int classify_ranges(const struct ring_placement *old, const struct ring_placement *now,
                            struct base_uuid host_id, struct stale_ranges *out)
 {
-    const int was = ring_member_find(old->state, host_id),
+    const int old_index = ring_member_find(old->state, host_id),
               self = ring_member_find(now->state, host_id);
     const bool skips_epochs = now->state->epoch > old->state->epoch + 1;
     int rc = BASE_OK;
@@ -69,7 +69,7 @@ static int classify_ranges(const struct ring_placement *old, const struct ring_p
         upto = before->upto < range->upto ? before->upto : range->upto;
         if (!ring_set_has(&range->write, self))
             continue;
-        const bool is_new = before->write.count && !ring_set_has(&before->write, was);
+        const bool is_new = before->write.count && !ring_set_has(&before->write, old_index);
         const bool lacks =
             move && ring_set_has(&move->lacking, self) && !ring_set_has(&move->from, self);
         /* A checkpoint does not show whether the range was lost and regained in between. */
@@ -81,7 +81,7 @@ static int classify_ranges(const struct ring_placement *old, const struct ring_p
         } else if (is_new) {
             rc = add_range(&out->orphaned, after, upto);
         } else {
-            out->keeps_some = true;
+            out->has_valid_ranges = true;
             out->has_sole_ranges |= range->read.count == 1;
         }
     }
@@ -118,8 +118,9 @@ static bool is_empty(struct lsm_table *table)
 }
 
 /* Removes the keyspace's rows in `set`, or all of them if `set` is NULL. */
-static int discard(const struct nodei_ring_change *change, const struct base_keyspace *keyspace,
-                   const struct token_set *set, struct base_err *err)
+static int discard_rows(const struct nodei_ring_change *change,
+                        const struct base_keyspace *keyspace, const struct token_set *set,
+                        struct base_err *err)
 {
     int rc = BASE_OK;
     for (size_t i = 0; rc == BASE_OK && i < keyspace->table_count; i++) {
@@ -135,8 +136,9 @@ static int discard(const struct nodei_ring_change *change, const struct base_key
 
 /* Preserves the keyspace's files that have rows in `set` (invariant 3), and logs `reason` for each
  * affected table. */
-static int set_aside(const struct nodei_ring_change *change, const struct base_keyspace *keyspace,
-                     const struct token_set *set, const char *reason, struct base_err *err)
+static int set_aside_files(const struct nodei_ring_change *change,
+                           const struct base_keyspace *keyspace, const struct token_set *set,
+                           const char *reason, struct base_err *err)
 {
     int rc = BASE_OK;
     for (size_t i = 0; rc == BASE_OK && set->count && i < keyspace->table_count; i++) {
@@ -162,28 +164,30 @@ static bool is_member_excluded(const struct ring_state *ring, struct base_uuid h
 
 /* Preserves and removes one keyspace's stale rows before a change is recorded. `old` is the
  * keyspace before the change. */
-static int prepare_keyspace(const struct nodei_ring_change *change, const struct base_keyspace *old,
-                            const struct base_keyspace *keyspace, struct base_err *err)
+static int discard_stale_ranges(const struct nodei_ring_change *change,
+                                const struct base_keyspace *old,
+                                const struct base_keyspace *keyspace, struct base_err *err)
 {
     struct stale_ranges found;
     const bool begins_rebuild = is_member_excluded(change->ring_after, change->host_id) &&
                                 !is_member_excluded(change->ring_before, change->host_id);
     int rc = find_stale_ranges(change, old, keyspace, &found, err);
     if (rc == BASE_OK && begins_rebuild)
-        rc = set_aside(change, keyspace, &found.excluded,
-                       "they are too old and the rows are fetched from the other replicas", err);
+        rc = set_aside_files(change, keyspace, &found.excluded,
+                             "they are too old and the rows are fetched from the other replicas",
+                             err);
     if (rc == BASE_OK && begins_rebuild && found.has_sole_ranges && keyspace->table_count)
         base_logf(change->log, BASE_LOG_WARN,
                   "keyspace %.*s: this node has the only copy of some ranges, and keeps serving "
                   "them as they are; if it was restored from a backup, later changes are lost",
                   BASE_SLICE_ARG(keyspace->name));
     if (rc == BASE_OK)
-        rc = set_aside(change, keyspace, &found.orphaned,
-                       "they have old rows of ranges whose last replica was removed", err);
+        rc = set_aside_files(change, keyspace, &found.orphaned,
+                             "they have old rows of ranges whose last replica was removed", err);
     if (rc == BASE_OK && found.orphaned.count)
-        rc = discard(change, keyspace, &found.orphaned, err);
+        rc = discard_rows(change, keyspace, &found.orphaned, err);
     if (rc == BASE_OK && found.regained.count)
-        rc = discard(change, keyspace, &found.regained, err);
+        rc = discard_rows(change, keyspace, &found.regained, err);
     stale_ranges_fini(&found);
     return rc;
 }
@@ -202,9 +206,9 @@ int nodei_discard_before_change(const struct nodei_ring_change *change, struct b
                                    *keyspace =
                                        base_schema_keyspace(change->schema_after, old->name);
         if (joins)
-            rc = discard(change, old, NULL, err);
+            rc = discard_rows(change, old, NULL, err);
         else if (keyspace && after->fence > before->epoch)
-            rc = prepare_keyspace(change, old, keyspace, err);
+            rc = discard_stale_ranges(change, old, keyspace, err);
     }
     return rc;
 }
@@ -224,7 +228,8 @@ int nodei_discard_after_change(const struct nodei_ring_change *change, struct ba
             continue;
         rc = find_stale_ranges(&unchanged, keyspace, keyspace, &found, err);
         if (rc == BASE_OK && found.excluded.count)
-            rc = discard(change, keyspace, found.keeps_some ? &found.excluded : NULL, err);
+            rc = discard_rows(change, keyspace, found.has_valid_ranges ? &found.excluded : NULL,
+                              err);
         stale_ranges_fini(&found);
     }
     return rc;

@@ -6,7 +6,7 @@
 #include "node/client.h"
 #include "node/core/core.h"
 
-int nodei_session_internal(struct node *node, struct node_session **out, struct base_err *err)
+int nodei_session_internal_new(struct node *node, struct node_session **out, struct base_err *err)
 {
     *out = NULL;
     struct node_session *session = calloc(1, sizeof *session);
@@ -42,22 +42,22 @@ void nodei_session_internal_free(struct node_session *session)
     free(session);
 }
 
-void nodei_enter(struct node_session *session)
+void nodei_enter_store(struct node_session *session)
 {
     BASE_ASSERT(atomic_load_explicit(&session->inside, memory_order_relaxed) == 0);
     atomic_store(&session->inside,
                  1 + atomic_load_explicit(&session->node->schema_epoch, memory_order_relaxed));
 }
 
-void nodei_leave(struct node_session *session)
+void nodei_leave_store(struct node_session *session)
 {
     atomic_store_explicit(&session->inside, 0, memory_order_release);
 }
 
 /* Looks up the table in the current schema and in the store, after a miss in the session's
  * cache. */
-static int find_slow(struct node_session *session, const struct base_table *table, uint64_t epoch,
-                     struct nodei_table_ref *out, struct base_err *err)
+static int find_table_uncached(struct node_session *session, const struct base_table *table,
+                               uint64_t epoch, struct nodei_table_ref *out, struct base_err *err)
 {
     struct node *node = session->node;
     struct base_schema *schema = node_schema(node);
@@ -100,7 +100,7 @@ int nodei_table_find(struct node_session *session, const struct base_table *tabl
         *out = *ref;
         return BASE_OK;
     }
-    int rc = find_slow(session, table, epoch, out, err);
+    int rc = find_table_uncached(session, table, epoch, out, err);
     if (rc == BASE_OK)
         *ref = *out;
     return rc;

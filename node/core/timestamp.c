@@ -28,7 +28,7 @@
 #include <time.h>
 
 #define LEASE_US INT64_C(10000)
-#define FLOOR_NAME "timestamp_floor_us"
+#define DURABLE_LIMIT_KEY "timestamp_floor_us"
 #define SHORT_LIMIT_LEN 16 /* le64 limit, le64 checksum (docs/formats/data_directory.md) */
 
 static void make_short_limit_path(const struct node *node, char out[NODEI_PATH_LEN_MAX])
@@ -90,7 +90,8 @@ static void renew_durable_limit(struct node *node)
     pthread_mutex_lock(&t->durable_mutex);
     const int64_t before = atomic_load(&t->durable_us);
     const int64_t limit = base_timestamp_reserve_durable(atomic_load(&t->short_us), before);
-    if (limit != before && cat_local_put_i64(node->catalog, FLOOR_NAME, limit, &err) != BASE_OK)
+    if (limit != before &&
+        cat_local_put_i64(node->catalog, DURABLE_LIMIT_KEY, limit, &err) != BASE_OK)
         base_logf(node->log, BASE_LOG_WARN,
                   "cannot save the timestamp limit; timestamps may repeat if this machine crashes "
                   "and the clock goes back: %s",
@@ -133,7 +134,7 @@ void nodei_timestamps_renew(struct node *node)
     pthread_mutex_unlock(&t->mutex);
 }
 
-static void explain_wait(struct node *node, int64_t wait_us)
+static void report_clock_wait(struct node *node, int64_t wait_us)
 {
     char reason[200];
     snprintf(reason, sizeof reason,
@@ -147,14 +148,14 @@ static void explain_wait(struct node *node, int64_t wait_us)
 
 /* Continues after the timestamps of the previous run, and sleeps first if the clock has to catch up
  * with them. */
-static void resume(struct node *node, struct base_timestamp_limits limits)
+static void resume_timestamps(struct node *node, struct base_timestamp_limits limits)
 {
     const int64_t wall_us = base_clock_wall(node->clock).us;
     const struct base_timestamp_start start = base_timestamp_resume(limits, wall_us);
     const int64_t wait_us = start.last_us > wall_us + start.wait_us ? LEASE_US : start.wait_us;
     struct timespec left = {(time_t)(wait_us / 1000000), (long)(wait_us % 1000000 * 1000)};
     if (start.wait_us > BASE_TIMESTAMP_SHORT_US)
-        explain_wait(node, start.wait_us);
+        report_clock_wait(node, start.wait_us);
     else if (start.last_us > wall_us + 1000000)
         base_logf(node->log, BASE_LOG_WARN,
                   "write timestamps continue %lld s ahead of the clock, because the clock was "
@@ -173,7 +174,7 @@ int nodei_timestamps_open(struct node *node, struct base_err *err)
     const bool is_stored = !node->temporary && !node->coordinator_only;
     if (is_stored) {
         char boot_id[NODEI_BOOT_ID_SIZE];
-        int rc = cat_local_get_i64(node->catalog, FLOOR_NAME, &limits.durable_us, err);
+        int rc = cat_local_get_i64(node->catalog, DURABLE_LIMIT_KEY, &limits.durable_us, err);
         if (rc != BASE_OK && rc != BASE_E_NOTFOUND)
             return base_err_wrap(err, rc, "timestamp floor");
         base_err_clear(err);
@@ -187,7 +188,7 @@ int nodei_timestamps_open(struct node *node, struct base_err *err)
     /* If the shared state comes from the immediately preceding owner, it already holds the exact
      * last timestamp. */
     if (atomic_load(&node->shared_state->generation) + 1 != node->identity.generation)
-        resume(node, limits);
+        resume_timestamps(node, limits);
     atomic_store(&node->shared_state->generation, node->identity.generation);
     atomic_store(&node->shared_state->limit_us, is_stored ? 0 : INT64_MAX);
     atomic_init(&t->renewal_posted, false);
@@ -207,7 +208,7 @@ void nodei_timestamps_close(struct node *node)
     if (atomic_load(&t->short_us) != 0) {
         atomic_store(&b->limit_us, 0); /* other processes must contact the next owner */
         const int64_t next = atomic_load(&b->last_us) + 1;
-        if (cat_local_put_i64(node->catalog, FLOOR_NAME, next, &err) == BASE_OK)
+        if (cat_local_put_i64(node->catalog, DURABLE_LIMIT_KEY, next, &err) == BASE_OK)
             write_short_limit(node, next);
         else
             base_logf(node->log, BASE_LOG_WARN,
@@ -218,17 +219,17 @@ void nodei_timestamps_close(struct node *node)
 }
 
 /* Raises the limit, either locally or by a request to the process that owns the directory. */
-static void move_limit(struct node *node)
+static void raise_limit(struct node *node)
 {
     /* This fails if the thread holds the write lock, because it is taking the directory over. */
     const bool is_locked = pthread_rwlock_rdlock(&node->owner_lock) == 0;
-    const struct nodei_remote_owner_ops *elsewhere = atomic_load(&node->elsewhere);
-    if (!elsewhere)
+    const struct nodei_remote_owner_ops *remote_owner = atomic_load(&node->remote_owner);
+    if (!remote_owner)
         nodei_timestamps_renew(node);
     if (is_locked)
         pthread_rwlock_unlock(&node->owner_lock);
-    if (elsewhere)
-        elsewhere->renew_timestamps(node);
+    if (remote_owner)
+        remote_owner->renew_timestamps(node);
 }
 
 /* Renews an expired lease (invariant 4). The request switches this process to the current owner's
@@ -238,7 +239,7 @@ static void renew_lease(struct node *node)
     const uint64_t now_ns = base_clock_mono(node->clock).ns;
     if (now_ns < atomic_load(&node->timestamps.lease_end_ns))
         return;
-    move_limit(node);
+    raise_limit(node);
     atomic_store(&node->timestamps.lease_end_ns, now_ns + LEASE_US * 1000);
 }
 
@@ -247,12 +248,12 @@ static void renew_lease(struct node *node)
 static int64_t take_timestamp(struct node *node, bool reads_clock)
 {
     struct nodei_shared_state *b = node->shared_state;
-    if (atomic_load_explicit(&node->elsewhere, memory_order_relaxed))
+    if (atomic_load_explicit(&node->remote_owner, memory_order_relaxed))
         renew_lease(node);
     const int64_t next =
         base_timestamp_next(&b->last_us, reads_clock ? base_clock_wall(node->clock).us : 0);
     if (BASE_UNLIKELY(next >= atomic_load(&b->limit_us)))
-        move_limit(node);
+        raise_limit(node);
     return next;
 }
 

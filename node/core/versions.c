@@ -31,12 +31,12 @@ int nodei_versions_check(struct node *node, struct base_err *err)
     int rc = nodei_ring_load(node, &ring, err);
     if (rc != BASE_OK && rc != BASE_E_VERSION)
         return rc;
-    unsigned version = ring ? ring_version(ring) : 0; /* supported by all members */
+    unsigned version = ring ? ring_cluster_version(ring) : 0; /* supported by all members */
     ring_state_release(ring);
     if (node->identity.format_version > version)
         version = node->identity.format_version;
     if (rc == BASE_OK && version <= own) {
-        if (!node->settings.listens)
+        if (!node->settings.is_cluster_member)
             node->identity.format_version = own;
         return BASE_OK;
     }

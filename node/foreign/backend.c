@@ -12,8 +12,8 @@ static int wait_ready(struct node *node, const struct node_session *session, str
 
 /* Refreshes the schema like wait_ready() and reports every table as durable. The server checks that
  * the table exists. */
-static int look_up(struct node_session *session, const struct base_table *table, bool *durable,
-                   struct base_err *err)
+static int check_table(struct node_session *session, const struct base_table *table, bool *durable,
+                       struct base_err *err)
 {
     (void)table;
     *durable = true;
@@ -22,7 +22,8 @@ static int look_up(struct node_session *session, const struct base_table *table,
 
 /* Renders a schema change from CREATE VIRTUAL TABLE as CQL. Returns INVALID unless it creates a
  * keyspace or a table. */
-static int put_change(const struct base_change *change, struct base_buf *out, struct base_err *err)
+static int format_change_as_cql(const struct base_change *change, struct base_buf *out,
+                                struct base_err *err)
 {
     int rc;
     if (change->kind == BASE_CHANGE_KEYSPACE_CREATE)
@@ -34,7 +35,7 @@ static int put_change(const struct base_change *change, struct base_buf *out, st
                             "this schema change must be sent to the cluster as a CQL statement");
     return rc == BASE_OK ? rc
                          : base_err_set(err, rc, "cannot format the schema change as CQL: %s",
-                                        base_err_words(rc));
+                                        base_err_describe(rc));
 }
 
 static int change_schema(struct node *node, const struct base_change *change, struct base_err *err)
@@ -44,11 +45,11 @@ static int change_schema(struct node *node, const struct base_change *change, st
     struct driver_reply reply;
     base_buf_init(&text, NODEI_CHANGE_SIZE_MAX);
     base_arena_init(&arena);
-    int rc = put_change(change, &text, err);
+    int rc = format_change_as_cql(change, &text, err);
     const struct cql_query query = {.text = base_buf_view(&text)};
     if (rc == BASE_OK)
-        rc =
-            nodei_foreign_run(node->foreign, DRIVER_NO_HOST, &query, "", NULL, &arena, &reply, err);
+        rc = nodei_foreign_run_unprepared(node->foreign, DRIVER_NO_HOST, &query, "", NULL, &arena,
+                                          &reply, err);
     if (rc == BASE_OK)
         rc = nodei_foreign_refresh_after_ddl(node, NULL, err);
     base_arena_fini(&arena);
@@ -61,13 +62,13 @@ const struct nodei_backend nodei_backend_foreign = {
     .keys_ahead = NODEI_FOREIGN_KEYS_AHEAD,
     .evaluates_remotely = true,
     .wait = wait_ready,
-    .look_up = look_up,
+    .check_table = check_table,
     .check_available = nodei_foreign_check_available,
     .availability_ttl_ns = 0, /* write_checks.c has its own cache */
     .check_batch = nodei_foreign_check_batch,
     .write = nodei_foreign_write,
     .read = nodei_foreign_read,
-    .park = nodei_pages_park,
+    .release_stream = nodei_pages_release_stream,
     .next = nodei_foreign_next,
     .change = change_schema,
     .query = nodei_foreign_query,

@@ -15,9 +15,9 @@
 
 enum {
     CONNECT_MS = 5000,
-    CONNECT_ELSE_MS = 2000, /* connect timeout if other nodes are up */
-    CONNECTIONS_MAX = 256,  /* per node */
-    IDLE_MAX = 128          /* for all nodes together */
+    CONNECT_WITH_FALLBACK_MS = 2000, /* connect timeout if other nodes are up */
+    CONNECTIONS_MAX = 256,           /* per node */
+    IDLE_MAX = 128                   /* for all nodes together */
 };
 
 static bool is_interrupted(void *session)
@@ -94,26 +94,27 @@ static bool is_still_open(const struct nodei_connection *conn)
 }
 
 /* Selects idle connections. */
-struct sought {
-    size_t host; /* DRIVER_NO_HOST matches any node. */
-    bool unused; /* Matches only connections that have not executed USE. */
+struct idle_filter {
+    size_t host;           /* DRIVER_NO_HOST matches any node. */
+    bool without_keyspace; /* Matches only connections that have not executed USE. */
 };
 
-static bool is_sought(const struct nodei_pooled *one, const void *ctx)
+static bool matches_idle_filter(const struct nodei_pooled *one, const void *ctx)
 {
     const struct nodei_connection *conn =
         BASE_CONTAINER(one, const struct nodei_connection, pooled);
-    const struct sought *sought = ctx;
-    return (sought->host == DRIVER_NO_HOST || sought->host == conn->host) &&
-           !(sought->unused && conn->keyspace[0]);
+    const struct idle_filter *idle_filter = ctx;
+    return (idle_filter->host == DRIVER_NO_HOST || idle_filter->host == conn->host) &&
+           !(idle_filter->without_keyspace && conn->keyspace[0]);
 }
 
 struct nodei_connection *nodei_connection_take_idle(struct nodei_foreign *f, size_t host,
-                                                    bool unused)
+                                                    bool without_keyspace)
 {
-    const struct sought sought = {host, unused};
+    const struct idle_filter idle_filter = {host, without_keyspace};
     struct nodei_connection *conn;
-    while ((conn = connection_of(nodei_pool_take(&f->pool, is_sought, &sought))) != NULL &&
+    while ((conn = connection_of(nodei_pool_take(&f->pool, matches_idle_filter, &idle_filter))) !=
+               NULL &&
            !is_still_open(conn))
         nodei_connection_free(f, conn);
     return conn;
@@ -121,12 +122,13 @@ struct nodei_connection *nodei_connection_take_idle(struct nodei_foreign *f, siz
 
 void nodei_connection_suspect_host(struct nodei_foreign *f, size_t host)
 {
-    const struct sought sought = {host, false};
+    const struct idle_filter idle_filter = {host, false};
     struct nodei_connection *conn;
     pthread_mutex_lock(&f->pool.mutex);
-    driver_host_mark_down(&f->cluster.hosts[host], nodei_foreign_ms(f));
+    driver_host_mark_down(&f->cluster.hosts[host], nodei_foreign_now_ms(f));
     pthread_mutex_unlock(&f->pool.mutex);
-    while ((conn = connection_of(nodei_pool_take(&f->pool, is_sought, &sought))) != NULL)
+    while ((conn = connection_of(nodei_pool_take(&f->pool, matches_idle_filter, &idle_filter))) !=
+           NULL)
         nodei_connection_free(f, conn);
 }
 
@@ -145,14 +147,14 @@ static int open_connection(struct nodei_foreign *f, size_t host, const struct no
     if (!conn)
         return base_err_no_memory(err, "connection");
     pthread_mutex_lock(&f->pool.mutex);
-    struct driver_host *its = &f->cluster.hosts[host];
-    const uint16_t port = its->port;
-    const bool is_full = its->connections == CONNECTIONS_MAX;
-    its->connections += !is_full;
-    memcpy(conn->name, its->name, sizeof conn->name);
-    bool others = false;
+    struct driver_host *host_state = &f->cluster.hosts[host];
+    const uint16_t port = host_state->port;
+    const bool is_full = host_state->connections == CONNECTIONS_MAX;
+    host_state->connections += !is_full;
+    memcpy(conn->name, host_state->name, sizeof conn->name);
+    bool has_other_live_host = false;
     for (size_t i = 0; i < f->cluster.host_count; i++)
-        others |= i != host && f->cluster.hosts[i].is_up;
+        has_other_live_host |= i != host && f->cluster.hosts[i].is_up;
     pthread_mutex_unlock(&f->pool.mutex);
     conn->host = host;
     int rc =
@@ -160,14 +162,16 @@ static int open_connection(struct nodei_foreign *f, size_t host, const struct no
                       err, BASE_E_OVERLOADED,
                       "%d requests to %s:%u are in flight: reduce the number of concurrent threads",
                       CONNECTIONS_MAX, conn->name, port)
-                : connect_host(f, conn, port, others ? CONNECT_ELSE_MS : CONNECT_MS, session, err);
+                : connect_host(f, conn, port,
+                               has_other_live_host ? CONNECT_WITH_FALLBACK_MS : CONNECT_MS, session,
+                               err);
     pthread_mutex_lock(&f->pool.mutex);
     if (rc == BASE_OK)
-        driver_host_up(&f->cluster.hosts[host]);
+        driver_host_on_connected(&f->cluster.hosts[host]);
     else if (!is_full)
         f->cluster.hosts[host].connections--;
     if (!is_final(rc) && !is_full)
-        driver_host_missed(&f->cluster.hosts[host], nodei_foreign_ms(f));
+        driver_host_on_failure(&f->cluster.hosts[host], nodei_foreign_now_ms(f));
     pthread_mutex_unlock(&f->pool.mutex);
     if (rc != BASE_OK) {
         free(conn);
@@ -181,23 +185,26 @@ static int open_connection(struct nodei_foreign *f, size_t host, const struct no
 int nodei_connection_take(struct nodei_foreign *f, struct nodei_connection_spec *wanted,
                           struct nodei_connection **out, struct base_err *err)
 {
-    struct base_err own = {0};
-    err = err ? err
-              : &own; /* nodei_foreign_find_live_host() returns the last node's error from here */
+    struct base_err local_err = {0};
+    err =
+        err ? err
+            : &local_err; /* nodei_foreign_find_live_host() returns the last node's error from here */
     struct nodei_connection *conn = NULL;
     int rc = BASE_E_UNAVAILABLE;
     while (!is_final(rc)) {
         pthread_mutex_lock(&f->pool.mutex);
-        size_t host = driver_cluster_next(&f->cluster, &wanted->route);
+        size_t host = driver_cluster_next_host(&f->cluster, &wanted->route);
         pthread_mutex_unlock(&f->pool.mutex);
         if (host == DRIVER_NO_HOST) {
-            int none = wanted->only_up ? rc : nodei_foreign_find_live_host(f, wanted, &host, err);
+            int search_rc =
+                wanted->only_up ? rc : nodei_foreign_find_live_host(f, wanted, &host, err);
             if (host == DRIVER_NO_HOST)
-                return none == BASE_E_TIMEOUT || none == BASE_E_CLOSED || none == BASE_E_IO
+                return search_rc == BASE_E_TIMEOUT || search_rc == BASE_E_CLOSED ||
+                               search_rc == BASE_E_IO
                            ? base_err_wrap(err, BASE_E_UNAVAILABLE, "connect")
-                           : none;
+                           : search_rc;
         }
-        conn = nodei_connection_take_idle(f, host, wanted->unused);
+        conn = nodei_connection_take_idle(f, host, wanted->without_keyspace);
         rc = conn ? BASE_OK : open_connection(f, host, wanted->session, &conn, err);
     }
     if (rc == BASE_OK)
@@ -209,7 +216,7 @@ int nodei_connection_take(struct nodei_foreign *f, struct nodei_connection_spec 
 void nodei_connection_release(struct nodei_foreign *f, struct nodei_connection *conn)
 {
     conn->c.config.interrupted_ctx = NULL;
-    if (conn->c.fd < 0 || conn->awaits || !nodei_pool_put(&f->pool, &conn->pooled))
+    if (conn->c.fd < 0 || conn->has_request_in_flight || !nodei_pool_put(&f->pool, &conn->pooled))
         nodei_connection_free(f, conn);
 }
 
@@ -219,11 +226,11 @@ void nodei_foreign_fork(struct node *node, enum nodei_fork_phase phase)
     if (!f)
         return;
     if (phase == NODEI_FORK_BEFORE) {
-        pthread_mutex_lock(&f->follow_mutex);
+        pthread_mutex_lock(&f->events_mutex);
         pthread_mutex_lock(&f->pool.mutex);
     } else if (phase == NODEI_FORK_PARENT) {
         pthread_mutex_unlock(&f->pool.mutex);
-        pthread_mutex_unlock(&f->follow_mutex);
+        pthread_mutex_unlock(&f->events_mutex);
     } else {
         for (struct nodei_pooled *one = f->pool.all; one; one = one->older)
             close(
@@ -233,7 +240,7 @@ void nodei_foreign_fork(struct node *node, enum nodei_fork_phase phase)
         for (size_t i = 0; i < f->cluster.host_count; i++)
             f->cluster.hosts[i].connections = 0;
         pthread_mutex_init(&f->pool.mutex, NULL);
-        pthread_mutex_init(&f->follow_mutex, NULL);
+        pthread_mutex_init(&f->events_mutex, NULL);
         driver_control_end(&f->control);
         driver_probes_end(&f->probes);
     }
@@ -269,7 +276,7 @@ static int read_password(struct nodei_foreign *f, struct base_err *err)
 }
 
 /* Adds the contact points and the data center settings of the location to f->cluster. */
-static int make_cluster(struct nodei_foreign *f, struct base_err *err)
+static int add_contact_points(struct nodei_foreign *f, struct base_err *err)
 {
     const struct node_location *a = f->location;
     int rc = BASE_OK;
@@ -277,7 +284,7 @@ static int make_cluster(struct nodei_foreign *f, struct base_err *err)
     f->cluster.remote_max = a->dc_failover;
     f->probes.is_tls = a->tls;
     for (size_t i = 0; rc == BASE_OK && i < a->endpoint_count; i++)
-        rc = driver_cluster_add(&f->cluster, a->endpoints[i].host, a->endpoints[i].port, err);
+        rc = driver_cluster_add_host(&f->cluster, a->endpoints[i].host, a->endpoints[i].port, err);
     return rc;
 }
 
@@ -293,10 +300,10 @@ int nodei_foreign_open(struct node *node, struct base_err *err)
     f->schema_host = DRIVER_NO_HOST;
     driver_cluster_init(&f->cluster);
     pthread_mutex_init(&f->pool.mutex, NULL);
-    pthread_mutex_init(&f->follow_mutex, NULL);
+    pthread_mutex_init(&f->events_mutex, NULL);
     int rc = read_password(f, err);
     if (rc == BASE_OK)
-        rc = make_cluster(f, err);
+        rc = add_contact_points(f, err);
     if (rc == BASE_OK && f->location->dc[0]) /* a contact point may be in another data center */
         rc = nodei_foreign_discover(f, err);
     if (rc == BASE_OK)
@@ -318,7 +325,7 @@ void nodei_foreign_close(struct node *node)
     nodei_clear_prepared_cache(f);
     driver_cluster_fini(&f->cluster);
     pthread_mutex_destroy(&f->pool.mutex);
-    pthread_mutex_destroy(&f->follow_mutex);
+    pthread_mutex_destroy(&f->events_mutex);
     explicit_bzero(f->password, sizeof f->password);
     free(f);
     node->foreign = NULL;

@@ -86,11 +86,11 @@ size_t nodei_cassandra_data_size(const struct base_schema *schema, const struct 
     size_t size = PARTITION_SIZE;
     if (m->static_row.len)
         size += measure_cells(table, m->static_row, &scratch);
-    for (uint64_t i = 0; i < m->range_count && base_mutation_range(&ranges, &range); i++) {
+    for (uint64_t i = 0; i < m->range_count && base_mutation_next_range(&ranges, &range); i++) {
         size += RANGE_DELETION_SIZE + measure_clustering(table, range.lo, &scratch);
         size += measure_clustering(table, range.hi, &scratch);
     }
-    for (uint64_t i = 0; i < m->row_count && base_mutation_row(&rows, &ckey, &row); i++) {
+    for (uint64_t i = 0; i < m->row_count && base_mutation_next_row(&rows, &ckey, &row); i++) {
         size += ROW_SIZE + measure_clustering(table, ckey, &scratch);
         size += measure_cells(table, row, &scratch);
     }

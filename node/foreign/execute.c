@@ -27,7 +27,7 @@ struct nodei_prepared {
     char text[];
 };
 
-int nodei_foreign_error(const struct cql_error *error, struct base_err *err)
+int nodei_foreign_translate_error(const struct cql_error *error, struct base_err *err)
 {
     int rc = BASE_E_INVALID;
     switch ((enum cql_error_number)error->code) {
@@ -81,7 +81,7 @@ int nodei_foreign_write_outcome(int rc, bool lost, struct base_err *err)
 }
 
 /* Marks the connection as broken if a driver call on it failed. Returns `rc`. */
-static int note_result(struct nodei_connection *conn, int rc)
+static int mark_broken_on_error(struct nodei_connection *conn, int rc)
 {
     conn->is_broken |= rc != BASE_OK;
     return rc;
@@ -92,17 +92,19 @@ static int note_result(struct nodei_connection *conn, int rc)
 static int end_request(struct nodei_foreign *f, struct nodei_connection *conn, int rc,
                        const struct driver_reply *reply, struct base_err *err)
 {
-    bool gone = conn->is_broken && (rc == BASE_E_CLOSED || rc == BASE_E_IO || rc == BASE_E_TIMEOUT);
+    bool is_host_lost =
+        conn->is_broken && (rc == BASE_E_CLOSED || rc == BASE_E_IO || rc == BASE_E_TIMEOUT);
     size_t host = conn->host;
-    conn->awaits = false;
+    conn->has_request_in_flight = false;
     if (conn->is_broken)
         driver_close(&conn->c);
     nodei_connection_release(f, conn);
-    if (gone)
+    if (is_host_lost)
         nodei_connection_suspect_host(f, host);
     if (rc == BASE_E_IO)
         return base_err_wrap(err, BASE_E_CLOSED, "connection lost");
-    return rc == BASE_OK && reply->is_error ? nodei_foreign_error(&reply->error, err) : rc;
+    return rc == BASE_OK && reply->is_error ? nodei_foreign_translate_error(&reply->error, err)
+                                            : rc;
 }
 
 /* Prepared statements. */
@@ -173,23 +175,24 @@ static int prepare(struct nodei_foreign *f, struct nodei_connection *conn, struc
     struct base_arena arena;
     struct driver_reply reply;
     base_arena_init(&arena);
-    int rc = note_result(conn, driver_prepare(&conn->c, &arena, text, &reply, err));
+    int rc = mark_broken_on_error(conn, driver_prepare(&conn->c, &arena, text, &reply, err));
     if (rc == BASE_OK)
-        rc = reply.is_error ? nodei_foreign_error(&reply.error, err)
+        rc = reply.is_error ? nodei_foreign_translate_error(&reply.error, err)
                             : cache_prepared(f, text, &reply.result.prepared, out, err);
     base_arena_fini(&arena);
     return rc;
 }
 
 /* Returns the statement's values in the codec's format, or NULL if out of memory. The result is
- * `few` if they fit there; otherwise the caller frees it. */
-static struct cql_value *values_of(const struct nodei_statement *s, struct cql_value *few,
-                                   size_t few_count)
+ * `inline_values` if they fit there; otherwise the caller frees it. */
+static struct cql_value *convert_values(const struct nodei_statement *s,
+                                        struct cql_value *inline_values, size_t inline_capacity)
 {
-    struct cql_value *values = s->count <= few_count ? few : malloc(s->count * sizeof *values);
+    struct cql_value *values =
+        s->count <= inline_capacity ? inline_values : malloc(s->count * sizeof *values);
     for (size_t i = 0; values && i < s->count; i++)
-        values[i] = (struct cql_value){s->places[i].is_null ? CQL_VALUE_NULL : CQL_VALUE_SET,
-                                       {s->bytes.data + s->places[i].at, s->places[i].len}};
+        values[i] = (struct cql_value){s->value_refs[i].is_null ? CQL_VALUE_NULL : CQL_VALUE_SET,
+                                       {s->bytes.data + s->value_refs[i].at, s->value_refs[i].len}};
     return values;
 }
 
@@ -197,19 +200,20 @@ static struct cql_value *values_of(const struct nodei_statement *s, struct cql_v
 
 /* Sends EXECUTE on `conn` without waiting for the response. Prepares the statement first if it is
  * not cached or `reprepare` is set. */
-static int send_on(struct nodei_foreign *f, struct nodei_connection *conn,
-                   const struct nodei_statement *s, const struct nodei_request_options *options,
-                   bool reprepare, struct base_err *err)
+static int send_on_connection(struct nodei_foreign *f, struct nodei_connection *conn,
+                              const struct nodei_statement *s,
+                              const struct nodei_request_options *options, bool reprepare,
+                              struct base_err *err)
 {
     struct nodei_prepared prepared;
-    struct cql_value few[32];
+    struct cql_value inline_values[32];
     struct base_slice text = base_buf_view(&s->text);
     int rc = reprepare || !find_prepared(f, text, &prepared)
                  ? prepare(f, conn, text, &prepared, err)
                  : BASE_OK;
     if (rc != BASE_OK)
         return rc;
-    struct cql_value *values = values_of(s, few, BASE_COUNT(few));
+    struct cql_value *values = convert_values(s, inline_values, BASE_COUNT(inline_values));
     if (!values)
         return base_err_no_memory(err, "statement");
     const struct cql_execute execute = {
@@ -226,17 +230,18 @@ static int send_on(struct nodei_foreign *f, struct nodei_connection *conn,
                     .serial_consistency =
                         options->local_serial ? BASE_CL_LOCAL_SERIAL : CQL_SERIAL_DEFAULT},
     };
-    rc = note_result(conn, driver_execute_begin(&conn->c, &execute, err));
-    conn->awaits = rc == BASE_OK;
-    if (values != few)
+    rc = mark_broken_on_error(conn, driver_execute_begin(&conn->c, &execute, err));
+    conn->has_request_in_flight = rc == BASE_OK;
+    if (values != inline_values)
         free(values);
     return rc;
 }
 
 /* Returns connection requirements that route the statement by its token, and keep it in the local
  * data center if the consistency level is a local one. */
-static struct nodei_connection_spec spec_for(const struct nodei_statement *s, int consistency,
-                                             const struct node_session *session)
+static struct nodei_connection_spec make_connection_spec(const struct nodei_statement *s,
+                                                         int consistency,
+                                                         const struct node_session *session)
 {
     return (struct nodei_connection_spec){
         .route = {.keyspace = s->keyspace,
@@ -257,12 +262,13 @@ int nodei_foreign_send(struct nodei_foreign *f, const struct nodei_statement *s,
     *out = NULL;
     /* A request that was not sent completely was not executed, so it is safe to retry. */
     for (size_t tries = 0; rc == BASE_E_CLOSED && tries < DRIVER_TRIES_MAX; tries++) {
-        struct nodei_connection_spec wanted = spec_for(s, options->consistency, options->session);
+        struct nodei_connection_spec wanted =
+            make_connection_spec(s, options->consistency, options->session);
         struct nodei_connection *conn;
         rc = nodei_connection_take(f, &wanted, &conn, err);
         if (rc != BASE_OK)
             return rc;
-        rc = send_on(f, conn, s, options, false, err);
+        rc = send_on_connection(f, conn, s, options, false, err);
         if (rc == BASE_OK)
             *out = conn;
         else
@@ -273,10 +279,10 @@ int nodei_foreign_send(struct nodei_foreign *f, const struct nodei_statement *s,
 
 /* Sends the statement to another node that is up and has not been tried. Returns the connection, or
  * NULL if that fails. */
-static struct nodei_connection *send_elsewhere(struct nodei_foreign *f,
-                                               const struct nodei_statement *s,
-                                               const struct nodei_request_options *options,
-                                               struct nodei_connection_spec *wanted)
+static struct nodei_connection *send_to_next_host(struct nodei_foreign *f,
+                                                  const struct nodei_statement *s,
+                                                  const struct nodei_request_options *options,
+                                                  struct nodei_connection_spec *wanted)
 {
     static const struct driver_reply none;
     struct base_err err = {0};
@@ -284,7 +290,7 @@ static struct nodei_connection *send_elsewhere(struct nodei_foreign *f,
     wanted->only_up = true;
     if (nodei_connection_take(f, wanted, &conn, &err) != BASE_OK)
         return NULL;
-    int rc = send_on(f, conn, s, options, false, &err);
+    int rc = send_on_connection(f, conn, s, options, false, &err);
     if (rc == BASE_OK)
         return conn;
     (void)end_request(f, conn, rc, &none, &err);
@@ -293,19 +299,20 @@ static struct nodei_connection *send_elsewhere(struct nodei_foreign *f,
 
 /* Waits for the response. A read that takes longer than speculative_ms is also sent to a second
  * node (speculative execution). The first response is used, and *conn is set to its connection. */
-static int await(struct nodei_foreign *f, struct nodei_connection **conn,
-                 const struct nodei_statement *s, const struct nodei_request_options *options,
-                 struct nodei_connection_spec *wanted, struct base_arena *arena,
-                 struct driver_reply *reply, struct base_err *err)
+static int await_response(struct nodei_foreign *f, struct nodei_connection **conn,
+                          const struct nodei_statement *s,
+                          const struct nodei_request_options *options,
+                          struct nodei_connection_spec *wanted, struct base_arena *arena,
+                          struct driver_reply *reply, struct base_err *err)
 {
     struct nodei_connection *both[2] = {*conn, NULL};
     const bool is_read = options->page_size > 0;
-    struct base_err late = {0};
+    struct base_err wait_err = {0};
     size_t first = 0;
     if (is_read && f->location->speculative_ms &&
         driver_wait((struct driver_connection *[]){&both[0]->c}, 1,
-                    (int)f->location->speculative_ms, &first, &late) == BASE_E_TIMEOUT &&
-        (both[1] = send_elsewhere(f, s, options, wanted)) != NULL) {
+                    (int)f->location->speculative_ms, &first, &wait_err) == BASE_E_TIMEOUT &&
+        (both[1] = send_to_next_host(f, s, options, wanted)) != NULL) {
         struct driver_connection *cql[2] = {&both[0]->c, &both[1]->c};
         int rc = driver_wait(cql, 2, both[0]->c.config.request_timeout_ms, &first, err);
         size_t host = both[0]->host;
@@ -314,9 +321,9 @@ static int await(struct nodei_foreign *f, struct nodei_connection **conn,
         if (first == 1)
             nodei_connection_suspect_host(f, host);
         if (rc != BASE_OK)
-            return note_result(*conn, rc);
+            return mark_broken_on_error(*conn, rc);
     }
-    return note_result(*conn, driver_execute_end(&(*conn)->c, arena, reply, err));
+    return mark_broken_on_error(*conn, driver_execute_end(&(*conn)->c, arena, reply, err));
 }
 
 int nodei_foreign_receive(struct nodei_foreign *f, struct nodei_connection *conn,
@@ -324,28 +331,30 @@ int nodei_foreign_receive(struct nodei_foreign *f, struct nodei_connection *conn
                           const struct nodei_request_options *options, struct base_arena *arena,
                           struct driver_reply *reply, struct base_err *err)
 {
-    struct nodei_connection_spec wanted = spec_for(s, options->consistency, options->session);
+    struct nodei_connection_spec wanted =
+        make_connection_spec(s, options->consistency, options->session);
     wanted.route.tried[wanted.route.tried_count++] = (uint16_t)conn->host;
     for (unsigned retries = 0, unprepared = 0;; retries++) {
-        int rc = await(f, &conn, s, options, &wanted, arena, reply, err);
+        int rc = await_response(f, &conn, s, options, &wanted, arena, reply, err);
         if (BASE_LIKELY(rc != BASE_OK || !reply->is_error)) {
-            if (BASE_UNLIKELY(!atomic_load_explicit(&f->used_ms, memory_order_relaxed)))
-                atomic_store(&f->used_ms, nodei_foreign_ms(f));
+            if (BASE_UNLIKELY(!atomic_load_explicit(&f->first_response_ms, memory_order_relaxed)))
+                atomic_store(&f->first_response_ms, nodei_foreign_now_ms(f));
             return end_request(f, conn, rc, reply, err);
         }
         bool reprepare = reply->error.code == CQL_ERROR_UNPREPARED && unprepared++ == 0;
         enum driver_retry next =
-            reprepare ? DRIVER_RETRY_SAME
-                      : driver_retry(&reply->error, !options->once && !s->is_once, retries);
+            reprepare
+                ? DRIVER_RETRY_SAME
+                : driver_retry(&reply->error, !options->once && !s->is_non_idempotent, retries);
         struct nodei_connection *other =
-            next == DRIVER_RETRY_NEXT ? send_elsewhere(f, s, options, &wanted) : NULL;
-        if (next == DRIVER_RETRY_NOT || (next == DRIVER_RETRY_NEXT && !other))
+            next == DRIVER_RETRY_NEXT ? send_to_next_host(f, s, options, &wanted) : NULL;
+        if (next == DRIVER_RETRY_NONE || (next == DRIVER_RETRY_NEXT && !other))
             return end_request(f, conn, rc, reply, err);
         if (other) {
             struct base_err before = {0};
             (void)end_request(f, conn, rc, reply, &before);
             conn = other;
-        } else if ((rc = send_on(f, conn, s, options, reprepare, err)) != BASE_OK) {
+        } else if ((rc = send_on_connection(f, conn, s, options, reprepare, err)) != BASE_OK) {
             return end_request(f, conn, rc, reply, err);
         }
         retries -= reprepare;
@@ -355,9 +364,9 @@ int nodei_foreign_receive(struct nodei_foreign *f, struct nodei_connection *conn
 /* Batches. */
 
 /* Builds the entries of a BATCH request in `arena`, preparing statements on `conn` as needed. */
-static int make_batch(struct nodei_foreign *f, struct nodei_connection *conn,
-                      struct base_arena *arena, const struct nodei_statement *statements,
-                      size_t count, struct cql_batch_statement **out, struct base_err *err)
+static int build_batch_entries(struct nodei_foreign *f, struct nodei_connection *conn,
+                               struct base_arena *arena, const struct nodei_statement *statements,
+                               size_t count, struct cql_batch_statement **out, struct base_err *err)
 {
     struct cql_batch_statement *items = base_arena_zalloc(arena, count * sizeof *items);
     *out = items;
@@ -375,42 +384,42 @@ static int make_batch(struct nodei_foreign *f, struct nodei_connection *conn,
         if (!values ||
             base_arena_copy(arena, base_slice(prepared.id, prepared.id_len), &items[i].id))
             return base_err_no_memory(err, "batch");
-        items[i].values = values_of(s, values, s->count);
+        items[i].values = convert_values(s, values, s->count);
         items[i].value_count = s->count;
     }
     return BASE_OK;
 }
 
 /* Returns true if any of the statements is not idempotent. */
-static bool is_once(const struct nodei_statement *statements, size_t count)
+static bool is_non_idempotent(const struct nodei_statement *statements, size_t count)
 {
     bool once = false;
     for (size_t i = 0; i < count; i++)
-        once |= statements[i].is_once;
+        once |= statements[i].is_non_idempotent;
     return once;
 }
 
 /* The outcome of one attempt to send a batch. */
-struct batch_end {
+struct batch_attempt {
     enum driver_retry next; /* Whether and where to retry after a server error. */
     bool was_sent, is_unprepared;
 };
 
 static int send_batch(struct nodei_foreign *f, struct nodei_connection_spec *wanted,
                       const struct nodei_statement *statements, size_t count, bool logged,
-                      int consistency, unsigned retries, struct batch_end *end,
+                      int consistency, unsigned retries, struct batch_attempt *end,
                       struct base_err *err)
 {
     struct base_arena arena;
     struct nodei_connection *conn;
     struct driver_reply reply = {0};
     struct cql_batch_statement *items;
-    *end = (struct batch_end){0};
+    *end = (struct batch_attempt){0};
     int rc = nodei_connection_take(f, wanted, &conn, err);
     if (rc != BASE_OK)
         return rc;
     base_arena_init(&arena);
-    rc = make_batch(f, conn, &arena, statements, count, &items, err);
+    rc = build_batch_entries(f, conn, &arena, statements, count, &items, err);
     if (rc == BASE_OK) {
         const struct cql_batch_request batch = {
             .kind = statements->counts ? CQL_BATCH_COUNTER
@@ -422,36 +431,36 @@ static int send_batch(struct nodei_foreign *f, struct nodei_connection_spec *wan
                         .serial_consistency = CQL_SERIAL_DEFAULT},
         };
         end->was_sent = true;
-        rc = note_result(conn, driver_batch(&conn->c, &arena, &batch, &reply, err));
+        rc = mark_broken_on_error(conn, driver_batch(&conn->c, &arena, &batch, &reply, err));
     }
     if (rc == BASE_OK && reply.is_error) {
         end->is_unprepared = reply.error.code == CQL_ERROR_UNPREPARED;
-        end->next = driver_retry(&reply.error, !is_once(statements, count), retries);
+        end->next = driver_retry(&reply.error, !is_non_idempotent(statements, count), retries);
     }
     rc = end_request(f, conn, rc, &reply, err);
     base_arena_fini(&arena);
     return rc;
 }
 
-int nodei_foreign_batch(struct nodei_foreign *f, const struct nodei_statement *statements,
-                        size_t count, bool logged, int consistency,
-                        const struct node_session *session, struct base_err *err)
+int nodei_foreign_execute_batch(struct nodei_foreign *f, const struct nodei_statement *statements,
+                                size_t count, bool logged, int consistency,
+                                const struct node_session *session, struct base_err *err)
 {
-    struct nodei_connection_spec wanted = spec_for(statements, consistency, session);
+    struct nodei_connection_spec wanted = make_connection_spec(statements, consistency, session);
     int rc = BASE_E_CLOSED;
     bool again = true, lost = false;
     for (unsigned tries = 0; again && tries < DRIVER_TRIES_MAX; tries++) {
         struct base_err last = {0};
-        struct batch_end end;
-        int one =
+        struct batch_attempt end;
+        int attempt_rc =
             send_batch(f, &wanted, statements, count, logged, consistency, tries, &end, &last);
         if (!end.was_sent && wanted.only_up)
             break; /* no other node is available; keep the previous error */
-        rc = one;
+        rc = attempt_rc;
         base_err_copy(err, &last);
         lost |= end.was_sent && rc == BASE_E_CLOSED;
-        again = (rc == BASE_E_CLOSED && !(lost && is_once(statements, count))) ||
-                end.is_unprepared || end.next != DRIVER_RETRY_NOT;
+        again = (rc == BASE_E_CLOSED && !(lost && is_non_idempotent(statements, count))) ||
+                end.is_unprepared || end.next != DRIVER_RETRY_NONE;
         if (end.is_unprepared)
             nodei_clear_prepared_cache(f);
         wanted.only_up = end.next == DRIVER_RETRY_NEXT;
@@ -484,11 +493,12 @@ static int use_keyspace(struct nodei_connection *conn, const char *keyspace, str
     nodei_put_text(&s, "USE ");
     nodei_put_name(&s, base_slice_str(keyspace));
     const struct cql_query query = {.text = base_buf_view(&s.text)};
-    int rc = s.rc == BASE_OK
-                 ? note_result(conn, driver_query(&conn->c, &arena, &query, false, &reply, err))
-                 : base_err_no_memory(err, "statement");
+    int rc =
+        s.rc == BASE_OK
+            ? mark_broken_on_error(conn, driver_query(&conn->c, &arena, &query, false, &reply, err))
+            : base_err_no_memory(err, "statement");
     if (rc == BASE_OK && reply.is_error)
-        rc = nodei_foreign_error(&reply.error, err);
+        rc = nodei_foreign_translate_error(&reply.error, err);
     if (rc == BASE_OK)
         memcpy(conn->keyspace, keyspace, strlen(keyspace) + 1);
     base_arena_fini(&arena);
@@ -496,12 +506,14 @@ static int use_keyspace(struct nodei_connection *conn, const char *keyspace, str
     return rc;
 }
 
-int nodei_foreign_run(struct nodei_foreign *f, size_t first, const struct cql_query *query,
-                      const char *keyspace, const struct node_session *session,
-                      struct base_arena *arena, struct driver_reply *reply, struct base_err *err)
+int nodei_foreign_run_unprepared(struct nodei_foreign *f, size_t first,
+                                 const struct cql_query *query, const char *keyspace,
+                                 const struct node_session *session, struct base_arena *arena,
+                                 struct driver_reply *reply, struct base_err *err)
 {
-    struct nodei_connection_spec wanted = {
-        .session = session, .unused = !keyspace[0], .route.has_first = first != DRIVER_NO_HOST};
+    struct nodei_connection_spec wanted = {.session = session,
+                                           .without_keyspace = !keyspace[0],
+                                           .route.has_first = first != DRIVER_NO_HOST};
     struct nodei_connection *conn;
     wanted.route.first = wanted.route.has_first ? (uint16_t)first : 0;
     *reply = (struct driver_reply){0};
@@ -510,7 +522,7 @@ int nodei_foreign_run(struct nodei_foreign *f, size_t first, const struct cql_qu
         return rc;
     rc = use_keyspace(conn, keyspace, err);
     if (rc == BASE_OK)
-        rc = note_result(conn, driver_query(&conn->c, arena, query, false, reply, err));
+        rc = mark_broken_on_error(conn, driver_query(&conn->c, arena, query, false, reply, err));
     if (rc == BASE_OK && !reply->is_error && reply->result.kind == CQL_RESULT_SCHEMA_CHANGE)
         atomic_store(&f->schema_host, conn->host); /* other nodes learn of the change later */
     return end_request(f, conn, rc, reply, err);
@@ -520,7 +532,8 @@ int nodei_foreign_describe(struct nodei_foreign *f, struct base_slice text,
                            struct node_session *session, struct base_arena *arena,
                            struct driver_reply *reply, struct base_err *err)
 {
-    struct nodei_connection_spec wanted = {.session = session, .unused = !session->keyspace[0]};
+    struct nodei_connection_spec wanted = {.session = session,
+                                           .without_keyspace = !session->keyspace[0]};
     struct nodei_connection *conn;
     *reply = (struct driver_reply){0};
     int rc = nodei_connection_take(f, &wanted, &conn, err);
@@ -528,6 +541,6 @@ int nodei_foreign_describe(struct nodei_foreign *f, struct base_slice text,
         return rc;
     rc = use_keyspace(conn, session->keyspace, err);
     if (rc == BASE_OK)
-        rc = note_result(conn, driver_prepare(&conn->c, arena, text, reply, err));
+        rc = mark_broken_on_error(conn, driver_prepare(&conn->c, arena, text, reply, err));
     return end_request(f, conn, rc, reply, err);
 }

@@ -30,7 +30,7 @@ struct nodei_value_ref { /* location of a bound value in `bytes` */
 struct nodei_statement {
     struct base_buf text, bytes;
     /* One entry for each bind marker, in order; `count` are in use. */
-    struct nodei_value_ref *places;
+    struct nodei_value_ref *value_refs;
     size_t count, cap;
     size_t condition_count; /* conditions in the WHERE clause */
     bool is_widened;        /* the conditions may match more rows than requested */
@@ -39,9 +39,9 @@ struct nodei_statement {
     struct base_slice keyspace;
     int64_t token;
     bool has_token;
-    bool counts;  /* modifies a counter table */
-    bool is_once; /* not idempotent: changes a counter or writes list elements */
-    int rc;       /* first error while building: NOMEM or LIMIT */
+    bool counts;            /* modifies a counter table */
+    bool is_non_idempotent; /* not idempotent: changes a counter or writes list elements */
+    int rc;                 /* first error while building: NOMEM or LIMIT */
 };
 void nodei_statement_init(struct nodei_statement *s);
 void nodei_statement_reset(struct nodei_statement *s);
@@ -77,17 +77,17 @@ BASE_MUST int nodei_put_rows(struct nodei_statement *s, const struct base_table 
                              const struct base_range *ranges, size_t count, struct base_err *err);
 
 /* Translation of a row's cells into CQL assignments (assignments.c). */
-enum nodei_assigns {
-    NODEI_VALUE,   /* c = ? */
-    NODEI_ENTRY,   /* c[?] = ? */
-    NODEI_FIELD,   /* c.field = ? */
-    NODEI_APPEND,  /* c = c + ?, also for counters */
-    NODEI_PREPEND, /* c = ? + c */
-    NODEI_REMOVE,  /* c = c - ? */
+enum nodei_assignment_kind {
+    NODEI_ASSIGN_VALUE,   /* c = ? */
+    NODEI_ASSIGN_ENTRY,   /* c[?] = ? */
+    NODEI_ASSIGN_FIELD,   /* c.field = ? */
+    NODEI_ASSIGN_APPEND,  /* c = c + ?, also for counters */
+    NODEI_ASSIGN_PREPEND, /* c = ? + c */
+    NODEI_ASSIGN_REMOVE,  /* c = c - ? */
 };
 struct nodei_assignment {
     const struct base_column *column;
-    enum nodei_assigns how;
+    enum nodei_assignment_kind assignment_kind;
     struct base_slice element; /* ENTRY: map key or list index; FIELD: field name */
     struct base_slice value;
     int64_t ts;
@@ -102,10 +102,10 @@ struct nodei_list_ends {
 /* Translates the cells of `row` into an array of *count assignments, allocated in `arena`, and
  * updates `ends`. Returns INVALID if CQL cannot express a cell, or STALE if its column or UDT field
  * no longer exists. */
-BASE_MUST int nodei_assignments(struct base_arena *arena, const struct base_table *table,
-                                const struct base_row *row, int64_t now_s,
-                                struct nodei_list_ends *ends, struct nodei_assignment **out,
-                                size_t *count, struct base_err *err);
+BASE_MUST int nodei_build_assignments(struct base_arena *arena, const struct base_table *table,
+                                      const struct base_row *row, int64_t now_s,
+                                      struct nodei_list_ends *ends, struct nodei_assignment **out,
+                                      size_t *count, struct base_err *err);
 /* Appends the assignment to a SET clause, and records in `s` whether it changes a counter or is not
  * idempotent. */
 void nodei_put_assignment(struct nodei_statement *s, const struct nodei_assignment *a);
@@ -121,11 +121,11 @@ struct nodei_batch_limits {  /* from system_views.settings; sizes in bytes, SIZE
     size_t message_size_max; /* the lowest limit of a request or a mutation */
     const char *message_setting; /* the name of that limit */
     bool is_ringlet;             /* the server measures a batch by its encoded mutations */
-    uint64_t expires_ms;         /* on the clock of nodei_foreign_ms() */
+    uint64_t expires_ms;         /* on the clock of nodei_foreign_now_ms() */
 };
 struct nodei_cached_probe { /* an availability probe that did not return UNAVAILABLE */
     uint64_t key;        /* hash of the keyspace, the level and the replicas that seem to be down */
-    uint64_t expires_ms; /* on the clock of nodei_foreign_ms() */
+    uint64_t expires_ms; /* on the clock of nodei_foreign_now_ms() */
 };
 BASE_MUST int nodei_foreign_check_available(struct node_session *session,
                                             const struct base_table *table, struct base_slice pkey,
@@ -135,9 +135,10 @@ BASE_MUST int nodei_foreign_check_batch(struct node_session *session, struct nod
                                         struct base_err *err);
 /* Translates a mutation without sending it, and adds the number of its statements and their bytes
  * in a BATCH request to the totals. Returns INVALID if CQL cannot express it. (write.c) */
-BASE_MUST int nodei_foreign_measure(struct node_session *session,
-                                    const struct base_mutation *mutation, size_t *statement_count,
-                                    size_t *message_size, struct base_err *err);
+BASE_MUST int nodei_foreign_measure_mutation(struct node_session *session,
+                                             const struct base_mutation *mutation,
+                                             size_t *statement_count, size_t *message_size,
+                                             struct base_err *err);
 /* Returns the bytes that Apache Cassandra 5.0 counts against batch_size_fail_threshold for the
  * mutation, or 0 if its table is not in the schema. (data_size.c) */
 size_t nodei_cassandra_data_size(const struct base_schema *schema, const struct base_mutation *m);
@@ -148,8 +149,8 @@ struct nodei_connection { /* a connection to one node, used by one thread at a t
     struct driver_connection c;
     size_t host; /* index into the cluster's hosts */
     char name[64];
-    bool awaits;    /* a request is in flight */
-    bool is_broken; /* a driver call failed, so further responses cannot be matched */
+    bool has_request_in_flight; /* a request is in flight */
+    bool is_broken;             /* a driver call failed, so further responses cannot be matched */
     char keyspace[BASE_NAME_LEN_MAX + 1];
 };
 struct nodei_foreign {
@@ -165,11 +166,12 @@ struct nodei_foreign {
     /* read.c: the server has rejected WRITETIME of a multi-cell column (before Cassandra 5.0). */
     atomic_bool lacks_element_times;
     /* Used by topology.c: */
-    pthread_mutex_t follow_mutex;  /* Held by the thread that processes cluster events. */
+    pthread_mutex_t events_mutex;  /* Held by the thread that processes cluster events. */
     struct driver_control control; /* its connection is taken from `pool` */
     struct driver_probes probes;
-    _Atomic uint64_t followed_ms; /* When events were last processed. */
-    _Atomic uint64_t used_ms; /* time of the first response to a table statement; 0 before that */
+    _Atomic uint64_t events_polled_ms; /* When events were last processed. */
+    _Atomic uint64_t
+        first_response_ms; /* time of the first response to a table statement; 0 before that */
     atomic_bool has_awaited_ring; /* A call of nodei_foreign_await_ring() has completed. */
     /* Used by schema.c: */
     atomic_bool has_new_schema;
@@ -178,9 +180,9 @@ struct nodei_foreign {
     struct base_uuid version; /* system.local.schema_version of the snapshot; under ddl_mutex */
 };
 struct nodei_connection_spec { /* requirements for a connection */
-    struct driver_route route;
+    struct driver_query_plan route;
     const struct node_session *session; /* checked for interrupts; may be NULL */
-    bool unused;                        /* no USE may have been executed on it */
+    bool without_keyspace;              /* no USE may have been executed on it */
     bool only_up;                       /* only nodes that are known to be up */
 };
 /* Takes an idle connection to the next node on wanted->route, or opens one, trying further nodes
@@ -188,21 +190,21 @@ struct nodei_connection_spec { /* requirements for a connection */
  * node can be reached. */
 BASE_MUST int nodei_connection_take(struct nodei_foreign *f, struct nodei_connection_spec *wanted,
                                     struct nodei_connection **out, struct base_err *err);
-/* Takes an idle connection to `host`, or to any node for DRIVER_NO_HOST. With `unused`, skips
+/* Takes an idle connection to `host`, or to any node for DRIVER_NO_HOST. With `without_keyspace`, skips
  * connections that have a current keyspace. Returns NULL if there is none. */
 struct nodei_connection *nodei_connection_take_idle(struct nodei_foreign *f, size_t host,
-                                                    bool unused);
+                                                    bool without_keyspace);
 /* Removes a connection that the caller holds from the pool, closes it and frees it. */
-void nodei_connection_free(struct nodei_foreign *f, struct nodei_connection *wire);
+void nodei_connection_free(struct nodei_foreign *f, struct nodei_connection *conn);
 /* Marks a node as suspected down and closes its idle connections. It receives no requests until it
  * has been reached again. */
 void nodei_connection_suspect_host(struct nodei_foreign *f, size_t host);
 /* Returns a connection to the pool. Closes it instead if a request is still in flight on it, which
  * abandons that request. */
-void nodei_connection_release(struct nodei_foreign *f, struct nodei_connection *wire);
+void nodei_connection_release(struct nodei_foreign *f, struct nodei_connection *conn);
 
 /* Returns the node's monotonic clock in milliseconds. */
-static inline uint64_t nodei_foreign_ms(const struct nodei_foreign *f)
+static inline uint64_t nodei_foreign_now_ms(const struct nodei_foreign *f)
 {
     return base_clock_mono(f->node->clock).ns / 1000000u;
 }
@@ -243,7 +245,7 @@ BASE_MUST int nodei_foreign_send(struct nodei_foreign *f, const struct nodei_sta
  * the connection in all cases. The reply is allocated in `arena`. A server error is translated into
  * *err. Returns CLOSED if the connection broke, in which case the statement may or may not have
  * been executed. */
-BASE_MUST int nodei_foreign_receive(struct nodei_foreign *f, struct nodei_connection *wire,
+BASE_MUST int nodei_foreign_receive(struct nodei_foreign *f, struct nodei_connection *conn,
                                     const struct nodei_statement *s,
                                     const struct nodei_request_options *options,
                                     struct base_arena *arena, struct driver_reply *reply,
@@ -254,17 +256,19 @@ BASE_MUST int nodei_foreign_describe(struct nodei_foreign *f, struct base_slice 
                                      struct node_session *session, struct base_arena *arena,
                                      struct driver_reply *reply, struct base_err *err);
 /* Executes the statements as one batch. Resends it after a broken connection unless a statement has
- * is_once set. Returns UNKNOWN if the batch may or may not have been applied. */
-BASE_MUST int nodei_foreign_batch(struct nodei_foreign *f, const struct nodei_statement *statements,
-                                  size_t count, bool logged, int consistency,
-                                  const struct node_session *session, struct base_err *err);
+ * is_non_idempotent set. Returns UNKNOWN if the batch may or may not have been applied. */
+BASE_MUST int nodei_foreign_execute_batch(struct nodei_foreign *f,
+                                          const struct nodei_statement *statements, size_t count,
+                                          bool logged, int consistency,
+                                          const struct node_session *session, struct base_err *err);
 /* Executes an unprepared query in `keyspace`, which may be empty. Uses the node `first` if it is
  * up; DRIVER_NO_HOST selects any node. The query is sent only once, so the outcome is unknown after
  * CLOSED. */
-BASE_MUST int nodei_foreign_run(struct nodei_foreign *f, size_t first,
-                                const struct cql_query *query, const char *keyspace,
-                                const struct node_session *session, struct base_arena *arena,
-                                struct driver_reply *reply, struct base_err *err);
+BASE_MUST int nodei_foreign_run_unprepared(struct nodei_foreign *f, size_t first,
+                                           const struct cql_query *query, const char *keyspace,
+                                           const struct node_session *session,
+                                           struct base_arena *arena, struct driver_reply *reply,
+                                           struct base_err *err);
 /* Sleeps, for about 10 ms at most, until the wall clock has passed the millisecond of this node's
  * latest write timestamp. Call it before a lightweight transaction (LWT): the server timestamps an
  * LWT in whole milliseconds, and it must not be older than this node's last write. */
@@ -273,7 +277,7 @@ void nodei_foreign_await_clock(const struct node *node);
  * connection broke (`lost`) and the retry returned UNAVAILABLE. Otherwise returns `rc`. */
 int nodei_foreign_write_outcome(int rc, bool lost, struct base_err *err);
 /* Translates a native protocol error into *err and returns its BASE_E_* code. */
-int nodei_foreign_error(const struct cql_error *error, struct base_err *err);
+int nodei_foreign_translate_error(const struct cql_error *error, struct base_err *err);
 /* Empties the client's cache of prepared statements. */
 void nodei_clear_prepared_cache(struct nodei_foreign *f);
 
@@ -335,8 +339,9 @@ void nodei_foreign_page_init(struct nodei_foreign_page *rows);
 void nodei_foreign_page_fini(struct nodei_foreign_page *rows);
 /* Replaces rows->page with the rows of `result`. Returns STALE if the columns do not match the
  * selection, or CORRUPT if the rows are malformed or out of order. */
-BASE_MUST int nodei_foreign_page_put(struct nodei_foreign_page *rows,
-                                     const struct cql_result_info *result, struct base_err *err);
+BASE_MUST int nodei_foreign_page_convert(struct nodei_foreign_page *rows,
+                                         const struct cql_result_info *result,
+                                         struct base_err *err);
 
 /* Operations of struct nodei_backend (read.c, write.c, query.c). */
 BASE_MUST int nodei_foreign_read(struct node_session *session, const struct base_table *table,

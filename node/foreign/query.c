@@ -6,7 +6,7 @@
 #include "node/foreign/foreign_private.h"
 
 /* Copies the server's result to exec->result. */
-static int take_result(const struct driver_reply *reply, struct cql_exec *exec)
+static int copy_result(const struct driver_reply *reply, struct cql_exec *exec)
 {
     const struct cql_result_info *info = &reply->result;
     struct cql_result *result = &exec->result;
@@ -31,7 +31,7 @@ static int take_result(const struct driver_reply *reply, struct cql_exec *exec)
         rc = base_buf_put_slice(&result->paging_state, info->paging_state);
     return rc == BASE_OK
                ? rc
-               : base_err_set(&exec->err, rc, "cannot copy the result: %s", base_err_words(rc));
+               : base_err_set(&exec->err, rc, "cannot copy the result: %s", base_err_describe(rc));
 }
 
 static bool is_conditional(const struct cql_statement *statement)
@@ -59,12 +59,12 @@ int nodei_foreign_query(struct node_session *session, struct base_slice text, st
     };
     if (is_conditional(exec->prepared->statement))
         nodei_foreign_await_clock(node);
-    int rc = nodei_foreign_run(node->foreign, DRIVER_NO_HOST, &query, session->keyspace, session,
-                               exec->arena, &reply, &exec->err);
+    int rc = nodei_foreign_run_unprepared(node->foreign, DRIVER_NO_HOST, &query, session->keyspace,
+                                          session, exec->arena, &reply, &exec->err);
     if (exec->prepared->kind != CQL_SELECT)
         rc = nodei_foreign_write_outcome(rc, false, &exec->err);
     if (rc == BASE_OK)
-        rc = take_result(&reply, exec);
+        rc = copy_result(&reply, exec);
     if (rc == BASE_OK && reply.result.kind == CQL_RESULT_SCHEMA_CHANGE)
         rc = nodei_foreign_refresh_after_ddl(node, session, &exec->err);
     return exec->rc = rc;

@@ -21,13 +21,13 @@ struct foreign_pages {
     struct nodei_selection selection;
     struct nodei_statement statement;
     struct nodei_request_options options;
-    struct nodei_select_position place; /* position of the next SELECT */
-    struct base_reader keys;            /* place.keys before the latest SELECT */
-    struct nodei_connection *conn;      /* connection with a pending page request, or NULL */
-    bool is_long;                       /* the first page has been received */
+    struct nodei_select_position select_position; /* position of the next SELECT */
+    struct base_reader keys;                      /* place.keys before the latest SELECT */
+    struct nodei_connection *conn; /* connection with a pending page request, or NULL */
+    bool has_received_page;        /* the first page has been received */
     struct base_arena arena, response_arena;
     /* For nodei_foreign_next(), which returns rows without converting them: */
-    struct base_reader direct; /* remaining rows of the current page */
+    struct base_reader direct_rows; /* remaining rows of the current page */
     struct cql_value *cells;
     struct base_slice *values; /* indexed by column id */
     bool more;                 /* another page follows */
@@ -35,7 +35,7 @@ struct foreign_pages {
     struct nodei_foreign_page rows;
 };
 
-static struct foreign_pages *of_foreign(struct nodei_pages *pages)
+static struct foreign_pages *foreign_pages_of(struct nodei_pages *pages)
 {
     return BASE_CONTAINER(pages, struct foreign_pages, pages);
 }
@@ -44,7 +44,7 @@ static struct foreign_pages *of_foreign(struct nodei_pages *pages)
  * waiting. */
 static int request_page(struct nodei_pages *pages, struct base_err *err)
 {
-    struct foreign_pages *p = of_foreign(pages);
+    struct foreign_pages *p = foreign_pages_of(pages);
     int rc = BASE_OK;
     if (p->conn)
         return rc; /* already requested */
@@ -53,8 +53,9 @@ static int request_page(struct nodei_pages *pages, struct base_err *err)
         p->options.paging_state = base_buf_view(&p->paging_state);
     } else {
         nodei_statement_reset(&p->statement);
-        p->keys = p->place.keys;
-        rc = nodei_put_select(&p->statement, p->table, &p->cmd, &p->selection, &p->place, err);
+        p->keys = p->select_position.keys;
+        rc = nodei_put_select(&p->statement, p->table, &p->cmd, &p->selection, &p->select_position,
+                              err);
     }
     return rc == BASE_OK ? nodei_foreign_send(p->foreign, &p->statement, &p->options, &p->conn, err)
                          : rc;
@@ -65,10 +66,10 @@ static int request_page(struct nodei_pages *pages, struct base_err *err)
  * must arrive in one page to be sorted. */
 static bool shrink_if_paged(struct foreign_pages *p, const struct driver_reply *reply)
 {
-    if (p->place.key_count < 2 || !reply->result.has_more)
+    if (p->select_position.key_count < 2 || !reply->result.has_more)
         return false;
-    p->place.keys_max = (p->place.key_count + 7) / 8;
-    p->place.keys = p->keys;
+    p->select_position.keys_max = (p->select_position.key_count + 7) / 8;
+    p->select_position.keys = p->keys;
     return true;
 }
 
@@ -105,10 +106,11 @@ static int receive_page(struct foreign_pages *p, struct driver_reply *reply, str
     if (rc == BASE_OK && reply->result.has_more &&
         base_buf_put_slice(&p->paging_state, reply->result.paging_state) != BASE_OK)
         rc = base_err_no_memory(err, "result page");
-    if (rc == BASE_OK && p->is_long && p->paging_state.len)
+    if (rc == BASE_OK && p->has_received_page && p->paging_state.len)
         rc = request_page(&p->pages, err);
-    p->is_long = true;
-    p->more = p->paging_state.len || p->place.slice || base_reader_left(&p->place.keys);
+    p->has_received_page = true;
+    p->more = p->paging_state.len || p->select_position.slice ||
+              base_reader_left(&p->select_position.keys);
     return rc;
 }
 
@@ -117,15 +119,15 @@ static int receive_page(struct foreign_pages *p, struct driver_reply *reply, str
 static int take_page(struct nodei_pages *pages, struct base_slice *page, bool *more,
                      struct base_err *err)
 {
-    struct foreign_pages *p = of_foreign(pages);
+    struct foreign_pages *p = foreign_pages_of(pages);
     struct driver_reply reply;
     int rc = receive_page(p, &reply, err);
     p->rows.now_s = node_now_s(p->foreign->node);
     if (rc == BASE_OK)
-        rc = nodei_foreign_page_put(&p->rows, &reply.result, err);
+        rc = nodei_foreign_page_convert(&p->rows, &reply.result, err);
     if (rc == BASE_OK && !p->more && p->cmd.pkey.len && !p->rows.has_partition &&
-        !p->place.fetches_static_row && nodei_select_needs_static_row(p->table, &p->cmd))
-        p->more = p->place.fetches_static_row = true;
+        !p->select_position.fetches_static_row && nodei_select_needs_static_row(p->table, &p->cmd))
+        p->more = p->select_position.fetches_static_row = true;
     *page = base_buf_view(&p->rows.page);
     *more = p->more;
     return rc;
@@ -133,7 +135,7 @@ static int take_page(struct nodei_pages *pages, struct base_slice *page, bool *m
 
 /* Sets *possible if the server's values can be returned without conversion, and prepares for that.
  * The read must cover one whole partition, with nothing to merge or filter. */
-static int begin_values(struct foreign_pages *p, bool *possible, struct base_err *err)
+static int try_direct_values(struct foreign_pages *p, bool *possible, struct base_err *err)
 {
     const struct base_table *table = p->table;
     const struct base_read *cmd = &p->cmd;
@@ -143,7 +145,7 @@ static int begin_values(struct foreign_pages *p, bool *possible, struct base_err
                 !cmd->slices.ranges[0].hi.len;
     if (!*possible)
         return BASE_OK;
-    p->direct = (struct base_reader){0};
+    p->direct_rows = (struct base_reader){0};
     p->cells = base_arena_alloc(&p->arena, p->selection.cell_count * sizeof *p->cells);
     p->values = base_arena_zalloc(&p->arena, table->next_column_id * sizeof *p->values);
     if (!p->cells || !p->values)
@@ -162,23 +164,23 @@ static int begin_values(struct foreign_pages *p, bool *possible, struct base_err
 
 int nodei_foreign_next(struct nodei_stream *stream, struct base_live_row *out, struct base_err *err)
 {
-    struct foreign_pages *p = of_foreign(stream->pages);
+    struct foreign_pages *p = foreign_pages_of(stream->pages);
     const struct nodei_selection *selection = &p->selection;
     *out = (struct base_live_row){0};
-    while (!cql_next_row(&p->direct, p->cells, selection->count)) {
+    while (!cql_next_row(&p->direct_rows, p->cells, selection->count)) {
         struct driver_reply reply;
-        if (!p->pages.awaited && !p->more)
+        if (!p->pages.is_page_requested && !p->more)
             return BASE_OK;
         int rc = p->conn ? BASE_OK : request_page(&p->pages, err);
         if (rc == BASE_OK)
             rc = receive_page(p, &reply, err);
-        p->pages.awaited = rc == BASE_E_INTERRUPTED;
+        p->pages.is_page_requested = rc == BASE_E_INTERRUPTED;
         if (rc != BASE_OK)
             return rc;
         if (reply.result.kind != CQL_RESULT_ROWS || reply.result.column_count != selection->count)
             return base_err_set(err, BASE_E_STALE,
                                 "the table was altered concurrently; run the statement again");
-        p->direct = base_reader(reply.result.rows);
+        p->direct_rows = base_reader(reply.result.rows);
     }
     for (size_t i = 0; i < selection->count; i++)
         p->values[selection->items[i].column->id] = p->cells[i].bytes;
@@ -189,7 +191,7 @@ int nodei_foreign_next(struct nodei_stream *stream, struct base_live_row *out, s
 
 static void close_pages(struct nodei_pages *pages)
 {
-    struct foreign_pages *p = of_foreign(pages);
+    struct foreign_pages *p = foreign_pages_of(pages);
     if (p->conn)
         nodei_connection_release(p->foreign, p->conn);
     p->conn = NULL;
@@ -198,7 +200,7 @@ static void close_pages(struct nodei_pages *pages)
 
 static void free_pages(struct nodei_pages *pages)
 {
-    struct foreign_pages *p = of_foreign(pages);
+    struct foreign_pages *p = foreign_pages_of(pages);
     nodei_statement_fini(&p->statement);
     nodei_foreign_page_fini(&p->rows);
     base_buf_fini(&p->paging_state);
@@ -229,7 +231,7 @@ static struct foreign_pages *pages_new(struct node *node)
  * them, and the elements have BASE_TS_UNKNOWN. */
 static int request_first_page(struct foreign_pages *p, struct base_err *err)
 {
-    const struct nodei_select_position start = p->place;
+    const struct nodei_select_position start = p->select_position;
     const bool element_times = p->cmd.times && !atomic_load(&p->foreign->lacks_element_times);
     if (nodei_select_columns(&p->arena, p->table, &p->cmd, element_times, &p->selection) != BASE_OK)
         return base_err_no_memory(err, "read");
@@ -243,7 +245,7 @@ static int request_first_page(struct foreign_pages *p, struct base_err *err)
         return rc;
     }
     atomic_store(&p->foreign->lacks_element_times, true);
-    p->place = start;
+    p->select_position = start;
     return request_first_page(p, err);
 }
 
@@ -252,7 +254,8 @@ static int open_pages(struct node_session *session, const struct base_table *tab
                       const struct base_read *cmd, int consistency, struct nodei_stream *stream,
                       struct base_err *err)
 {
-    struct foreign_pages *p = stream->pages ? of_foreign(stream->pages) : pages_new(session->node);
+    struct foreign_pages *p =
+        stream->pages ? foreign_pages_of(stream->pages) : pages_new(session->node);
     if (!p)
         return base_err_no_memory(err, "read");
     stream->pages = &p->pages;
@@ -260,26 +263,26 @@ static int open_pages(struct node_session *session, const struct base_table *tab
     base_buf_reset(&p->paging_state);
     p->table = table;
     p->cmd = *cmd;
-    p->place = (struct nodei_select_position){.keys = base_reader(cmd->row_keys),
-                                              .keys_max = NODEI_FOREIGN_KEYS_AHEAD};
-    p->keys = p->place.keys;
-    p->is_long = false;
+    p->select_position = (struct nodei_select_position){.keys = base_reader(cmd->row_keys),
+                                                        .keys_max = NODEI_FOREIGN_KEYS_AHEAD};
+    p->keys = p->select_position.keys;
+    p->has_received_page = false;
     p->rows.has_partition = false;
     p->rows.table = table;
     p->rows.cmd = &p->cmd;
     p->rows.selection = &p->selection;
-    bool few = !cmd->filter_count && cmd->row_limit && cmd->row_limit < PAGE_ROWS;
-    p->options =
-        (struct nodei_request_options){.consistency = consistency,
-                                       .page_size = few ? (int32_t)cmd->row_limit : PAGE_ROWS,
-                                       .session = session};
+    bool has_small_limit = !cmd->filter_count && cmd->row_limit && cmd->row_limit < PAGE_ROWS;
+    p->options = (struct nodei_request_options){
+        .consistency = consistency,
+        .page_size = has_small_limit ? (int32_t)cmd->row_limit : PAGE_ROWS,
+        .session = session};
     if (cmd->row_keys.len &&
         cmd->reversed) /* CQL cannot page a multi-partition query with ORDER BY. */
         p->options.page_size = 0;
     int rc = request_first_page(p, err);
     if (rc == BASE_OK)
         nodei_pages_begin(&p->pages, cmd->reversed);
-    return rc == BASE_OK ? begin_values(p, &stream->values, err) : rc;
+    return rc == BASE_OK ? try_direct_values(p, &stream->values, err) : rc;
 }
 
 int nodei_foreign_read(struct node_session *session, const struct base_table *table,

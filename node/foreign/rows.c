@@ -37,7 +37,8 @@ static int put_pkey(struct nodei_foreign_page *rows, const struct cql_value *cel
                     struct base_err *err)
 {
     size_t n = rows->selection->key_count;
-    struct base_slice few[8], *values = n <= BASE_COUNT(few) ? few : malloc(n * sizeof *values);
+    struct base_slice inline_values[8],
+        *values = n <= BASE_COUNT(inline_values) ? inline_values : malloc(n * sizeof *values);
     if (!values)
         return base_err_no_memory(err, "row");
     BASE_ASSERT(n > 0);
@@ -48,7 +49,7 @@ static int put_pkey(struct nodei_foreign_page *rows, const struct cql_value *cel
     int rc = base_pk_compose(values, n, &rows->key, err);
     if (rc == BASE_OK && base_pkey_put(base_buf_view(&rows->key), &rows->pkey) != BASE_OK)
         rc = base_err_no_memory(err, "row");
-    if (values != few)
+    if (values != inline_values)
         free(values);
     return rc;
 }
@@ -144,18 +145,18 @@ static int put_elements(struct base_row_builder *row, const struct nodei_selecte
     static const uint8_t zero_id[8];
     const struct base_column *column = item->column;
     struct time_list writetimes, ttls;
-    struct base_explode it;
+    struct base_cell_splitter it;
     bool end = false;
     if (!open_time_list(&writetimes, item->times ? &cells[1] : NULL) ||
         !open_time_list(&ttls, item->times ? &cells[2] : NULL))
         return BASE_E_CORRUPT;
-    int rc = base_explode_begin(&it, column->type, cells[0].bytes, err);
+    int rc = base_cell_splitter_begin(&it, column->type, cells[0].bytes, err);
     for (int64_t i = 0; rc == BASE_OK; i++) {
         struct base_uuid place = base_list_position(BASE_LIST_MIDDLE_TICKS + i, zero_id);
         struct base_cell cell = {.column = column->id};
         struct base_slice writetime = {0}, ttl = {0};
-        rc = base_explode_next(&it, column->type->kind == BASE_TYPE_LIST ? &place : NULL, &cell,
-                               &end, err);
+        rc = base_cell_splitter_next(&it, column->type->kind == BASE_TYPE_LIST ? &place : NULL,
+                                     &cell, &end, err);
         if (rc != BASE_OK || end)
             break;
         if (!read_time_list(&writetimes, it.index - 1, &writetime) ||
@@ -166,14 +167,14 @@ static int put_elements(struct base_row_builder *row, const struct nodei_selecte
         set_times(&cell, writetime, ttl, now_s);
         rc = base_row_put_cell(row, &cell);
     }
-    base_explode_fini(&it);
+    base_cell_splitter_fini(&it);
     return rc;
 }
 
 /* Appends the cell in cells[0], with the write time in cells[1] and the remaining TTL in
  * cells[2]. */
-static int put_timed(struct base_row_builder *row, const struct base_column *column,
-                     const struct cql_value *cells, int64_t now_s)
+static int put_cell_with_times(struct base_row_builder *row, const struct base_column *column,
+                               const struct cql_value *cells, int64_t now_s)
 {
     struct base_cell cell = {.column = column->id, .value = cells[0].bytes};
     set_times(&cell, cells[1].bytes, cells[2].bytes, now_s);
@@ -199,8 +200,8 @@ static int put_counter(struct nodei_foreign_page *rows, struct base_row_builder 
 
 /* Encodes the columns of one kind into rows->row. CQL does not reveal whether a row has a row
  * marker, so every regular row gets one, as if it had been inserted. */
-static int put_row(struct nodei_foreign_page *rows, const struct cql_value *cells,
-                   enum base_column_kind kind, struct base_err *err)
+static int encode_row(struct nodei_foreign_page *rows, const struct cql_value *cells,
+                      enum base_column_kind kind, struct base_err *err)
 {
     const struct nodei_selection *selection = rows->selection;
     struct base_row_builder row;
@@ -219,29 +220,29 @@ static int put_row(struct nodei_foreign_page *rows, const struct cql_value *cell
             else if (item->column->type->kind == BASE_TYPE_COUNTER)
                 rc = put_counter(rows, &row, item->column, at->bytes);
             else
-                rc = item->times ? put_timed(&row, item->column, at, rows->now_s)
+                rc = item->times ? put_cell_with_times(&row, item->column, at, rows->now_s)
                                  : base_row_put_value(&row, item->column->id, at->bytes);
         }
         at += item->times ? 3 : 1;
     }
     if (rc != BASE_OK)
-        return base_err_set(err, rc, "cannot convert a row: %s", base_err_words(rc));
+        return base_err_set(err, rc, "cannot convert a row: %s", base_err_describe(rc));
     base_row_end(&row);
     return BASE_OK;
 }
 
 /* Describes a failure to append to the page in *err. Returns `rc`, which may be OK. */
-static int too_large(int rc, struct base_err *err)
+static int report_page_error(int rc, struct base_err *err)
 {
     return rc == BASE_OK
                ? rc
-               : base_err_set(err, rc, "cannot build a result page: %s", base_err_words(rc));
+               : base_err_set(err, rc, "cannot build a result page: %s", base_err_describe(rc));
 }
 
 /* Appends one result row to the page, after a partition header if its partition key differs from
- * `last`. Updates `last`, and counts regular rows in *count. */
-static int put(struct nodei_foreign_page *rows, const struct cql_value *cells,
-               struct base_buf *last, uint64_t *count, struct base_err *err)
+ * `current_pkey`. Updates `current_pkey`, and counts regular rows in *count. */
+static int append_result_row(struct nodei_foreign_page *rows, const struct cql_value *cells,
+                             struct base_buf *current_pkey, uint64_t *count, struct base_err *err)
 {
     const struct nodei_selection *selection = rows->selection;
     const struct cql_value *clustering = cells + selection->key_count;
@@ -260,35 +261,35 @@ static int put(struct nodei_foreign_page *rows, const struct cql_value *cells,
     /* A row outside the slices still contributes the static row. */
     is_row = is_row && is_in_slices(&rows->cmd->slices, base_buf_view(&rows->ckey));
     struct base_slice pkey = selection->key_count ? base_buf_view(&rows->pkey) : rows->cmd->pkey;
-    if (!base_slice_equal(pkey, base_buf_view(last))) {
-        rc = put_row(rows, cells, BASE_COLUMN_STATIC, err);
+    if (!base_slice_equal(pkey, base_buf_view(current_pkey))) {
+        rc = encode_row(rows, cells, BASE_COLUMN_STATIC, err);
         if (rc != BASE_OK || (!is_row && !rows->row.len))
             return rc;
         rows->has_partition = true;
-        base_buf_reset(last);
-        rc = base_buf_put_slice(last, pkey);
+        base_buf_reset(current_pkey);
+        rc = base_buf_put_slice(current_pkey, pkey);
         if (rc == BASE_OK)
             rc = base_page_put_partition(&rows->page, pkey, base_buf_view(&rows->row));
     }
     if (rc != BASE_OK || !is_row)
-        return too_large(rc, err);
-    rc = put_row(rows, cells, BASE_COLUMN_REGULAR, err);
+        return report_page_error(rc, err);
+    rc = encode_row(rows, cells, BASE_COLUMN_REGULAR, err);
     if (rc != BASE_OK)
         return rc;
     ++*count;
-    return too_large(
+    return report_page_error(
         base_page_put_row(&rows->page, base_buf_view(&rows->ckey), base_buf_view(&rows->row)), err);
 }
 
 /* A row of the result, and the location of its partition key in rows->keys. */
-struct placed {
+struct sortable_row {
     const uint8_t *row;
     size_t key_at, key_len;
 };
 
-static int compare_placed(const void *a, const void *b, void *keys)
+static int compare_by_partition_key(const void *a, const void *b, void *keys)
 {
-    const struct placed *x = a, *y = b;
+    const struct sortable_row *x = a, *y = b;
     const uint8_t *data = ((const struct base_buf *)keys)->data;
     int c = base_slice_compare(base_slice(data + x->key_at, x->key_len),
                                base_slice(data + y->key_at, y->key_len));
@@ -297,62 +298,64 @@ static int compare_placed(const void *a, const void *b, void *keys)
 
 /* Appends the rows in token order. The server returns the partitions of an IN query in the order of
  * their key values. */
-static int put_sorted(struct nodei_foreign_page *rows, struct base_reader in,
-                      struct cql_value *cells, struct base_buf *last, uint64_t *count,
-                      struct base_err *err)
+static int append_rows_in_token_order(struct nodei_foreign_page *rows, struct base_reader in,
+                                      struct cql_value *cells, struct base_buf *current_pkey,
+                                      uint64_t *count, struct base_err *err)
 {
     size_t n = 0, cap = 0, cell_count = rows->selection->cell_count;
-    struct placed *placed = NULL;
+    struct sortable_row *sortable_row = NULL;
     struct base_reader at = in;
     const uint8_t *const end = in.end; /* `in` is invalid after the last row */
     int rc = BASE_OK;
     base_buf_reset(&rows->keys);
     while (rc == BASE_OK && cql_next_row(&in, cells, cell_count)) {
-        void *items = placed;
+        void *items = sortable_row;
         rc = put_pkey(rows, cells, err);
-        if (rc == BASE_OK && (base_array_reserve(&items, &cap, n + 1, sizeof *placed) != BASE_OK ||
-                              base_buf_put_slice(&rows->keys, base_buf_view(&rows->pkey))))
+        if (rc == BASE_OK &&
+            (base_array_reserve(&items, &cap, n + 1, sizeof *sortable_row) != BASE_OK ||
+             base_buf_put_slice(&rows->keys, base_buf_view(&rows->pkey))))
             rc = base_err_no_memory(err, "result page");
-        placed = items;
+        sortable_row = items;
         if (rc == BASE_OK)
-            placed[n++] = (struct placed){at.p, rows->keys.len - rows->pkey.len, rows->pkey.len};
+            sortable_row[n++] =
+                (struct sortable_row){at.p, rows->keys.len - rows->pkey.len, rows->pkey.len};
         at = in;
     }
     if (n > 1)
-        qsort_r(placed, n, sizeof *placed, compare_placed, &rows->keys);
+        qsort_r(sortable_row, n, sizeof *sortable_row, compare_by_partition_key, &rows->keys);
     for (size_t i = 0; rc == BASE_OK && i < n; i++) {
-        at = (struct base_reader){placed[i].row, end};
+        at = (struct base_reader){sortable_row[i].row, end};
         if (cql_next_row(&at, cells, cell_count))
-            rc = put(rows, cells, last, count, err);
+            rc = append_result_row(rows, cells, current_pkey, count, err);
     }
-    free(placed);
+    free(sortable_row);
     return rc;
 }
 
-int nodei_foreign_page_put(struct nodei_foreign_page *rows, const struct cql_result_info *result,
-                           struct base_err *err)
+int nodei_foreign_page_convert(struct nodei_foreign_page *rows,
+                               const struct cql_result_info *result, struct base_err *err)
 {
     struct base_reader in = base_reader(result->rows);
     struct base_page_end end = {0};
     size_t n = rows->selection->cell_count;
     struct cql_value *cells = malloc(n * sizeof *cells);
-    struct base_buf last; /* key of the current partition */
+    struct base_buf current_pkey; /* key of the current partition */
     int rc = cells ? BASE_OK : base_err_no_memory(err, "result page");
-    base_buf_init(&last, BASE_PKEY_LEN_MAX);
+    base_buf_init(&current_pkey, BASE_PKEY_LEN_MAX);
     base_buf_reset(&rows->page);
     if (rc == BASE_OK && (result->kind != CQL_RESULT_ROWS || result->column_count != n))
         rc = base_err_set(err, BASE_E_STALE,
                           "the table was altered concurrently; run the statement again");
     if (rc == BASE_OK && rows->cmd->row_keys.len)
-        rc = put_sorted(rows, in, cells, &last, &end.rows, err);
+        rc = append_rows_in_token_order(rows, in, cells, &current_pkey, &end.rows, err);
     else
         while (rc == BASE_OK && cql_next_row(&in, cells, n))
-            rc = put(rows, cells, &last, &end.rows, err);
+            rc = append_result_row(rows, cells, &current_pkey, &end.rows, err);
     if (rc == BASE_OK)
-        rc = too_large(base_page_put_end(&rows->page, &end), err);
+        rc = report_page_error(base_page_put_end(&rows->page, &end), err);
     if (rc == BASE_OK && !base_page_check(base_buf_view(&rows->page), rows->cmd->reversed, &end))
         rc = base_err_set(err, BASE_E_CORRUPT, "the server returned rows out of order");
-    base_buf_fini(&last);
+    base_buf_fini(&current_pkey);
     free(cells);
     return rc;
 }

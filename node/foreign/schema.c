@@ -23,7 +23,7 @@
 #define AGREE_TRIES 200 /* 10 s, as in the Cassandra drivers */
 
 /* Derives a table id from the digest of "keyspace.name". */
-static struct base_uuid id_of(struct base_slice keyspace, struct base_slice name)
+static struct base_uuid derive_table_id(struct base_slice keyspace, struct base_slice name)
 {
     uint8_t digest[BASE_DIGEST_LEN];
     struct base_uuid id;
@@ -40,34 +40,37 @@ static struct base_uuid id_of(struct base_slice keyspace, struct base_slice name
 /* Gives a table and its unchanged columns the ids that they had in the snapshot `before`. The
  * columns of a view keep the ids of its base table. A table whose primary key has changed gets a
  * new id. */
-static int keep_ids(const struct base_schema *before, struct base_arena *arena,
-                    struct base_change *change)
+static int reuse_previous_ids(const struct base_schema *before, struct base_arena *arena,
+                              struct base_change *change)
 {
     const struct base_table *old = before && change->kind == BASE_CHANGE_TABLE_CREATE
                                        ? base_schema_table(before, change->keyspace, change->name)
                                        : NULL;
     if (!old)
         return BASE_OK;
-    const struct base_table *made = change->table_new;
+    const struct base_table *parsed_table = change->table_new;
     struct base_table *table = base_arena_alloc(arena, sizeof *table);
-    struct base_column *columns = base_arena_alloc(arena, made->column_count * sizeof *columns);
+    struct base_column *columns =
+        base_arena_alloc(arena, parsed_table->column_count * sizeof *columns);
     if (!table || !columns)
         return BASE_E_NOMEM;
-    bool same_key = made->partition_key_count == old->partition_key_count &&
-                    made->clustering_count == old->clustering_count;
-    *table = *made;
+    bool same_key = parsed_table->partition_key_count == old->partition_key_count &&
+                    parsed_table->clustering_count == old->clustering_count;
+    *table = *parsed_table;
     table->columns = columns;
     table->id = old->id;
-    if (!made->view)
+    if (!parsed_table->view)
         table->next_column_id = old->next_column_id;
-    for (size_t i = 0; i < made->column_count; i++) {
-        const struct base_column *was = base_table_column(old, made->columns[i].name);
-        columns[i] = made->columns[i];
-        bool same = was && was->kind == columns[i].kind && was->position == columns[i].position &&
-                    was->descending == columns[i].descending &&
-                    base_type_equal(was->type, columns[i].type);
-        if (!made->view)
-            columns[i].id = same ? was->id : table->next_column_id++;
+    for (size_t i = 0; i < parsed_table->column_count; i++) {
+        const struct base_column *old_column =
+            base_table_column(old, parsed_table->columns[i].name);
+        columns[i] = parsed_table->columns[i];
+        bool same = old_column && old_column->kind == columns[i].kind &&
+                    old_column->position == columns[i].position &&
+                    old_column->descending == columns[i].descending &&
+                    base_type_equal(old_column->type, columns[i].type);
+        if (!parsed_table->view)
+            columns[i].id = same ? old_column->id : table->next_column_id++;
         same_key = same_key && (same || columns[i].kind >= BASE_COLUMN_STATIC);
     }
     if (!same_key) {
@@ -80,19 +83,20 @@ static int keep_ids(const struct base_schema *before, struct base_arena *arena,
 }
 
 /* Applies one CREATE statement to *schema, replacing it with the new snapshot. */
-static int apply(const struct base_schema *before, struct base_schema **schema,
-                 struct base_arena *arena, struct base_slice keyspace, struct base_slice name,
-                 struct base_slice text, struct base_err *err)
+static int apply_create_statement(const struct base_schema *before, struct base_schema **schema,
+                                  struct base_arena *arena, struct base_slice keyspace,
+                                  struct base_slice name, struct base_slice text,
+                                  struct base_err *err)
 {
     struct cql_statement *statement;
     struct cql_ddl ddl;
     struct base_schema *after;
     const struct cql_context context = {
-        .schema = *schema, .new_id = id_of(keyspace, name), .keyspace = keyspace};
+        .schema = *schema, .new_id = derive_table_id(keyspace, name), .keyspace = keyspace};
     int rc = cql_parse(arena, text, &statement, err);
     if (rc == BASE_OK)
         rc = cql_analyze_ddl(arena, statement, &context, &ddl, err);
-    if (rc == BASE_OK && !ddl.nothing && keep_ids(before, arena, &ddl.change) != BASE_OK)
+    if (rc == BASE_OK && !ddl.nothing && reuse_previous_ids(before, arena, &ddl.change) != BASE_OK)
         rc = base_err_no_memory(err, "load the schema");
     if (rc == BASE_OK && !ddl.nothing)
         rc = base_schema_apply(*schema, &ddl.change, &after, err);
@@ -105,7 +109,8 @@ static int apply(const struct base_schema *before, struct base_schema **schema,
 
 /* Applies one row of DESCRIBE, which may hold several statements: a table and then its indexes.
  * Statements that fail are logged and skipped; only NOMEM is returned. */
-static int apply_all(struct node *node, struct base_schema **schema, const struct cql_value *cells)
+static int apply_describe_row(struct node *node, struct base_schema **schema,
+                              const struct cql_value *cells)
 {
     struct base_slice rest = cells[3].bytes;
     int rc = BASE_OK;
@@ -114,8 +119,8 @@ static int apply_all(struct node *node, struct base_schema **schema, const struc
         struct base_arena arena;
         struct base_err err = {0};
         base_arena_init(&arena);
-        rc = apply(node->schema, schema, &arena, cells[0].bytes, cells[2].bytes,
-                   base_slice(rest.data, n), &err);
+        rc = apply_create_statement(node->schema, schema, &arena, cells[0].bytes, cells[2].bytes,
+                                    base_slice(rest.data, n), &err);
         if (rc != BASE_OK)
             base_logf(node->log, BASE_LOG_INFO,
                       "%s: skipped %.*s %.*s.%.*s while loading the schema: %s", node->dir,
@@ -140,7 +145,8 @@ static int run_query(struct nodei_foreign *f, const struct node_session *session
                                                 .serial_consistency = CQL_SERIAL_DEFAULT}};
     int rc = BASE_E_CLOSED;
     for (int tries = 0; rc == BASE_E_CLOSED && tries < DRIVER_TRIES_MAX; tries++)
-        rc = nodei_foreign_run(f, f->schema_host, &query, "", session, arena, reply, err);
+        rc =
+            nodei_foreign_run_unprepared(f, f->schema_host, &query, "", session, arena, reply, err);
     return rc == BASE_E_CLOSED ? base_err_wrap(err, BASE_E_UNAVAILABLE, "connection lost") : rc;
 }
 
@@ -173,7 +179,7 @@ static int read_schema(struct node *node, const struct node_session *session,
         struct cql_value cells[4];
         while (rc == BASE_OK && reply.result.column_count == BASE_COUNT(cells) &&
                cql_next_row(&rows, cells, BASE_COUNT(cells)))
-            rc = apply_all(node, out, cells);
+            rc = apply_describe_row(node, out, cells);
         state = reply.result.paging_state;
     } while (rc == BASE_OK && reply.result.has_more);
     base_arena_fini(&arena);
@@ -213,8 +219,8 @@ static int read_version(struct nodei_foreign *f, const struct node_session *sess
 
 /* Reads the schema, and starts over if the server rejects a page of DESCRIBE because the schema
  * changed between pages. */
-static int read_schema_whole(struct node *node, const struct node_session *session,
-                             struct base_schema **out, struct base_err *err)
+static int read_schema_with_retries(struct node *node, const struct node_session *session,
+                                    struct base_schema **out, struct base_err *err)
 {
     int rc = BASE_E_INVALID;
     for (int tries = 0; rc == BASE_E_INVALID && tries < DESCRIBE_TRIES; tries++)
@@ -243,7 +249,7 @@ int nodei_foreign_refresh_schema(struct node *node, const struct node_session *s
     atomic_store(&f->has_new_schema, false); /* a later change sets it again */
     int rc = read_version(f, session, &version, err);
     if (rc == BASE_OK && !base_uuid_equal(version, f->version))
-        rc = read_schema_whole(node, session, &schema, err);
+        rc = read_schema_with_retries(node, session, &schema, err);
     if (schema) {
         schema->epoch = atomic_load(&node->schema_epoch) + 1; /* private until it is published */
         nodei_schema_publish(node, schema);
@@ -263,7 +269,7 @@ int nodei_foreign_refresh_schema(struct node *node, const struct node_session *s
 /* Schema agreement. */
 
 /* Returns the number of live hosts with the address `name`, or of all live hosts if it is NULL. */
-static size_t count_up(struct nodei_foreign *f, const char *name)
+static size_t count_live_hosts(struct nodei_foreign *f, const char *name)
 {
     size_t count = 0;
     pthread_mutex_lock(&f->pool.mutex);
@@ -293,7 +299,7 @@ static int check_agreement(struct nodei_foreign *f, const struct node_session *s
         base_reader(rc == BASE_OK ? reply.result.rows : (struct base_slice){0});
     while (*out && reply.result.column_count == 2 && cql_next_row(&rows, cells, 2))
         *out = base_uuid_equal(uuid_of(&cells[1]), version) ||
-               !driver_address_print(cells[0].bytes, name) || !count_up(f, name);
+               !driver_address_print(cells[0].bytes, name) || !count_live_hosts(f, name);
     base_arena_fini(&arena);
     return rc;
 }
@@ -302,7 +308,7 @@ int nodei_foreign_refresh_after_ddl(struct node *node, const struct node_session
                                     struct base_err *err)
 {
     struct nodei_foreign *f = node->foreign;
-    bool done = count_up(f, NULL) <= 1;
+    bool done = count_live_hosts(f, NULL) <= 1;
     int rc = BASE_OK;
     for (int tries = 0; rc == BASE_OK && !done && tries < AGREE_TRIES; tries++) {
         if (tries)

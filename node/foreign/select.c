@@ -62,8 +62,8 @@ static void put_call(struct nodei_statement *s, const char *function, struct bas
 
 /* Appends a condition on the partition key's token. `op` includes the closing parenthesis of
  * token(). */
-static void put_token(struct nodei_statement *s, const struct base_table *table, const char *op,
-                      int64_t token)
+static void put_token_condition(struct nodei_statement *s, const struct base_table *table,
+                                const char *op, int64_t token)
 {
     nodei_put_where(s);
     for (size_t i = 0; i < table->partition_key_count; i++) {
@@ -74,7 +74,7 @@ static void put_token(struct nodei_statement *s, const struct base_table *table,
     nodei_put_bigint(s, token);
 }
 
-static bool is_row(const struct base_range *range)
+static bool is_single_row(const struct base_range *range)
 {
     return range->lo.len && base_slice_equal(range->lo, range->hi);
 }
@@ -87,7 +87,8 @@ static int put_slices(struct nodei_statement *s, const struct base_table *table,
     const struct base_slices *slices = &cmd->slices;
     size_t i = cmd->reversed ? slices->count - 1 - at : at, n = 0;
     size_t left = slices->count - at;
-    while (n < left && n < ROWS_MAX && is_row(&slices->ranges[cmd->reversed ? i - n : i + n]))
+    while (n < left && n < ROWS_MAX &&
+           is_single_row(&slices->ranges[cmd->reversed ? i - n : i + n]))
         n++;
     *count = n > 1 ? n : 1;
     return n > 1 ? nodei_put_rows(s, table, &slices->ranges[cmd->reversed ? i - n + 1 : i], n, err)
@@ -113,7 +114,7 @@ static bool is_indexable(const struct base_type *type, struct base_slice operand
            type->param_count == 0;
 }
 
-static bool filters_clustering(const struct base_table *table, const struct base_read *cmd)
+static bool has_clustering_filter(const struct base_table *table, const struct base_read *cmd)
 {
     for (size_t i = 0; i < cmd->filter_count; i++) {
         const struct base_column *column = base_table_column_by_id(table, cmd->filters[i].column);
@@ -145,7 +146,7 @@ static bool can_push_filter(const struct base_table *table, const struct base_re
     case BASE_COLUMN_CLUSTERING:
         return is_whole_partition(&cmd->slices);
     case BASE_COLUMN_STATIC:
-        return is_whole_partition(&cmd->slices) && !filters_clustering(table, cmd);
+        return is_whole_partition(&cmd->slices) && !has_clustering_filter(table, cmd);
     case BASE_COLUMN_REGULAR:
         break;
     }
@@ -171,7 +172,7 @@ static bool put_filters(struct nodei_statement *s, const struct base_table *tabl
 }
 
 /* Appends an ORDER BY that reverses the table's clustering order. */
-static void put_order(struct nodei_statement *s, const struct base_table *table)
+static void put_reversed_order(struct nodei_statement *s, const struct base_table *table)
 {
     for (size_t i = 0; i < table->clustering_count; i++) {
         const struct base_column *column = &table->columns[table->partition_key_count + i];
@@ -183,7 +184,8 @@ static void put_order(struct nodei_statement *s, const struct base_table *table)
 
 /* Returns the range to select from each of several partitions: from the first slice to the last,
  * or everything if the static row must be seen. */
-static struct base_range span(const struct base_table *table, const struct base_read *cmd)
+static struct base_range get_covering_range(const struct base_table *table,
+                                            const struct base_read *cmd)
 {
     const struct base_slices *slices = &cmd->slices;
     return slices->count && !nodei_select_needs_static_row(table, cmd)
@@ -202,7 +204,7 @@ static bool can_push_limit(const struct nodei_statement *s, const struct base_re
 
 int nodei_put_select(struct nodei_statement *s, const struct base_table *table,
                      const struct base_read *cmd, const struct nodei_selection *selection,
-                     struct nodei_select_position *place, struct base_err *err)
+                     struct nodei_select_position *position, struct base_err *err)
 {
     size_t slices = cmd->slices.count, done = slices;
     bool filters = false;
@@ -221,12 +223,13 @@ int nodei_put_select(struct nodei_statement *s, const struct base_table *table,
     nodei_put_table(s, table);
     if (cmd->pkey.len) {
         rc = nodei_put_partition(s, table, cmd->pkey, err);
-        if (rc == BASE_OK && slices && !place->fetches_static_row)
-            rc = put_slices(s, table, cmd, place->slice, &done, err);
-        done += place->slice;
+        if (rc == BASE_OK && slices && !position->fetches_static_row)
+            rc = put_slices(s, table, cmd, position->slice, &done, err);
+        done += position->slice;
     } else if (cmd->row_keys.len) {
-        const struct base_range all = span(table, cmd);
-        rc = nodei_put_partitions(s, table, &place->keys, place->keys_max, &place->key_count, err);
+        const struct base_range all = get_covering_range(table, cmd);
+        rc = nodei_put_partitions(s, table, &position->keys, position->keys_max,
+                                  &position->key_count, err);
         if (rc == BASE_OK)
             rc = nodei_put_range(s, table, &all, false, err);
     } else {
@@ -234,10 +237,10 @@ int nodei_put_select(struct nodei_statement *s, const struct base_table *table,
         if (cmd->start_pkey.len >= 8 && base_token_get(cmd->start_pkey.data) > after)
             after = base_token_get(cmd->start_pkey.data) - 1;
         if (after != INT64_MIN)
-            put_token(s, table, ") > ", after);
+            put_token_condition(s, table, ") > ", after);
         if (cmd->token_upto != INT64_MAX)
-            put_token(s, table, ") <= ", cmd->token_upto);
-        const struct base_range all = span(table, cmd);
+            put_token_condition(s, table, ") <= ", cmd->token_upto);
+        const struct base_range all = get_covering_range(table, cmd);
         filters = all.lo.len || all.hi.len;
         rc = nodei_put_range(s, table, &all, false, err);
     }
@@ -245,15 +248,15 @@ int nodei_put_select(struct nodei_statement *s, const struct base_table *table,
         return rc;
     filters |= put_filters(s, table, cmd);
     if (cmd->reversed)
-        put_order(s, table);
+        put_reversed_order(s, table);
     if (can_push_limit(s, cmd)) {
         nodei_put_text(s, " PER PARTITION LIMIT ");
         nodei_put_int(s, (int32_t)cmd->partition_row_limit);
     }
-    nodei_put_text(s, place->fetches_static_row ? " LIMIT 1" : "");
+    nodei_put_text(s, position->fetches_static_row ? " LIMIT 1" : "");
     nodei_put_text(s, filters ? " ALLOW FILTERING" : "");
-    place->slice = done < slices ? done : 0;
+    position->slice = done < slices ? done : 0;
     return s->rc == BASE_OK ? BASE_OK
                             : base_err_set(err, s->rc, "cannot build the SELECT statement: %s",
-                                           base_err_words(s->rc));
+                                           base_err_describe(s->rc));
 }

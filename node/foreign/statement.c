@@ -21,7 +21,7 @@ void nodei_statement_reset(struct nodei_statement *s)
     base_buf_reset(&s->bytes);
     s->count = s->condition_count = 0;
     s->has_token = s->is_widened = false;
-    s->counts = s->is_once = false;
+    s->counts = s->is_non_idempotent = false;
     s->rc = BASE_OK;
 }
 
@@ -29,11 +29,11 @@ void nodei_statement_fini(struct nodei_statement *s)
 {
     base_buf_fini(&s->text);
     base_buf_fini(&s->bytes);
-    free(s->places);
+    free(s->value_refs);
 }
 
 /* Stores `rc` in the statement unless it already has an error. */
-static void note(struct nodei_statement *s, int rc)
+static void record_first_error(struct nodei_statement *s, int rc)
 {
     if (s->rc == BASE_OK)
         s->rc = rc;
@@ -41,12 +41,12 @@ static void note(struct nodei_statement *s, int rc)
 
 void nodei_put_text(struct nodei_statement *s, const char *text)
 {
-    note(s, base_buf_put(&s->text, text, strlen(text)));
+    record_first_error(s, base_buf_put(&s->text, text, strlen(text)));
 }
 
 void nodei_put_name(struct nodei_statement *s, struct base_slice name)
 {
-    note(s, cql_put_identifier(name, &s->text));
+    record_first_error(s, cql_put_identifier(name, &s->text));
 }
 
 void nodei_put_table(struct nodei_statement *s, const struct base_table *table)
@@ -62,21 +62,21 @@ void nodei_put_where(struct nodei_statement *s)
     nodei_put_text(s, s->condition_count++ ? " AND " : " WHERE ");
 }
 
-void nodei_put_value_ref(struct nodei_statement *s, struct nodei_value_ref place)
+void nodei_put_value_ref(struct nodei_statement *s, struct nodei_value_ref ref)
 {
-    if (base_array_reserve((void **)&s->places, &s->cap, s->count + 1, sizeof *s->places) !=
+    if (base_array_reserve((void **)&s->value_refs, &s->cap, s->count + 1, sizeof *s->value_refs) !=
         BASE_OK) {
-        note(s, BASE_E_NOMEM);
+        record_first_error(s, BASE_E_NOMEM);
         return;
     }
-    s->places[s->count++] = place;
+    s->value_refs[s->count++] = ref;
     nodei_put_text(s, "?");
 }
 
 void nodei_put_value(struct nodei_statement *s, struct base_slice value, bool is_null)
 {
     size_t at = s->bytes.len;
-    note(s, base_buf_put_slice(&s->bytes, value));
+    record_first_error(s, base_buf_put_slice(&s->bytes, value));
     nodei_put_value_ref(s, (struct nodei_value_ref){at, value.len, is_null});
 }
 

@@ -16,14 +16,15 @@
 #include "node/foreign/foreign_private.h"
 
 enum {
-    FIND_MS = 5000, /* Timeout of a probe. */
-    SLICE_MS = 100, /* Longest single wait, after which timeouts and interrupts are checked. */
+    PROBE_TIMEOUT_MS = 5000, /* Timeout of a probe. */
+    POLL_INTERVAL_MS =
+        100, /* Longest single wait, after which timeouts and interrupts are checked. */
     /* The schema is checked again if it is this old when the control connection starts. */
-    UNWATCHED_MS = 1000,
+    SCHEMA_RECHECK_AGE_MS = 1000,
     RING_WAIT_MS = 1000,
     RING_POLL_US = 500,
-    NEWS_MAX = 1000,         /* events per call */
-    DISCOVERY_DELAY_MS = 100 /* delay of discovery; shorter programs skip it */
+    EVENTS_PER_POLL_MAX = 1000, /* events per call */
+    DISCOVERY_DELAY_MS = 100    /* delay of discovery; shorter programs skip it */
 };
 
 static struct nodei_connection *connection_of(struct driver_connection *cql)
@@ -33,11 +34,11 @@ static struct nodei_connection *connection_of(struct driver_connection *cql)
 
 /* Applies newly read cluster metadata, and closes the idle connections to nodes that are no longer
  * members. */
-static void take_cluster(struct nodei_foreign *f, struct driver_metadata *metadata,
-                         struct base_err *err)
+static void apply_cluster_metadata(struct nodei_foreign *f, struct driver_metadata *metadata,
+                                   struct base_err *err)
 {
     pthread_mutex_lock(&f->pool.mutex);
-    int rc = driver_cluster_learn(&f->cluster, f->control.host, metadata, err);
+    int rc = driver_cluster_set_metadata(&f->cluster, f->control.host, metadata, err);
     pthread_mutex_unlock(&f->pool.mutex);
     if (rc != BASE_OK)
         base_logf(f->node->log, BASE_LOG_WARN, "%s: %s", f->node->dir, base_err_text(err));
@@ -50,20 +51,20 @@ static void take_cluster(struct nodei_foreign *f, struct driver_metadata *metada
 }
 
 /* Applies an UP or DOWN event. A node that is reported UP counts as up only after a probe. */
-static void take_status(struct nodei_foreign *f, const struct driver_news *news)
+static void apply_status_event(struct nodei_foreign *f, const struct driver_control_event *news)
 {
     pthread_mutex_lock(&f->pool.mutex);
-    size_t host = driver_cluster_find(&f->cluster, news->name, news->port);
-    struct driver_host *its = host == DRIVER_NO_HOST ? NULL : &f->cluster.hosts[host];
-    if (its && news->kind == DRIVER_NEWS_DOWN)
-        driver_host_mark_down(its, nodei_foreign_ms(f));
-    else if (its && !its->is_up)
-        its->next_ms = 0; /* probe it immediately */
+    size_t host = driver_cluster_find_host(&f->cluster, news->name, news->port);
+    struct driver_host *host_state = host == DRIVER_NO_HOST ? NULL : &f->cluster.hosts[host];
+    if (host_state && news->kind == DRIVER_EVENT_HOST_DOWN)
+        driver_host_mark_down(host_state, nodei_foreign_now_ms(f));
+    else if (host_state && !host_state->is_up)
+        host_state->next_ms = 0; /* probe it immediately */
     pthread_mutex_unlock(&f->pool.mutex);
 }
 
 /* Closes a failed control connection and marks its node as suspected down. */
-static void lose_control(struct nodei_foreign *f)
+static void drop_control_connection(struct nodei_foreign *f)
 {
     size_t host = f->control.host;
     struct driver_connection *cql = driver_control_end(&f->control);
@@ -82,7 +83,7 @@ static void begin_control(struct nodei_foreign *f, uint64_t now_ms)
     if (conn) {
         driver_control_begin(&f->control, &conn->c, conn->host, now_ms);
         memcpy(f->control.schema_version, f->version.b, sizeof f->version.b);
-        if (now_ms - atomic_load(&f->refreshed_ns) / 1000000u >= UNWATCHED_MS)
+        if (now_ms - atomic_load(&f->refreshed_ns) / 1000000u >= SCHEMA_RECHECK_AGE_MS)
             atomic_store(&f->has_new_schema, true); /* a change event may have been missed */
     }
     pthread_mutex_unlock(&f->node->ddl_mutex);
@@ -90,78 +91,80 @@ static void begin_control(struct nodei_foreign *f, uint64_t now_ms)
 
 static void process_events(struct nodei_foreign *f, uint64_t now_ms)
 {
-    struct driver_news news = {.kind = DRIVER_NEWS_SCHEMA};
-    for (int i = 0; i < NEWS_MAX && f->control.cql && news.kind != DRIVER_NEWS_NONE; i++) {
+    struct driver_control_event news = {.kind = DRIVER_EVENT_SCHEMA_CHANGED};
+    for (int i = 0; i < EVENTS_PER_POLL_MAX && f->control.cql && news.kind != DRIVER_EVENT_NONE;
+         i++) {
         struct base_err err = {0};
         driver_control_next(&f->control, now_ms, &news, &err);
         switch (news.kind) {
-        case DRIVER_NEWS_NONE:
+        case DRIVER_EVENT_NONE:
             break;
-        case DRIVER_NEWS_CLUSTER:
-            take_cluster(f, news.metadata, &err);
+        case DRIVER_EVENT_METADATA:
+            apply_cluster_metadata(f, news.metadata, &err);
             break;
-        case DRIVER_NEWS_SCHEMA:
+        case DRIVER_EVENT_SCHEMA_CHANGED:
             atomic_store(&f->schema_host, f->control.host);
             atomic_store(&f->has_new_schema, true);
             break;
-        case DRIVER_NEWS_UP:
-        case DRIVER_NEWS_DOWN:
-            take_status(f, &news);
+        case DRIVER_EVENT_HOST_UP:
+        case DRIVER_EVENT_HOST_DOWN:
+            apply_status_event(f, &news);
             break;
-        case DRIVER_NEWS_LOST:
+        case DRIVER_EVENT_CONNECTION_LOST:
             base_logf(f->node->log, BASE_LOG_INFO, "%s: %s", f->node->dir, err.text);
-            lose_control(f);
+            drop_control_connection(f);
             break;
         }
     }
 }
 
-static void take_probe(struct nodei_foreign *f, uint16_t host, int failed, uint64_t now_ms)
+static void apply_probe_result(struct nodei_foreign *f, uint16_t host, int failed, uint64_t now_ms)
 {
     pthread_mutex_lock(&f->pool.mutex);
     if (failed)
-        driver_host_missed(&f->cluster.hosts[host], now_ms);
+        driver_host_on_failure(&f->cluster.hosts[host], now_ms);
     else
-        driver_host_found(&f->cluster.hosts[host]);
+        driver_host_on_probe_success(&f->cluster.hosts[host]);
     pthread_mutex_unlock(&f->pool.mutex);
 }
 
 /* Collects the results of finished probes, and starts probes of the nodes that are due for one. It
  * does not block. */
-static void probe(struct nodei_foreign *f, uint64_t now_ms)
+static void run_probes(struct nodei_foreign *f, uint64_t now_ms)
 {
     uint16_t at;
     int failed;
     while (driver_probes_next(&f->probes, now_ms, 0, &at, &failed))
-        take_probe(f, at, failed, now_ms);
+        apply_probe_result(f, at, failed, now_ms);
     while (f->probes.count < DRIVER_PROBES_MAX / 2) {
-        struct driver_host its;
+        struct driver_host host_state;
         pthread_mutex_lock(&f->pool.mutex);
-        size_t host = driver_cluster_due(&f->cluster, now_ms);
+        size_t host = driver_cluster_next_host_to_probe(&f->cluster, now_ms);
         if (host != DRIVER_NO_HOST)
-            its = f->cluster.hosts[host];
+            host_state = f->cluster.hosts[host];
         pthread_mutex_unlock(&f->pool.mutex);
         if (host == DRIVER_NO_HOST)
             break;
-        if (!driver_probes_begin(&f->probes, (uint16_t)host, its.name, its.port, now_ms + FIND_MS))
-            take_probe(f, (uint16_t)host, 1, now_ms);
+        if (!driver_probes_begin(&f->probes, (uint16_t)host, host_state.name, host_state.port,
+                                 now_ms + PROBE_TIMEOUT_MS))
+            apply_probe_result(f, (uint16_t)host, 1, now_ms);
     }
 }
 
 void nodei_foreign_poll_events(struct nodei_foreign *f)
 {
-    uint64_t now_ms = nodei_foreign_ms(f);
-    uint64_t used_ms = atomic_load_explicit(&f->used_ms, memory_order_relaxed);
-    if (!used_ms || now_ms - used_ms < DISCOVERY_DELAY_MS ||
-        atomic_load_explicit(&f->followed_ms, memory_order_relaxed) == now_ms ||
-        pthread_mutex_trylock(&f->follow_mutex) != 0)
+    uint64_t now_ms = nodei_foreign_now_ms(f);
+    uint64_t first_response_ms = atomic_load_explicit(&f->first_response_ms, memory_order_relaxed);
+    if (!first_response_ms || now_ms - first_response_ms < DISCOVERY_DELAY_MS ||
+        atomic_load_explicit(&f->events_polled_ms, memory_order_relaxed) == now_ms ||
+        pthread_mutex_trylock(&f->events_mutex) != 0)
         return;
-    atomic_store(&f->followed_ms, now_ms);
+    atomic_store(&f->events_polled_ms, now_ms);
     if (!f->control.cql)
         begin_control(f, now_ms);
     process_events(f, now_ms);
-    probe(f, now_ms);
-    pthread_mutex_unlock(&f->follow_mutex);
+    run_probes(f, now_ms);
+    pthread_mutex_unlock(&f->events_mutex);
 }
 
 static bool has_ring(struct nodei_foreign *f)
@@ -176,10 +179,10 @@ void nodei_foreign_await_ring(struct nodei_foreign *f, const struct node_session
 {
     if (atomic_load_explicit(&f->has_awaited_ring, memory_order_relaxed))
         return;
-    const uint64_t now_ms = nodei_foreign_ms(f);
-    atomic_store(&f->used_ms,
+    const uint64_t now_ms = nodei_foreign_now_ms(f);
+    atomic_store(&f->first_response_ms,
                  now_ms - DISCOVERY_DELAY_MS); /* ends the initial delay of discovery */
-    while (!has_ring(f) && nodei_foreign_ms(f) - now_ms < RING_WAIT_MS) {
+    while (!has_ring(f) && nodei_foreign_now_ms(f) - now_ms < RING_WAIT_MS) {
         if (nodei_interrupted(session))
             return;
         nodei_foreign_poll_events(f);
@@ -200,28 +203,29 @@ int nodei_foreign_discover(struct nodei_foreign *f, struct base_err *err)
 {
     struct nodei_connection_spec wanted = {0};
     struct nodei_connection *conn;
-    struct driver_news news = {0};
+    struct driver_control_event news = {0};
     int rc = nodei_connection_take(f, &wanted, &conn, err);
     if (rc != BASE_OK)
         return rc;
-    const uint64_t begun_ms = nodei_foreign_ms(f);
+    const uint64_t begun_ms = nodei_foreign_now_ms(f);
     driver_control_begin(&f->control, &conn->c, conn->host, begun_ms);
-    while (news.kind != DRIVER_NEWS_CLUSTER) {
+    while (news.kind != DRIVER_EVENT_METADATA) {
         struct pollfd p = {.fd = conn->c.fd, .events = POLLIN};
-        uint64_t now_ms = nodei_foreign_ms(f);
+        uint64_t now_ms = nodei_foreign_now_ms(f);
         driver_control_next(&f->control, now_ms, &news, err);
-        if (news.kind == DRIVER_NEWS_LOST || now_ms - begun_ms > 2 * DRIVER_CONTROL_RESPONSE_MS) {
+        if (news.kind == DRIVER_EVENT_CONNECTION_LOST ||
+            now_ms - begun_ms > 2 * DRIVER_CONTROL_TIMEOUT_MS) {
             driver_metadata_free(news.metadata);
             rc = base_err_wrap(err, BASE_E_UNAVAILABLE, "cannot read the cluster topology from %s",
                                conn->name);
-            lose_control(f);
+            drop_control_connection(f);
             return rc;
         }
-        if (news.kind == DRIVER_NEWS_NONE)
-            poll(&p, 1, SLICE_MS);
+        if (news.kind == DRIVER_EVENT_NONE)
+            poll(&p, 1, POLL_INTERVAL_MS);
     }
     pthread_mutex_lock(&f->pool.mutex);
-    rc = driver_cluster_learn(&f->cluster, f->control.host, news.metadata, err);
+    rc = driver_cluster_set_metadata(&f->cluster, f->control.host, news.metadata, err);
     pthread_mutex_unlock(&f->pool.mutex);
     return rc;
 }
@@ -238,37 +242,40 @@ static void add_reason(char *text, size_t size, const struct driver_host *host, 
 
 /* Implements nodei_foreign_find_live_host(). The caller cancels the probes that remain in
  * `probes`. */
-static int find(struct nodei_foreign *f, struct driver_probes *probes,
-                const struct nodei_connection_spec *wanted, size_t *host, struct base_err *err)
+static int probe_untried_hosts(struct nodei_foreign *f, struct driver_probes *probes,
+                               const struct nodei_connection_spec *wanted, size_t *host,
+                               struct base_err *err)
 {
-    const uint64_t wait_ms = f->location->timeout_ms ? f->location->timeout_ms : FIND_MS;
-    const uint64_t until_ms = nodei_foreign_ms(f) + wait_ms;
+    const uint64_t wait_ms = f->location->timeout_ms ? f->location->timeout_ms : PROBE_TIMEOUT_MS;
+    const uint64_t until_ms = nodei_foreign_now_ms(f) + wait_ms;
     uint16_t all[DRIVER_PROBES_MAX], at;
-    struct driver_host its[DRIVER_PROBES_MAX];
+    struct driver_host host_state[DRIVER_PROBES_MAX];
     char why[400] = "";
     int failed;
     pthread_mutex_lock(&f->pool.mutex);
-    size_t count = driver_cluster_down(&f->cluster, &wanted->route, all, DRIVER_PROBES_MAX);
+    size_t count =
+        driver_cluster_list_fallback_hosts(&f->cluster, &wanted->route, all, DRIVER_PROBES_MAX);
     for (size_t i = 0; i < count; i++)
-        its[i] = f->cluster.hosts[all[i]];
+        host_state[i] = f->cluster.hosts[all[i]];
     pthread_mutex_unlock(&f->pool.mutex);
     count = wanted->route.tried_count == DRIVER_TRIES_MAX ? 0 : count;
     *host = count == 1 ? all[0] : DRIVER_NO_HOST;
     if (count == 1) /* no probe needed: connecting reports the cause of a failure */
         return BASE_OK;
     for (size_t i = 0; i < count; i++)
-        if (!driver_probes_begin(probes, (uint16_t)i, its[i].name, its[i].port, until_ms))
-            add_reason(why, sizeof why, &its[i], "cannot resolve or reach the host");
+        if (!driver_probes_begin(probes, (uint16_t)i, host_state[i].name, host_state[i].port,
+                                 until_ms))
+            add_reason(why, sizeof why, &host_state[i], "cannot resolve or reach the host");
     while (probes->count) {
         if (wanted->session && nodei_interrupted(wanted->session))
             return base_err_set(err, BASE_E_INTERRUPTED, "interrupted");
-        if (!driver_probes_next(probes, nodei_foreign_ms(f), SLICE_MS, &at, &failed))
+        if (!driver_probes_next(probes, nodei_foreign_now_ms(f), POLL_INTERVAL_MS, &at, &failed))
             continue;
         if (!failed) {
             *host = all[at];
             return BASE_OK;
         }
-        add_reason(why, sizeof why, &its[at], strerror(failed));
+        add_reason(why, sizeof why, &host_state[at], strerror(failed));
     }
     return base_err_code(err) && !why[0]
                ? base_err_code(err)
@@ -279,7 +286,7 @@ int nodei_foreign_find_live_host(struct nodei_foreign *f, struct nodei_connectio
                                  size_t *host, struct base_err *err)
 {
     struct driver_probes probes = {.is_tls = f->location->tls};
-    int rc = find(f, &probes, wanted, host, err);
+    int rc = probe_untried_hosts(f, &probes, wanted, host, err);
     driver_probes_end(&probes);
     if (rc == BASE_OK)
         wanted->route.tried[wanted->route.tried_count++] = (uint16_t)*host;

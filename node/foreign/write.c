@@ -21,11 +21,11 @@
 #include "node/foreign/foreign_private.h"
 #include "node/session/session.h"
 
-#define AHEAD 16         /* maximum number of requests in flight */
+#define IN_FLIGHT_MAX 16 /* maximum number of requests in flight */
 #define GROUP_BYTES 4096 /* per single-partition batch; Cassandra warns from 5 KiB */
 
 /* The statements of one write while they are built and sent. */
-struct writing {
+struct write_state {
     struct node_session *session;
     struct nodei_foreign *foreign;
     struct base_schema *schema;
@@ -47,7 +47,7 @@ struct writing {
 
 /* Adds an empty statement. Returns NULL and sets w->err if memory runs out or a logged batch is
  * full. */
-static struct nodei_statement *begin(struct writing *w)
+static struct nodei_statement *add_statement(struct write_state *w)
 {
     if (w->logged && w->count == NODEI_BATCH_STATEMENTS_MAX) {
         (void)base_err_set(w->err, BASE_E_LIMIT,
@@ -71,13 +71,13 @@ static struct nodei_statement *begin(struct writing *w)
 }
 
 /* Returns the first error that occurred while `s` was built. */
-static int end(const struct writing *w, const struct nodei_statement *s)
+static int check_statement(const struct write_state *w, const struct nodei_statement *s)
 {
     return s->rc == BASE_OK ? BASE_OK
-                            : base_err_set(w->err, s->rc, "write: %s", base_err_words(s->rc));
+                            : base_err_set(w->err, s->rc, "write: %s", base_err_describe(s->rc));
 }
 
-static int corrupt_mutation(const struct writing *w)
+static int corrupt_mutation(const struct write_state *w)
 {
     return base_err_set(w->err, BASE_E_CORRUPT, "write: malformed mutation");
 }
@@ -85,10 +85,10 @@ static int corrupt_mutation(const struct writing *w)
 /* Deletions. */
 
 /* Adds a DELETE for `range`, or for the whole partition if it is NULL. */
-static int delete_range(struct writing *w, const struct base_table *table, struct base_slice pkey,
-                        const struct base_range *range, int64_t ts)
+static int add_range_delete(struct write_state *w, const struct base_table *table,
+                            struct base_slice pkey, const struct base_range *range, int64_t ts)
 {
-    struct nodei_statement *s = begin(w);
+    struct nodei_statement *s = add_statement(w);
     if (!s)
         return base_err_code(w->err);
     nodei_put_text(s, "DELETE FROM ");
@@ -101,13 +101,13 @@ static int delete_range(struct writing *w, const struct base_table *table, struc
     int rc = nodei_put_partition(s, table, pkey, w->err);
     if (rc == BASE_OK && range)
         rc = nodei_put_range(s, table, range, true, w->err);
-    return rc == BASE_OK ? end(w, s) : rc;
+    return rc == BASE_OK ? check_statement(w, s) : rc;
 }
 
 /* Values. */
 
 /* Returns true if `a` is still pending and fits a statement with this timestamp and TTL. */
-static bool can_join(const struct nodei_assignment *a, int64_t ts, int32_t ttl)
+static bool can_join_statement(const struct nodei_assignment *a, int64_t ts, int32_t ttl)
 {
     /* A null can join a statement with any TTL. */
     return !a->is_done && a->ts == ts && (a->ttl == ttl || a->is_null);
@@ -120,8 +120,9 @@ static bool can_join(const struct nodei_assignment *a, int64_t ts, int32_t ttl)
 static bool can_follow(const struct nodei_assignment *a, const struct nodei_assignment *last)
 {
     return a->column != last->column ||
-           (a->how == last->how && a->column->type->kind != BASE_TYPE_LIST &&
-            (a->how == NODEI_ENTRY || a->how == NODEI_FIELD));
+           (a->assignment_kind == last->assignment_kind &&
+            a->column->type->kind != BASE_TYPE_LIST &&
+            (a->assignment_kind == NODEI_ASSIGN_ENTRY || a->assignment_kind == NODEI_ASSIGN_FIELD));
 }
 
 /* Returns true if all[i] must wait for an earlier assignment to the same list. The server appends
@@ -142,7 +143,7 @@ static void put_using(struct nodei_statement *s, int64_t ts, int32_t ttl)
 
 /* Appends the primary key as conditions. `originals` (base_row.originals) replaces the clustering
  * values that the key does not preserve exactly, such as the decimal 1.50. */
-static int put_key(struct writing *w, struct nodei_statement *s, const struct base_table *table,
+static int put_key(struct write_state *w, struct nodei_statement *s, const struct base_table *table,
                    struct base_slice pkey, struct base_slice ckey, struct base_slice originals)
 {
     const struct base_range row = {ckey, ckey};
@@ -155,18 +156,18 @@ static int put_key(struct writing *w, struct nodei_statement *s, const struct ba
     for (; rc == BASE_OK && base_get_bytes(&in, &value); i++) {
         if (i == s->count || base_buf_put_slice(&s->bytes, value) != BASE_OK)
             return corrupt_mutation(w);
-        s->places[i] = (struct nodei_value_ref){s->bytes.len - value.len, value.len, false};
+        s->value_refs[i] = (struct nodei_value_ref){s->bytes.len - value.len, value.len, false};
     }
     return rc;
 }
 
 /* Adds an INSERT for the row marker and the values that share its timestamp and TTL. put_key()
  * supplies the bound values of the key; the text that it generates is discarded. */
-static int insert(struct writing *w, const struct base_table *table, struct base_slice pkey,
-                  struct base_slice ckey, const struct base_row *row, struct nodei_assignment *all,
-                  size_t count)
+static int add_insert(struct write_state *w, const struct base_table *table, struct base_slice pkey,
+                      struct base_slice ckey, const struct base_row *row,
+                      struct nodei_assignment *all, size_t count)
 {
-    struct nodei_statement *s = begin(w);
+    struct nodei_statement *s = add_statement(w);
     int32_t ttl = nodei_ttl_left(w->now_s, row->ttl, row->expires_s);
     if (!s)
         return base_err_code(w->err);
@@ -182,7 +183,8 @@ static int insert(struct writing *w, const struct base_table *table, struct base
         nodei_put_name(s, table->columns[i].name);
     }
     for (size_t i = 0; i < count; i++)
-        if (all[i].how == NODEI_VALUE && can_join(&all[i], row->row_ts, ttl)) {
+        if (all[i].assignment_kind == NODEI_ASSIGN_VALUE &&
+            can_join_statement(&all[i], row->row_ts, ttl)) {
             nodei_put_text(s, ", ");
             nodei_put_name(s, all[i].column->name);
         }
@@ -190,26 +192,27 @@ static int insert(struct writing *w, const struct base_table *table, struct base
     for (size_t i = 1; i < keys; i++)
         nodei_put_text(s, ", ?");
     for (size_t i = 0; i < count; i++)
-        if (all[i].how == NODEI_VALUE && can_join(&all[i], row->row_ts, ttl)) {
+        if (all[i].assignment_kind == NODEI_ASSIGN_VALUE &&
+            can_join_statement(&all[i], row->row_ts, ttl)) {
             nodei_put_text(s, ", ");
             nodei_put_value(s, all[i].value, all[i].is_null);
-            s->is_once |= !nodei_assignment_is_idempotent(&all[i]);
+            s->is_non_idempotent |= !nodei_assignment_is_idempotent(&all[i]);
             all[i].is_done = true;
         }
     nodei_put_text(s, ")");
     if (!w->if_absent) {
         put_using(s, row->row_ts, ttl);
-        return end(w, s);
+        return check_statement(w, s);
     }
     nodei_put_text(s, " IF NOT EXISTS USING TTL "); /* the server assigns the timestamp */
     nodei_put_int(s, ttl);
-    return end(w, s);
+    return check_statement(w, s);
 }
 
 /* Adds UPDATE statements until every assignment is done. */
-static int update(struct writing *w, const struct base_table *table, struct base_slice pkey,
-                  struct base_slice ckey, struct base_slice originals, struct nodei_assignment *all,
-                  size_t count)
+static int add_updates(struct write_state *w, const struct base_table *table,
+                       struct base_slice pkey, struct base_slice ckey, struct base_slice originals,
+                       struct nodei_assignment *all, size_t count)
 {
     for (size_t first = 0; first < count; first++) {
         if (all[first].is_done)
@@ -221,7 +224,7 @@ static int update(struct writing *w, const struct base_table *table, struct base
                 ttl = all[i].ttl;
                 break;
             }
-        struct nodei_statement *s = begin(w);
+        struct nodei_statement *s = add_statement(w);
         if (!s)
             return base_err_code(w->err);
         nodei_put_text(s, "UPDATE ");
@@ -230,7 +233,7 @@ static int update(struct writing *w, const struct base_table *table, struct base
             put_using(s, ts, ttl);
         const struct nodei_assignment *last = NULL;
         for (size_t i = first; i < count; i++) {
-            if (!can_join(&all[i], ts, ttl) || waits_for_predecessor(all, i) ||
+            if (!can_join_statement(&all[i], ts, ttl) || waits_for_predecessor(all, i) ||
                 (last && !can_follow(&all[i], last)))
                 continue;
             nodei_put_text(s, last ? ", " : " SET ");
@@ -240,7 +243,7 @@ static int update(struct writing *w, const struct base_table *table, struct base
         }
         int rc = put_key(w, s, table, pkey, ckey, originals);
         if (rc == BASE_OK)
-            rc = end(w, s);
+            rc = check_statement(w, s);
         if (rc != BASE_OK)
             return rc;
     }
@@ -248,16 +251,16 @@ static int update(struct writing *w, const struct base_table *table, struct base
 }
 
 /* Adds one DELETE that names the counter columns being set to null, if there are any. */
-static int delete_counters(struct writing *w, const struct base_table *table,
-                           struct base_slice pkey, struct base_slice ckey,
-                           struct nodei_assignment *all, size_t count)
+static int add_counter_delete(struct write_state *w, const struct base_table *table,
+                              struct base_slice pkey, struct base_slice ckey,
+                              struct nodei_assignment *all, size_t count)
 {
     struct nodei_statement *s = NULL;
     for (size_t i = 0; i < count; i++) {
         if (!all[i].is_null)
             continue;
         const char *before = s ? ", " : "DELETE ";
-        if (!s && !(s = begin(w)))
+        if (!s && !(s = add_statement(w)))
             return base_err_code(w->err);
         nodei_put_text(s, before);
         nodei_put_name(s, all[i].column->name);
@@ -269,12 +272,12 @@ static int delete_counters(struct writing *w, const struct base_table *table,
     nodei_put_table(s, table);
     s->counts = true;
     int rc = put_key(w, s, table, pkey, ckey, (struct base_slice){0});
-    return rc == BASE_OK ? end(w, s) : rc;
+    return rc == BASE_OK ? check_statement(w, s) : rc;
 }
 
 /* Adds the statements for one row. An empty `ckey` denotes the partition's static row. */
-static int write_row(struct writing *w, const struct base_table *table, struct base_slice pkey,
-                     struct base_slice ckey, struct base_slice encoded)
+static int translate_row(struct write_state *w, const struct base_table *table,
+                         struct base_slice pkey, struct base_slice ckey, struct base_slice encoded)
 {
     struct base_row row;
     struct nodei_assignment *all;
@@ -285,34 +288,35 @@ static int write_row(struct writing *w, const struct base_table *table, struct b
     int rc = BASE_OK;
     if (!base_deletion_is_none(row.deletion) && !w->if_absent) {
         const struct base_range range = {ckey, ckey};
-        rc = delete_range(w, table, pkey, &range, row.deletion.ts);
+        rc = add_range_delete(w, table, pkey, &range, row.deletion.ts);
     }
     if (rc == BASE_OK)
-        rc = nodei_assignments(&w->arena, table, &row, w->now_s, &w->ends, &all, &assignments,
-                               w->err);
+        rc = nodei_build_assignments(&w->arena, table, &row, w->now_s, &w->ends, &all, &assignments,
+                                     w->err);
     if (rc == BASE_OK && base_table_has_counters(table))
-        rc = delete_counters(w, table, pkey, ckey, all, assignments);
+        rc = add_counter_delete(w, table, pkey, ckey, all, assignments);
     else if (rc == BASE_OK && row.flags & BASE_ROW_LIVENESS)
-        rc = insert(w, table, pkey, ckey, &row, all, assignments);
-    return rc == BASE_OK ? update(w, table, pkey, ckey, row.originals, all, assignments) : rc;
+        rc = add_insert(w, table, pkey, ckey, &row, all, assignments);
+    return rc == BASE_OK ? add_updates(w, table, pkey, ckey, row.originals, all, assignments) : rc;
 }
 
 /* Appends one INSERT ... IF NOT EXISTS for the mutation's only row and its static values, which
  * all have the same timestamp and TTL. Either may be missing. */
-static int write_new_row(struct writing *w, const struct base_table *table, struct base_mutation *m)
+static int translate_conditional_insert(struct write_state *w, const struct base_table *table,
+                                        struct base_mutation *m)
 {
     struct base_slice ckey = {0}, encoded[2] = {m->static_row};
     struct nodei_assignment *parts[2] = {NULL};
     struct base_row row = {0};
     size_t counts[2] = {0};
     int rc = BASE_OK;
-    if (m->row_count && !base_mutation_row(&m->rows, &ckey, &encoded[1]))
+    if (m->row_count && !base_mutation_next_row(&m->rows, &ckey, &encoded[1]))
         return corrupt_mutation(w);
     for (size_t i = 0; rc == BASE_OK && i < 2; i++)
         if (encoded[i].len)
             rc = base_row_decode(encoded[i], &row)
-                     ? nodei_assignments(&w->arena, table, &row, w->now_s, &w->ends, &parts[i],
-                                         &counts[i], w->err)
+                     ? nodei_build_assignments(&w->arena, table, &row, w->now_s, &w->ends,
+                                               &parts[i], &counts[i], w->err)
                      : corrupt_mutation(w);
     const size_t count = counts[0] + counts[1];
     struct nodei_assignment *all = base_arena_alloc(&w->arena, (count + 1) * sizeof *all);
@@ -324,43 +328,43 @@ static int write_new_row(struct writing *w, const struct base_table *table, stru
         row.ttl = all[0].ttl;
         row.expires_s = w->now_s + row.ttl;
     }
-    rc = insert(w, table, m->pkey, ckey, &row, all, count);
+    rc = add_insert(w, table, m->pkey, ckey, &row, all, count);
     /* Anything that the INSERT could not take makes a second statement, which is refused. */
-    return rc == BASE_OK ? update(w, table, m->pkey, ckey, row.originals, all, count) : rc;
+    return rc == BASE_OK ? add_updates(w, table, m->pkey, ckey, row.originals, all, count) : rc;
 }
 
 /* Adds the statements for one mutation, consuming its readers. It sends nothing. */
-static int write_mutation(struct writing *w, struct base_mutation *m)
+static int translate_mutation(struct write_state *w, struct base_mutation *m)
 {
     const struct base_table *table = base_schema_table_by_id(w->schema, m->table_id);
     int rc = BASE_OK;
     if (!table)
         return base_err_set(w->err, BASE_E_NOTFOUND, "the table was dropped");
     if (w->if_absent && m->row_count <= 1 && !m->range_count && base_deletion_is_none(m->deletion))
-        return write_new_row(w, table, m);
+        return translate_conditional_insert(w, table, m);
     if (!base_deletion_is_none(m->deletion))
-        rc = delete_range(w, table, m->pkey, NULL, m->deletion.ts);
+        rc = add_range_delete(w, table, m->pkey, NULL, m->deletion.ts);
     for (uint64_t i = 0; rc == BASE_OK && i < m->range_count; i++) {
         struct base_range_deletion range;
-        if (!base_mutation_range(&m->ranges, &range))
+        if (!base_mutation_next_range(&m->ranges, &range))
             return corrupt_mutation(w);
         const struct base_range bounds = {range.lo, range.hi};
-        rc = delete_range(w, table, m->pkey, &bounds, range.deletion.ts);
+        rc = add_range_delete(w, table, m->pkey, &bounds, range.deletion.ts);
     }
     if (rc == BASE_OK && m->static_row.len)
-        rc = write_row(w, table, m->pkey, (struct base_slice){0}, m->static_row);
+        rc = translate_row(w, table, m->pkey, (struct base_slice){0}, m->static_row);
     for (uint64_t i = 0; rc == BASE_OK && i < m->row_count; i++) {
         struct base_slice ckey, row;
-        if (!base_mutation_row(&m->rows, &ckey, &row))
+        if (!base_mutation_next_row(&m->rows, &ckey, &row))
             return corrupt_mutation(w);
-        rc = write_row(w, table, m->pkey, ckey, row);
+        rc = translate_row(w, table, m->pkey, ckey, row);
     }
     return rc;
 }
 
 /* Sending. */
 
-static struct nodei_request_options options_of(const struct writing *w)
+static struct nodei_request_options options_of(const struct write_state *w)
 {
     return (struct nodei_request_options){.consistency = w->consistency,
                                           .session = w->session,
@@ -370,8 +374,8 @@ static struct nodei_request_options options_of(const struct writing *w)
 
 /* Receives the response to a statement that was sent on `conn`. Resends an idempotent statement if
  * the connection broke. */
-static int finish(struct writing *w, struct nodei_connection *conn, const struct nodei_statement *s,
-                  struct base_err *err)
+static int receive_write_response(struct write_state *w, struct nodei_connection *conn,
+                                  const struct nodei_statement *s, struct base_err *err)
 {
     const struct nodei_request_options options = options_of(w);
     struct driver_reply reply;
@@ -380,7 +384,8 @@ static int finish(struct writing *w, struct nodei_connection *conn, const struct
     int rc = nodei_foreign_receive(w->foreign, conn, s, &options, &arena, &reply, err);
     const bool lost = rc == BASE_E_CLOSED;
     for (size_t i = 0;
-         rc == BASE_E_CLOSED && !s->is_once && i <= w->foreign->location->endpoint_count; i++) {
+         rc == BASE_E_CLOSED && !s->is_non_idempotent && i <= w->foreign->location->endpoint_count;
+         i++) {
         rc = nodei_foreign_send(w->foreign, s, &options, &conn, err);
         if (rc == BASE_OK)
             rc = nodei_foreign_receive(w->foreign, conn, s, &options, &arena, &reply, err);
@@ -391,32 +396,32 @@ static int finish(struct writing *w, struct nodei_connection *conn, const struct
 
 /* Returns true if statement `next` must wait for those in flight, from `oldest` on. Timestamps do
  * not order counter changes or list elements, so two such writes to a partition must not race. */
-static bool must_wait(const struct writing *w, size_t oldest, size_t next)
+static bool must_wait(const struct write_state *w, size_t oldest, size_t next)
 {
     const struct nodei_statement *s = &w->statements[next];
-    bool waits = next - oldest == AHEAD;
-    for (size_t i = oldest; i < next && !waits && (s->is_once || s->counts); i++)
+    bool waits = next - oldest == IN_FLIGHT_MAX;
+    for (size_t i = oldest; i < next && !waits && (s->is_non_idempotent || s->counts); i++)
         waits = w->statements[i].token == s->token;
     return waits;
 }
 
 /* Sends the statements [from, upto) individually, with up to AHEAD of them in flight. */
-static int send_each(struct writing *w, size_t from, size_t upto)
+static int send_each(struct write_state *w, size_t from, size_t upto)
 {
     const struct nodei_request_options options = options_of(w);
-    struct nodei_connection *conns[AHEAD];
+    struct nodei_connection *conns[IN_FLIGHT_MAX];
     size_t sent = from, done = from;
     int rc = BASE_OK;
     while (done < sent || (rc == BASE_OK && sent < upto)) {
         if (rc == BASE_OK && sent < upto && !must_wait(w, done, sent)) {
             rc = nodei_foreign_send(w->foreign, &w->statements[sent], &options,
-                                    &conns[sent % AHEAD], w->err);
+                                    &conns[sent % IN_FLIGHT_MAX], w->err);
             sent += rc == BASE_OK;
             continue;
         }
         struct base_err later = {0}; /* only the first error is reported */
-        int one =
-            finish(w, conns[done % AHEAD], &w->statements[done], rc == BASE_OK ? w->err : &later);
+        int one = receive_write_response(w, conns[done % IN_FLIGHT_MAX], &w->statements[done],
+                                         rc == BASE_OK ? w->err : &later);
         rc = rc == BASE_OK ? one : rc;
         done++;
     }
@@ -424,11 +429,12 @@ static int send_each(struct writing *w, size_t from, size_t upto)
 }
 
 /* Sends the statements [from, upto) as one batch, or as a plain statement if there is only one. */
-static int send_batch(struct writing *w, size_t from, size_t upto, bool logged)
+static int send_batch(struct write_state *w, size_t from, size_t upto, bool logged)
 {
-    int rc = upto - from == 1 ? send_each(w, from, upto)
-                              : nodei_foreign_batch(w->foreign, &w->statements[from], upto - from,
-                                                    logged, w->consistency, w->session, w->err);
+    int rc = upto - from == 1
+                 ? send_each(w, from, upto)
+                 : nodei_foreign_execute_batch(w->foreign, &w->statements[from], upto - from,
+                                               logged, w->consistency, w->session, w->err);
     if (rc == BASE_E_INVALID && strstr(base_err_text(w->err), "Batch too large"))
         return base_err_wrap(
             w->err, BASE_E_LIMIT,
@@ -439,7 +445,7 @@ static int send_batch(struct writing *w, size_t from, size_t upto, bool logged)
 
 /* Adds the mutation to the current group, or starts a new group if it belongs to another partition
  * or would exceed GROUP_BYTES. */
-static void place_in_group(struct writing *w, const struct base_mutation *m, size_t size)
+static void assign_group(struct write_state *w, const struct base_mutation *m, size_t size)
 {
     if (!base_slice_equal(m->pkey, w->pkey) || !base_uuid_equal(m->table_id, w->table_id) ||
         w->group_bytes + size > GROUP_BYTES) {
@@ -453,7 +459,7 @@ static void place_in_group(struct writing *w, const struct base_mutation *m, siz
 
 /* Sends the statements in unlogged mode: a group of several as an unlogged batch, and the others
  * individually and concurrently. */
-static int send_by_partition(struct writing *w)
+static int send_by_partition(struct write_state *w)
 {
     int rc = BASE_OK;
     for (size_t from = 0, upto; rc == BASE_OK && from < w->count; from = upto) {
@@ -473,7 +479,7 @@ static int send_by_partition(struct writing *w)
 
 /* Executes an INSERT ... IF NOT EXISTS, the only condition supported here. Returns CONDITION if the
  * row exists. Lightweight transactions written in CQL are passed through by query.c instead. */
-static int write_if_absent(struct writing *w, struct base_slice condition)
+static int write_if_absent(struct write_state *w, struct base_slice condition)
 {
     const struct nodei_request_options options = options_of(w);
     struct base_reader in = base_reader(condition);
@@ -506,7 +512,7 @@ static int write_if_absent(struct writing *w, struct base_slice condition)
     return rc;
 }
 
-static void free_writing(struct writing *w)
+static void free_write_state(struct write_state *w)
 {
     for (size_t i = 0; i < w->cap; i++)
         nodei_statement_fini(&w->statements[i]);
@@ -515,28 +521,30 @@ static void free_writing(struct writing *w)
     base_schema_release(w->schema);
 }
 
-int nodei_foreign_measure(struct node_session *session, const struct base_mutation *mutation,
-                          size_t *statement_count, size_t *message_size, struct base_err *err)
+int nodei_foreign_measure_mutation(struct node_session *session,
+                                   const struct base_mutation *mutation, size_t *statement_count,
+                                   size_t *message_size, struct base_err *err)
 {
     /* Bytes in a BATCH request. Each statement has a kind, a prepared id with its length, and a
      * value count. Each value has a length. */
     enum { STATEMENT_OVERHEAD = 1 + 2 + 16 + 2, VALUE_OVERHEAD = 4 };
-    struct base_err own = {0};
+    struct base_err local_err = {0};
     struct base_mutation m = *mutation;
-    struct writing w = {
-        .schema = node_schema(session->node), .now_s = node_now_s(session->node), .err = &own};
+    struct write_state w = {.schema = node_schema(session->node),
+                            .now_s = node_now_s(session->node),
+                            .err = &local_err};
     base_arena_init(&w.arena);
-    int rc = write_mutation(&w, &m);
+    int rc = translate_mutation(&w, &m);
     *statement_count += w.count;
     for (size_t at = 0; at < w.count; at++) {
         const struct nodei_statement *s = &w.statements[at];
         *message_size += STATEMENT_OVERHEAD;
         for (size_t i = 0; i < s->count; i++)
-            *message_size += VALUE_OVERHEAD + s->places[i].len;
+            *message_size += VALUE_OVERHEAD + s->value_refs[i].len;
     }
-    free_writing(&w);
+    free_write_state(&w);
     if (rc != BASE_OK)
-        base_err_copy(err, &own);
+        base_err_copy(err, &local_err);
     return rc;
 }
 
@@ -544,16 +552,16 @@ int nodei_foreign_write(struct node_session *session, const struct base_table *t
                         const struct base_write *spec, bool durable, struct base_buf *current,
                         struct base_err *err)
 {
-    struct base_err own = {0};
-    struct writing w = {.session = session,
-                        .foreign = session->node->foreign,
-                        .schema = node_schema(session->node),
-                        .consistency = spec->consistency,
-                        .now_s = node_now_s(session->node),
-                        .if_absent = spec->condition.len > 0,
-                        .local_serial = spec->local_serial,
-                        .logged = spec->logged,
-                        .err = &own};
+    struct base_err local_err = {0};
+    struct write_state w = {.session = session,
+                            .foreign = session->node->foreign,
+                            .schema = node_schema(session->node),
+                            .consistency = spec->consistency,
+                            .now_s = node_now_s(session->node),
+                            .if_absent = spec->condition.len > 0,
+                            .local_serial = spec->local_serial,
+                            .logged = spec->logged,
+                            .err = &local_err};
     struct base_reader in = base_reader(spec->mutations);
     int rc = BASE_OK;
     (void)table, (void)durable, (void)current;
@@ -565,15 +573,15 @@ int nodei_foreign_write(struct node_session *session, const struct base_table *t
             rc = corrupt_mutation(&w);
             break;
         }
-        place_in_group(&w, &m, (size_t)(in.p - from));
-        rc = write_mutation(&w, &m);
+        assign_group(&w, &m, (size_t)(in.p - from));
+        rc = translate_mutation(&w, &m);
     }
     if (rc == BASE_OK && w.if_absent)
         rc = write_if_absent(&w, spec->condition);
     else if (rc == BASE_OK && w.count)
         rc = spec->logged ? send_batch(&w, 0, w.count, true) : send_by_partition(&w);
-    free_writing(&w);
+    free_write_state(&w);
     if (rc != BASE_OK)
-        base_err_copy(err, &own);
+        base_err_copy(err, &local_err);
     return rc;
 }

@@ -79,7 +79,7 @@ static struct nodei_cached_probe *find_probe(struct nodei_foreign *f, uint64_t k
 static bool needs_probe(struct nodei_foreign *f, const struct base_table *table,
                         struct base_slice pkey, int consistency, uint64_t *key)
 {
-    const uint64_t now_ms = nodei_foreign_ms(f);
+    const uint64_t now_ms = nodei_foreign_now_ms(f);
     pthread_mutex_lock(&f->pool.mutex);
     const uint64_t down =
         driver_cluster_hash_down_replicas(&f->cluster, table->keyspace, base_token_get(pkey.data));
@@ -93,7 +93,7 @@ static bool needs_probe(struct nodei_foreign *f, const struct base_table *table,
 
 static void cache_probe(struct nodei_foreign *f, uint64_t key)
 {
-    const uint64_t now_ms = nodei_foreign_ms(f);
+    const uint64_t now_ms = nodei_foreign_now_ms(f);
     pthread_mutex_lock(&f->pool.mutex);
     struct nodei_cached_probe *entry = find_probe(f, key, now_ms);
     if (entry)
@@ -217,10 +217,10 @@ static struct nodei_batch_limits get_limits(struct node_session *session)
     pthread_mutex_lock(&f->pool.mutex);
     struct nodei_batch_limits limits = f->batch_limits;
     pthread_mutex_unlock(&f->pool.mutex);
-    if (nodei_foreign_ms(f) < limits.expires_ms)
+    if (nodei_foreign_now_ms(f) < limits.expires_ms)
         return limits;
     limits = fetch_limits(session);
-    limits.expires_ms = nodei_foreign_ms(f) + LIMITS_TTL_MS;
+    limits.expires_ms = nodei_foreign_now_ms(f) + LIMITS_TTL_MS;
     pthread_mutex_lock(&f->pool.mutex);
     f->batch_limits = limits;
     pthread_mutex_unlock(&f->pool.mutex);
@@ -260,23 +260,25 @@ static bool deletes_counter_of_row(struct base_mutation m, struct base_slice cke
     struct base_range_deletion range;
     struct base_slice key, row;
     bool is_deleted = !base_deletion_is_none(m.deletion);
-    for (uint64_t i = 0; i < m.range_count && base_mutation_range(&m.ranges, &range); i++)
+    for (uint64_t i = 0; i < m.range_count && base_mutation_next_range(&m.ranges, &range); i++)
         is_deleted |= base_slice_compare(range.lo, ckey) <= 0 &&
                       (!range.hi.len || base_slice_compare(ckey, range.hi) <= 0);
-    for (uint64_t i = 0; i < m.row_count && base_mutation_row(&m.rows, &key, &row); i++)
+    for (uint64_t i = 0; i < m.row_count && base_mutation_next_row(&m.rows, &key, &row); i++)
         if (base_slice_equal(key, ckey))
             return row_deletes_counter(row, is_deleted, later);
     return row_deletes_counter((struct base_slice){0}, is_deleted, later);
 }
 
 /* Returns true if `earlier` deletes a counter to which `later` adds. */
-static bool deletes_counter(const struct base_mutation *earlier, struct base_mutation later)
+static bool conflicts_with_counter_deletion(const struct base_mutation *earlier,
+                                            struct base_mutation later)
 {
     struct base_slice ckey, row;
     if (!base_slice_equal(earlier->pkey, later.pkey) ||
         !base_uuid_equal(earlier->table_id, later.table_id))
         return false;
-    for (uint64_t i = 0; i < later.row_count && base_mutation_row(&later.rows, &ckey, &row); i++)
+    for (uint64_t i = 0; i < later.row_count && base_mutation_next_row(&later.rows, &ckey, &row);
+         i++)
         if (deletes_counter_of_row(*earlier, ckey, row))
             return true;
     return row_deletes_counter(earlier->static_row, !base_deletion_is_none(earlier->deletion),
@@ -288,7 +290,7 @@ static bool adds_to_counter(const struct base_mutation *m)
 {
     const struct base_mutation deletion = {
         .table_id = m->table_id, .pkey = m->pkey, .deletion = {0, 0}};
-    return deletes_counter(&deletion, *m);
+    return conflicts_with_counter_deletion(&deletion, *m);
 }
 
 /* Returns INVALID if `m`, which ends at the offset `end` of the transaction's buffer, adds to a
@@ -304,12 +306,12 @@ static int check_counter_reuse(const struct node_session *session, const struct 
     struct base_reader in = base_reader(
         base_slice(session->txn.buf.data, adds_to_counter(m) ? tally->counter_deletions_len : 0));
     while (base_reader_left(&in) && base_mutation_decode(&in, &earlier))
-        if (deletes_counter(&earlier, *m))
+        if (conflicts_with_counter_deletion(&earlier, *m))
             return base_err_set(err, BASE_E_INVALID,
                                 "the transaction has deleted this counter, and Cassandra ignores "
                                 "additions to a deleted counter: UPDATE it to the new value "
                                 "instead of deleting it");
-    if (!base_counters_only_add(m))
+    if (!base_counters_has_only_increments(m))
         tally->counter_deletions_len = end;
     return BASE_OK;
 }
@@ -329,8 +331,8 @@ static bool is_same_partition(const struct base_schema *schema, const struct bas
 
 /* Adds the new mutations to the totals that can be kept incrementally. Until the kind of server is
  * known, data_size takes the larger of the two ways to measure a mutation. */
-static int add_mutations(struct node_session *session, const struct base_schema *schema,
-                         struct nodei_tally *tally, struct base_err *err)
+static int tally_new_mutations(struct node_session *session, const struct base_schema *schema,
+                               struct nodei_tally *tally, struct base_err *err)
 {
     const struct base_buf *buf = &session->txn.buf;
     struct base_reader start = base_reader(base_buf_view(buf));
@@ -346,8 +348,8 @@ static int add_mutations(struct node_session *session, const struct base_schema 
         tally->multi_partition |= !is_same_partition(schema, &first, &m);
         rc = check_counter_reuse(session, schema, &m, (size_t)(in.p - buf->data), tally, err);
         if (rc == BASE_OK)
-            rc = nodei_foreign_measure(session, &m, &tally->statement_count, &tally->message_size,
-                                       err);
+            rc = nodei_foreign_measure_mutation(session, &m, &tally->statement_count,
+                                                &tally->message_size, err);
     }
     return rc;
 }
@@ -392,7 +394,7 @@ static int check_data_size(const struct node_session *session, const struct base
         return BASE_OK;
     int rc = measure_merged(session, schema, limits->is_ringlet, tally);
     if (rc != BASE_OK)
-        return base_err_set(err, rc, "measure the transaction: %s", base_err_words(rc));
+        return base_err_set(err, rc, "measure the transaction: %s", base_err_describe(rc));
     if (tally->data_size <= limits->data_size_max)
         return BASE_OK;
     return base_err_set(err, BASE_E_LIMIT,
@@ -424,7 +426,7 @@ int nodei_foreign_check_batch(struct node_session *session, struct nodei_tally *
                               struct base_err *err)
 {
     struct base_schema *schema = node_schema(session->node);
-    int rc = add_mutations(session, schema, tally, err);
+    int rc = tally_new_mutations(session, schema, tally, err);
     if (rc == BASE_OK)
         rc = check_limits(session, schema, tally, err);
     base_schema_release(schema);

@@ -7,8 +7,8 @@
 
 enum { TOKEN_LEN = 8 }; /* a partition key begins with its token */
 
-int nodei_handle_available(struct nodei_handler *a, struct base_reader *in, struct base_buf *out,
-                           struct base_err *err)
+int nodei_handle_available(struct nodei_handler *handler, struct base_reader *in,
+                           struct base_buf *out, struct base_err *err)
 {
     uint8_t consistency, all_partitions;
     struct base_uuid table_id;
@@ -23,11 +23,12 @@ int nodei_handle_available(struct nodei_handler *a, struct base_reader *in, stru
         return rc;
 
     struct nodei_availability found = {.all_partitions = all_partitions != 0};
-    struct base_schema *schema = node_schema(a->node);
+    struct base_schema *schema = node_schema(handler->node);
     const struct base_table *table = base_schema_table_by_id(schema, table_id);
-    if (table && a->backend->check_available)
-        rc = a->backend->check_available(a->session, table, base_slice(in->p, base_reader_left(in)),
-                                         consistency, &found, err);
+    if (table && handler->backend->check_available)
+        rc = handler->backend->check_available(handler->session, table,
+                                               base_slice(in->p, base_reader_left(in)), consistency,
+                                               &found, err);
     base_schema_release(schema);
     if (rc == BASE_OK && (base_buf_put_u8(out, found.all_partitions) != BASE_OK ||
                           base_buf_put_varint(out, found.cluster_size_max) != BASE_OK))

@@ -29,14 +29,14 @@
 
 #define AREA_MAGIC UINT32_C(0x52474331) /* "1CGR" */
 /* Flags in the low bits of `turn`. HUNG_UP: either side has hung up. LEFT: the server has left. */
-enum { HUNG_UP = 1, LEFT = 2, STEP = 4 };
+enum { HUNG_UP = 1, SERVER_LEFT = 2, TURN_STEP = 4 };
 #define AREA_SIZE ((size_t)256 << 10)
-#define SLICE_NS 20000000L /* interval between checks of the wait policy */
-#define SPIN_NS 20000      /* time spent spinning before sleeping */
-/* After SPIN_TRIES unsuccessful spins in a row, the next SPIN_REST waits sleep immediately. */
-enum { SPIN_TRIES = 4, SPIN_REST = 64 };
+#define POLICY_CHECK_INTERVAL_NS 20000000L /* interval between checks of the wait policy */
+#define SPIN_NS 20000                      /* time spent spinning before sleeping */
+/* After SPIN_TRIES unsuccessful spins in a row, the next SPIN_BACKOFF_WAITS waits sleep immediately. */
+enum { SPIN_TRIES = 4, SPIN_BACKOFF_WAITS = 64 };
 
-struct nodei_area {
+struct nodei_channel_memory {
     uint32_t magic;
     _Atomic uint32_t turn;
     _Atomic uint32_t sleeping[2]; /* [0]: client, [1]: server */
@@ -44,10 +44,10 @@ struct nodei_area {
     uint32_t more;                /* another chunk follows */
     _Alignas(64) uint8_t bytes[];
 };
-#define PIECE_MAX (AREA_SIZE - sizeof(struct nodei_area))
+#define CHUNK_LEN_MAX (AREA_SIZE - sizeof(struct nodei_channel_memory))
 
 /* Reports errno as a failure of `what`. */
-static int failed(struct base_err *err, const char *what)
+static int report_errno(struct base_err *err, const char *what)
 {
     int errnum = errno;
     char text[128];
@@ -57,28 +57,28 @@ static int failed(struct base_err *err, const char *what)
 
 /* Setup. */
 
-static int map(struct nodei_channel *channel, int fd, struct base_err *err)
+static int map_area(struct nodei_channel *channel, int fd, struct base_err *err)
 {
     void *at = mmap(NULL, AREA_SIZE, PROT_READ | PROT_WRITE, MAP_SHARED, fd, 0);
     if (at == MAP_FAILED)
-        return failed(err, "shared memory");
+        return report_errno(err, "shared memory");
     channel->area = at;
     return BASE_OK;
 }
 
-int nodei_channel_make(struct nodei_channel *channel, int *fd, struct base_err *err)
+int nodei_channel_create_server(struct nodei_channel *channel, int *fd, struct base_err *err)
 {
-    *channel = (struct nodei_channel){.is_server = true, .turn = STEP, .socket = -1};
+    *channel = (struct nodei_channel){.is_server = true, .turn = TURN_STEP, .socket = -1};
     *fd = memfd_create("ringlet", MFD_CLOEXEC | MFD_ALLOW_SEALING);
     if (*fd < 0)
-        return failed(err, "shared memory");
+        return report_errno(err, "shared memory");
     int rc = BASE_OK;
     /* Allocate the pages now, because an allocation failure at first use would raise a signal. */
     if (fallocate(*fd, 0, 0, (off_t)AREA_SIZE) != 0 ||
         fcntl(*fd, F_ADD_SEALS, F_SEAL_SHRINK | F_SEAL_GROW | F_SEAL_SEAL) != 0)
-        rc = failed(err, "shared memory");
+        rc = report_errno(err, "shared memory");
     if (rc == BASE_OK)
-        rc = map(channel, *fd, err);
+        rc = map_area(channel, *fd, err);
     if (rc != BASE_OK) {
         close(*fd);
         *fd = -1;
@@ -88,13 +88,13 @@ int nodei_channel_make(struct nodei_channel *channel, int *fd, struct base_err *
     return BASE_OK;
 }
 
-int nodei_channel_join(struct nodei_channel *channel, int fd, struct base_err *err)
+int nodei_channel_open_client(struct nodei_channel *channel, int fd, struct base_err *err)
 {
     struct stat st;
     *channel = (struct nodei_channel){.socket = -1};
     if (fstat(fd, &st) != 0 || st.st_size != (off_t)AREA_SIZE)
         return base_err_set(err, BASE_E_CORRUPT, "shared memory: unexpected size");
-    int rc = map(channel, fd, err);
+    int rc = map_area(channel, fd, err);
     if (rc == BASE_OK && channel->area->magic != AREA_MAGIC) {
         nodei_channel_fini(channel);
         return base_err_set(err, BASE_E_CORRUPT, "shared memory: invalid magic number");
@@ -137,7 +137,7 @@ static uint64_t now_ns(void)
     return (uint64_t)ts.tv_sec * 1000000000u + (uint64_t)ts.tv_nsec;
 }
 
-static inline void relax(void)
+static inline void cpu_relax(void)
 {
 #if defined __x86_64__ || defined __i386__
     __builtin_ia32_pause();
@@ -147,14 +147,14 @@ static inline void relax(void)
 }
 
 /* Returns the turn counter without its flags. */
-static uint32_t count_of(uint32_t turn)
+static uint32_t strip_turn_flags(uint32_t turn)
 {
-    return turn & ~(uint32_t)(HUNG_UP | LEFT);
+    return turn & ~(uint32_t)(HUNG_UP | SERVER_LEFT);
 }
 
-static bool is_ours(const struct nodei_channel *channel)
+static bool has_turn(const struct nodei_channel *channel)
 {
-    return count_of(atomic_load_explicit(&channel->area->turn, memory_order_acquire)) ==
+    return strip_turn_flags(atomic_load_explicit(&channel->area->turn, memory_order_acquire)) ==
            channel->turn;
 }
 
@@ -162,19 +162,19 @@ static bool is_ours(const struct nodei_channel *channel)
  * because spinning wastes CPU time on a busy machine. */
 static bool spin_for_turn(struct nodei_channel *channel)
 {
-    if (is_ours(channel))
+    if (has_turn(channel))
         return true;
     if (channel->spins >= SPIN_TRIES) {
-        channel->spins = channel->spins == SPIN_TRIES + SPIN_REST ? 0 : channel->spins + 1;
+        channel->spins = channel->spins == SPIN_TRIES + SPIN_BACKOFF_WAITS ? 0 : channel->spins + 1;
         return false;
     }
     for (uint64_t start = now_ns(); now_ns() - start < SPIN_NS;)
         for (int i = 0; i < 32; i++) {
-            if (is_ours(channel)) {
+            if (has_turn(channel)) {
                 channel->spins = 0;
                 return true;
             }
-            relax();
+            cpu_relax();
         }
     channel->spins++;
     return false;
@@ -182,18 +182,18 @@ static bool spin_for_turn(struct nodei_channel *channel)
 
 /* Returns true if the other process has closed its end of the socket. No data is sent on the socket
  * after the handshake. */
-static bool other_is_gone(const struct nodei_channel *channel)
+static bool has_peer_exited(const struct nodei_channel *channel)
 {
     uint8_t byte;
     return channel->socket >= 0 && recv(channel->socket, &byte, 1, MSG_PEEK | MSG_DONTWAIT) == 0;
 }
 
-bool nodei_channel_is_over(const struct nodei_channel *channel)
+bool nodei_channel_is_closed(const struct nodei_channel *channel)
 {
-    return (atomic_load(&channel->area->turn) & HUNG_UP) || other_is_gone(channel);
+    return (atomic_load(&channel->area->turn) & HUNG_UP) || has_peer_exited(channel);
 }
 
-static int gone(struct base_err *err)
+static int report_disconnect(struct base_err *err)
 {
     return base_err_set(err, BASE_E_CLOSED, "the other process has disconnected");
 }
@@ -203,8 +203,8 @@ static int gone(struct base_err *err)
 static int wait_turn(struct nodei_channel *channel, const struct nodei_wait_policy *policy,
                      struct base_err *err)
 {
-    static const struct timespec slice = {.tv_nsec = SLICE_NS};
-    struct nodei_area *area = channel->area;
+    static const struct timespec slice = {.tv_nsec = POLICY_CHECK_INTERVAL_NS};
+    struct nodei_channel_memory *area = channel->area;
     if (BASE_LIKELY(spin_for_turn(channel)))
         return BASE_OK;
     _Atomic uint32_t *sleeping = &area->sleeping[channel->is_server];
@@ -212,24 +212,26 @@ static int wait_turn(struct nodei_channel *channel, const struct nodei_wait_poli
     for (;;) {
         atomic_store(sleeping, 1);
         uint32_t turn = atomic_load(&area->turn);
-        if (count_of(turn) == channel->turn)
+        if (strip_turn_flags(turn) == channel->turn)
             break;
-        if (count_of(turn) + STEP != channel->turn) {
-            rc = gone(err);
+        if (strip_turn_flags(turn) + TURN_STEP != channel->turn) {
+            rc = report_disconnect(err);
             break;
         }
         if (channel->is_server && (turn & HUNG_UP)) {
-            if (!atomic_compare_exchange_strong(&area->turn, &turn, turn | LEFT))
+            if (!atomic_compare_exchange_strong(&area->turn, &turn, turn | SERVER_LEFT))
                 continue;
-            rc = gone(err);
+            rc = report_disconnect(err);
             break;
         }
-        if (!channel->is_server && other_is_gone(channel)) {
-            rc = is_ours(channel) ? BASE_OK : gone(err); /* it may have responded before exiting */
+        if (!channel->is_server && has_peer_exited(channel)) {
+            rc = has_turn(channel)
+                     ? BASE_OK
+                     : report_disconnect(err); /* it may have responded before exiting */
             break;
         }
         sleep_on(&area->turn, turn, channel->is_server ? NULL : &slice);
-        if (is_ours(channel))
+        if (has_turn(channel))
             break;
         if (policy && policy->keep_waiting && !policy->keep_waiting(policy->ctx)) {
             rc = base_err_set(err, BASE_E_INTERRUPTED, "interrupted");
@@ -243,10 +245,10 @@ static int wait_turn(struct nodei_channel *channel, const struct nodei_wait_poli
 /* Passes the turn to the other side. Returns CLOSED if the server has left. */
 static int hand_over(struct nodei_channel *channel, struct base_err *err)
 {
-    struct nodei_area *area = channel->area;
-    if (atomic_fetch_add(&area->turn, STEP) & LEFT)
-        return gone(err);
-    channel->turn += 2 * STEP;
+    struct nodei_channel_memory *area = channel->area;
+    if (atomic_fetch_add(&area->turn, TURN_STEP) & SERVER_LEFT)
+        return report_disconnect(err);
+    channel->turn += 2 * TURN_STEP;
     if (atomic_load(&area->sleeping[!channel->is_server]))
         wake(&area->turn);
     return BASE_OK;
@@ -254,17 +256,18 @@ static int hand_over(struct nodei_channel *channel, struct base_err *err)
 
 /* Messages. */
 
-/* Copies up to PIECE_MAX bytes from offset `at` of the concatenated `parts`. Returns the number of
+/* Copies up to CHUNK_LEN_MAX bytes from offset `at` of the concatenated `parts`. Returns the number of
  * bytes copied. */
 static size_t copy_parts(uint8_t *out, const struct base_slice *parts, size_t count, size_t at)
 {
     size_t len = 0;
-    for (size_t i = 0; i < count && len < PIECE_MAX; i++) {
+    for (size_t i = 0; i < count && len < CHUNK_LEN_MAX; i++) {
         if (at >= parts[i].len) {
             at -= parts[i].len;
             continue;
         }
-        size_t n = parts[i].len - at < PIECE_MAX - len ? parts[i].len - at : PIECE_MAX - len;
+        size_t n =
+            parts[i].len - at < CHUNK_LEN_MAX - len ? parts[i].len - at : CHUNK_LEN_MAX - len;
         memcpy(out + len, parts[i].data + at, n);
         len += n;
         at = 0;
@@ -275,19 +278,20 @@ static size_t copy_parts(uint8_t *out, const struct base_slice *parts, size_t co
 int nodei_channel_send(struct nodei_channel *channel, const struct base_slice *parts, size_t count,
                        const struct nodei_wait_policy *policy, struct base_err *err)
 {
-    struct nodei_area *area = channel->area;
-    size_t all = 0, sent = 0;
+    struct nodei_channel_memory *area = channel->area;
+    size_t total_len = 0, sent = 0;
     for (size_t i = 0; i < count; i++)
-        all += parts[i].len;
+        total_len += parts[i].len;
     if (!channel->is_server && (atomic_load(&area->turn) & HUNG_UP))
-        return gone(err); /* otherwise the server would keep responding and never leave */
+        return report_disconnect(
+            err); /* otherwise the server would keep responding and never leave */
     for (;;) {
         size_t len = copy_parts(area->bytes, parts, count, sent);
         sent += len;
         area->len = (uint32_t)len;
-        area->more = sent < all;
+        area->more = sent < total_len;
         int rc = hand_over(channel, err);
-        if (rc != BASE_OK || sent == all)
+        if (rc != BASE_OK || sent == total_len)
             return rc;
         rc = wait_turn(channel, policy, err);
         if (rc != BASE_OK)
@@ -298,19 +302,19 @@ int nodei_channel_send(struct nodei_channel *channel, const struct base_slice *p
 int nodei_channel_receive(struct nodei_channel *channel, struct base_buf *out,
                           const struct nodei_wait_policy *policy, struct base_err *err)
 {
-    struct nodei_area *area = channel->area;
+    struct nodei_channel_memory *area = channel->area;
     for (;;) {
         int rc = wait_turn(channel, policy, err);
         if (rc != BASE_OK)
             return rc;
         size_t len = area->len;
         bool more = area->more;
-        if (len > PIECE_MAX)
+        if (len > CHUNK_LEN_MAX)
             return base_err_set(err, BASE_E_CORRUPT,
                                 "message is larger than the shared memory buffer");
         rc = base_buf_put(out, area->bytes, len);
         if (rc != BASE_OK)
-            return base_err_set(err, rc, "cannot receive a message: %s", base_err_words(rc));
+            return base_err_set(err, rc, "cannot receive a message: %s", base_err_describe(rc));
         if (!more)
             return BASE_OK;
         area->len = area->more = 0;

@@ -13,10 +13,10 @@
 
 #include "base/bytes.h"
 
-struct nodei_area; /* the shared memory */
+struct nodei_channel_memory; /* the shared memory */
 
 struct nodei_channel {
-    struct nodei_area *area;
+    struct nodei_channel_memory *area;
     bool is_server; /* true on the server side */
     uint32_t turn;  /* value of the turn counter at this side's next turn */
     int socket;     /* -1 if none */
@@ -25,10 +25,12 @@ struct nodei_channel {
 
 /* Creates the server side of a channel. *fd is the shared memory, which the caller sends to the
  * client and then closes. */
-BASE_MUST int nodei_channel_make(struct nodei_channel *channel, int *fd, struct base_err *err);
+BASE_MUST int nodei_channel_create_server(struct nodei_channel *channel, int *fd,
+                                          struct base_err *err);
 /* Creates the client side of a channel by mapping `fd`, which the caller still owns. Returns
  * CORRUPT if `fd` is not a channel's memory. */
-BASE_MUST int nodei_channel_join(struct nodei_channel *channel, int fd, struct base_err *err);
+BASE_MUST int nodei_channel_open_client(struct nodei_channel *channel, int fd,
+                                        struct base_err *err);
 /* Unmaps the memory and closes the socket. */
 void nodei_channel_fini(struct nodei_channel *channel);
 /* Shuts the channel down. A request that was already handed over is still answered. After that the
@@ -37,7 +39,7 @@ void nodei_channel_fini(struct nodei_channel *channel);
 void nodei_channel_hang_up(struct nodei_channel *channel);
 /* Returns true if the channel was shut down or the other process has exited. This costs a system
  * call, so it is meant for requests that cannot be retried. */
-bool nodei_channel_is_over(const struct nodei_channel *channel);
+bool nodei_channel_is_closed(const struct nodei_channel *channel);
 
 /* Lets the caller interrupt a wait. A waiting client calls the function every 20 ms and stops if it
  * returns false. A NULL policy or function never interrupts. */

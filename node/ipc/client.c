@@ -11,7 +11,7 @@
  * Invariants:
  *  1. A channel is either idle in the pool or held by one requester, which returns it only after
  *     receiving the response.
- *  2. `owner` is incremented at each change of owner. A channel to an earlier owner is discarded.
+ *  2. `owner_generation` is incremented at each change of owner. A channel to an earlier owner is discarded.
  *  3. Lock order: node->owner_lock (held while finding an owner), then the pool's mutex (held
  *     briefly). */
 #include <errno.h>
@@ -41,13 +41,13 @@ enum { CONN_POLL_US = 2000, CONN_POLLS_MAX = 5000 };
 struct conn { /* a connection to the owner */
     struct nodei_pooled pooled;
     struct nodei_channel channel;
-    uint64_t owner;
+    uint64_t owner_generation;
 };
 
 /* The state of a node that is a client of the owner. */
 struct nodei_attachment {
     struct nodei_pool pool;
-    _Atomic uint64_t owner;
+    _Atomic uint64_t owner_generation;
     struct nodei_secondary *secondary;
 };
 
@@ -113,7 +113,7 @@ static bool is_same_file(int a, int b)
 static int map_shared_state(struct node *node, int fd, struct base_err *err)
 {
     const bool first = node->shared_state == &node->own_shared_state;
-    if (!first && (!atomic_load(&node->elsewhere) || is_same_file(fd, node->shared_state_fd))) {
+    if (!first && (!atomic_load(&node->remote_owner) || is_same_file(fd, node->shared_state_fd))) {
         close(fd);
         return BASE_OK;
     }
@@ -158,7 +158,7 @@ static int connect_owner(const struct node *node, int *out, struct base_err *err
         rc = base_err_set(err, errno == EACCES ? BASE_E_UNAUTHORIZED : BASE_E_UNAVAILABLE,
                           "cannot connect to %s: %s", path, strerror(errno));
     else if (getsockopt(*out, SOL_SOCKET, SO_PEERCRED, &server, &len) == 0 &&
-             !nodei_ipc_admits(node, server.uid, geteuid()))
+             !nodei_ipc_is_user_allowed(node, server.uid, geteuid()))
         rc = base_err_set(err, BASE_E_UNAUTHORIZED,
                           "the process that owns %s runs as user %ld and does not serve this user",
                           node->dir, (long)server.uid);
@@ -187,17 +187,17 @@ static int open_conn(struct node *node, struct conn **out, struct base_err *err)
             "too many concurrent requests to the process that owns the data directory (limit %u)",
             NODEI_IPC_CONNECTIONS_MAX);
     }
-    conn->owner = atomic_load(&node->attachment->owner);
+    conn->owner_generation = atomic_load(&node->attachment->owner_generation);
     int rc = connect_owner(node, &socket, err);
     if (rc == BASE_OK)
         rc = do_handshake(node, socket, NODEI_ATTACH_AS_CLIENT, fds, err);
     if (rc == BASE_OK) {
-        rc = nodei_channel_join(&conn->channel, fds[0], err);
+        rc = nodei_channel_open_client(&conn->channel, fds[0], err);
         pthread_mutex_lock(&node->attachment->pool.mutex);
-        int taken = map_shared_state(node, fds[1], err);
+        int map_rc = map_shared_state(node, fds[1], err);
         pthread_mutex_unlock(&node->attachment->pool.mutex);
         fds[1] = -1;
-        rc = rc == BASE_OK ? taken : rc;
+        rc = rc == BASE_OK ? map_rc : rc;
     }
     for (int i = 0; i < 2; i++)
         if (fds[i] >= 0)
@@ -233,7 +233,8 @@ static struct conn *take_conn(struct nodei_attachment *a)
 
 static void release_conn(struct nodei_attachment *a, struct conn *conn)
 {
-    if (conn->owner != atomic_load(&a->owner) || !nodei_pool_put(&a->pool, &conn->pooled))
+    if (conn->owner_generation != atomic_load(&a->owner_generation) ||
+        !nodei_pool_put(&a->pool, &conn->pooled))
         free_conn(a, conn);
 }
 
@@ -251,9 +252,9 @@ struct call {
     struct node_session *session; /* checked for interrupts; may be NULL */
     const struct base_slice *parts;
     size_t count;
-    bool once; /* must not be resent if the owner exits while it has the request */
+    bool is_non_idempotent; /* must not be resent if the owner exits while it has the request */
     struct conn *conn;
-    bool from_files; /* handled by the secondary instance */
+    bool uses_secondary; /* handled by the secondary instance */
 };
 
 static struct nodei_wait_policy wait_policy_of(const struct call *call)
@@ -280,13 +281,14 @@ static int acquire_conn(struct call *call, struct base_err *err)
 }
 
 /* Attaches to a new owner or becomes the owner (node/ownership.c), unless another thread has
- * already replaced the owner of generation `lost`. */
-static int find_owner(struct node *node, uint64_t lost, struct base_err *err)
+ * already replaced the owner of generation `lost_generation`. */
+static int find_owner(struct node *node, uint64_t lost_generation, struct base_err *err)
 {
     int rc = BASE_OK;
     pthread_rwlock_wrlock(&node->owner_lock);
-    if (atomic_load(&node->elsewhere) && atomic_load(&node->attachment->owner) == lost)
-        rc = node->life->succeed(node, err);
+    if (atomic_load(&node->remote_owner) &&
+        atomic_load(&node->attachment->owner_generation) == lost_generation)
+        rc = node->lifecycle->replace_owner(node, err);
     pthread_rwlock_unlock(&node->owner_lock);
     return rc;
 }
@@ -302,23 +304,24 @@ static int begin_call(struct call *call, struct base_err *err)
         return base_err_no_memory(err,
                                   "send a request to the process that owns the data directory");
     for (bool searched = false;; searched = true) {
-        call->from_files = false;
-        if (!atomic_load_explicit(&node->elsewhere, memory_order_acquire))
+        call->uses_secondary = false;
+        if (!atomic_load_explicit(&node->remote_owner, memory_order_acquire))
             return BASE_OK;
-        uint64_t owner = atomic_load(&a->owner);
+        uint64_t owner_generation = atomic_load(&a->owner_generation);
         if (atomic_load(&node->reads_files)) {
-            call->from_files = true;
+            call->uses_secondary = true;
             if (searched || nodei_secondary_get_epoch(a->secondary) != NODEI_EPOCH_UNKNOWN)
                 return BASE_OK;
             /* the catalog changed: there may be an owner now */
-            int rc = find_owner(node, owner, err);
+            int rc = find_owner(node, owner_generation, err);
             if (rc != BASE_OK)
                 return rc;
             continue;
         }
         int rc = acquire_conn(call, err);
-        if (rc == BASE_OK && (call->conn->owner != owner ||
-                              (call->once && nodei_channel_is_over(&call->conn->channel)))) {
+        if (rc == BASE_OK &&
+            (call->conn->owner_generation != owner_generation ||
+             (call->is_non_idempotent && nodei_channel_is_closed(&call->conn->channel)))) {
             free_conn(a, call->conn); /* its owner exited while it was idle */
             call->conn = NULL;
             continue;
@@ -331,7 +334,7 @@ static int begin_call(struct call *call, struct base_err *err)
         call->conn = NULL;
         if (rc != BASE_E_CLOSED && rc != BASE_E_UNAVAILABLE && rc != BASE_E_UNAUTHORIZED)
             return rc;
-        rc = find_owner(node, owner, err);
+        rc = find_owner(node, owner_generation, err);
         if (rc != BASE_OK)
             return rc;
     }
@@ -343,7 +346,7 @@ static int end_call(struct call *call, struct base_buf *response, struct base_er
 {
     const struct nodei_wait_policy policy = wait_policy_of(call);
     base_buf_reset(response);
-    if (call->from_files)
+    if (call->uses_secondary)
         return nodei_secondary_handle(call->node->attachment->secondary, call->node, call->parts,
                                       call->count, response, err);
     if (!call->conn) /* this process has become the owner */
@@ -372,17 +375,20 @@ static int parse_response(const struct base_buf *response, struct base_slice *bo
 }
 
 int nodei_call_owner(struct node *node, struct node_session *session,
-                     const struct base_slice *parts, size_t count, bool again,
+                     const struct base_slice *parts, size_t count, bool can_resend,
                      struct base_buf *response, struct base_slice *body, struct base_err *err)
 {
-    struct call call = {
-        .node = node, .session = session, .parts = parts, .count = count, .once = !again};
+    struct call call = {.node = node,
+                        .session = session,
+                        .parts = parts,
+                        .count = count,
+                        .is_non_idempotent = !can_resend};
     int rc;
     do {
         rc = begin_call(&call, err);
         if (rc == BASE_OK)
             rc = end_call(&call, response, err);
-    } while (rc == BASE_E_CLOSED && again);
+    } while (rc == BASE_E_CLOSED && can_resend);
     if (rc == BASE_E_CLOSED)
         return base_err_set(err, BASE_E_UNKNOWN,
                             "the process that owns %s ended during the request; the request may or "
@@ -420,7 +426,7 @@ static int read_schema(struct node *node, struct base_err *err)
 
 /* Fetches the current schema, unless the secondary instance is in use and has the node's schema
  * epoch. */
-static void follow_schema(struct node *node)
+static void refresh_schema(struct node *node)
 {
     struct base_err err = {0};
     if (atomic_load(&node->reads_files) && node->attachment &&
@@ -457,7 +463,7 @@ static int admin_at_owner(struct node *node, const char *command, const char *co
         rc = base_buf_put_bytes(&request, base_slice(args[i], strlen(args[i]) + 1));
     struct base_slice part = base_buf_view(&request);
     rc = rc == BASE_OK ? nodei_call_owner(node, NULL, &part, 1, false, &response, &body, err)
-                       : base_err_set(err, rc, "%s: %s", command, base_err_words(rc));
+                       : base_err_set(err, rc, "%s: %s", command, base_err_describe(rc));
     if (rc == BASE_OK && base_buf_put_slice(json, body) != BASE_OK)
         rc = base_err_no_memory(err, command);
     base_buf_fini(&request);
@@ -465,8 +471,8 @@ static int admin_at_owner(struct node *node, const char *command, const char *co
     return rc;
 }
 
-static const struct nodei_remote_owner_ops elsewhere = {follow_schema, renew_timestamps,
-                                                        admin_at_owner};
+static const struct nodei_remote_owner_ops remote_owner = {refresh_schema, renew_timestamps,
+                                                           admin_at_owner};
 
 static struct nodei_attachment *attachment_new(void)
 {
@@ -486,7 +492,7 @@ int nodei_attach(struct node *node, struct base_err *err)
         node->attachment = attachment_new();
     if (!node->attachment)
         return base_err_no_memory(err, "attach");
-    atomic_fetch_add(&node->attachment->owner, 1);
+    atomic_fetch_add(&node->attachment->owner_generation, 1);
     int rc = open_conn(node, &conn, err);
     if (rc != BASE_OK)
         return rc;
@@ -499,7 +505,7 @@ int nodei_attach_to_files(struct node *node, struct base_err *err)
 {
     if (nodei_ipc_become_client(node) != BASE_OK)
         return base_err_no_memory(err, "attach");
-    atomic_fetch_add(&node->attachment->owner, 1);
+    atomic_fetch_add(&node->attachment->owner_generation, 1);
     atomic_store(&node->reads_files, true);
     return nodei_secondary_refresh(node->attachment->secondary, node, err);
 }
@@ -538,7 +544,7 @@ int nodei_ipc_become_client(struct node *node)
         node->attachment = attachment_new();
     if (!node->attachment)
         return BASE_E_NOMEM;
-    atomic_store(&node->elsewhere, &elsewhere);
+    atomic_store(&node->remote_owner, &remote_owner);
     node->backend = &nodei_backend_attached;
     return BASE_OK;
 }
@@ -546,7 +552,7 @@ int nodei_ipc_become_client(struct node *node)
 void nodei_ipc_fork(struct node *node, enum nodei_fork_phase phase)
 {
     struct nodei_attachment *a = node->attachment;
-    nodei_sharing_fork(node, phase);
+    nodei_ipc_server_fork(node, phase);
     if (a && phase == NODEI_FORK_BEFORE)
         pthread_mutex_lock(&a->pool.mutex);
     else if (a)
@@ -571,7 +577,7 @@ void nodei_detach(struct node *node)
     pthread_mutex_destroy(&a->pool.mutex);
     free(a);
     node->attachment = NULL;
-    atomic_store(&node->elsewhere, NULL);
+    atomic_store(&node->remote_owner, NULL);
 }
 
 /* Operations of struct nodei_backend. */
@@ -584,8 +590,8 @@ static int wait_ready(struct node *node, const struct node_session *session, str
 
 /* Sets *durable to the durable_writes of the table's keyspace. Returns NOTFOUND if the table was
  * dropped. */
-static int look_up(struct node_session *session, const struct base_table *table, bool *durable,
-                   struct base_err *err)
+static int check_table(struct node_session *session, const struct base_table *table, bool *durable,
+                       struct base_err *err)
 {
     struct base_schema *schema = node_schema(session->node);
     const struct base_table *now = base_schema_table_by_id(schema, table->id);
@@ -614,11 +620,11 @@ static int write_at_owner(struct node_session *session, const struct base_table 
     const struct base_slice parts[] = {
         {head, (size_t)(p - head)}, what->condition, what->mutations};
     base_buf_init(&response, SIZE_MAX / 2);
-    const bool again = !what->condition.len && !nodei_is_counter_write(session, table);
+    const bool can_resend = !what->condition.len && !nodei_is_counter_write(session, table);
     int rc = node_enable_writes(session->node, err);
     if (rc == BASE_OK)
-        rc = nodei_call_owner(session->node, session, parts, BASE_COUNT(parts), again, &response,
-                              &body, err);
+        rc = nodei_call_owner(session->node, session, parts, BASE_COUNT(parts), can_resend,
+                              &response, &body, err);
     if (rc == BASE_E_CONDITION && current && base_buf_put_slice(current, body) != BASE_OK)
         rc = base_err_set(err, BASE_E_NOMEM,
                           "nothing was written; out of memory while returning the current values "
@@ -630,7 +636,7 @@ static int write_at_owner(struct node_session *session, const struct base_table 
 static int change_at_owner(struct node *node, const struct base_change *change,
                            struct base_err *err)
 {
-    const uint8_t what = NODEI_REQUEST_CHANGE;
+    const uint8_t what = NODEI_REQUEST_SCHEMA_CHANGE;
     struct base_buf request, response;
     struct base_slice body;
     base_buf_init(&request, SIZE_MAX / 2);
@@ -639,7 +645,7 @@ static int change_at_owner(struct node *node, const struct base_change *change,
     const struct base_slice parts[] = {{&what, 1}, base_buf_view(&request)};
     rc = rc == BASE_OK
              ? nodei_call_owner(node, NULL, parts, BASE_COUNT(parts), false, &response, &body, err)
-             : base_err_set(err, rc, "schema change: %s", base_err_words(rc));
+             : base_err_set(err, rc, "schema change: %s", base_err_describe(rc));
     base_buf_fini(&request);
     base_buf_fini(&response);
     return rc;
@@ -662,14 +668,14 @@ struct owner_pages {
     struct base_buf after; /* the position after which the next page starts */
 };
 
-static struct owner_pages *of_owner(struct nodei_pages *pages)
+static struct owner_pages *owner_pages_of(struct nodei_pages *pages)
 {
     return BASE_CONTAINER(pages, struct owner_pages, pages);
 }
 
 static int request_page(struct nodei_pages *pages, struct base_err *err)
 {
-    struct owner_pages *p = of_owner(pages);
+    struct owner_pages *p = owner_pages_of(pages);
     if (p->requested)
         return BASE_OK;
     base_buf_reset(&p->request);
@@ -679,7 +685,7 @@ static int request_page(struct nodei_pages *pages, struct base_err *err)
     if (rc == BASE_OK)
         rc = base_command_encode(&p->command, &p->request);
     if (rc != BASE_OK)
-        return base_err_set(err, rc, "read: %s", base_err_words(rc));
+        return base_err_set(err, rc, "read: %s", base_err_describe(rc));
     p->part = base_buf_view(&p->request);
     p->call = (struct call){
         .node = p->session->node, .session = p->session, .parts = &p->part, .count = 1};
@@ -697,7 +703,7 @@ static int advance_command(struct owner_pages *p, const struct base_page_end *en
     if (rc == BASE_OK)
         rc = base_buf_put_slice(&p->after, end->ckey);
     if (rc != BASE_OK)
-        return base_err_set(err, rc, "read: %s", base_err_words(rc));
+        return base_err_set(err, rc, "read: %s", base_err_describe(rc));
     p->command.after_pkey = base_slice(p->after.data, end->pkey.len);
     p->command.after_ckey = base_slice(p->after.data + end->pkey.len, end->ckey.len);
     p->command.rows_before = end->partition_rows;
@@ -709,7 +715,7 @@ static int advance_command(struct owner_pages *p, const struct base_page_end *en
 static int take_page(struct nodei_pages *pages, struct base_slice *page, bool *more,
                      struct base_err *err)
 {
-    struct owner_pages *p = of_owner(pages);
+    struct owner_pages *p = owner_pages_of(pages);
     struct base_buf *response = &p->responses[p->at ^= 1];
     struct base_page_end end;
     bool first = !p->command.after_pkey.len;
@@ -737,7 +743,7 @@ static int take_page(struct nodei_pages *pages, struct base_slice *page, bool *m
 /* Receives and discards a prefetched page, which takes little time because pages are bounded. */
 static void close_pages(struct nodei_pages *pages)
 {
-    struct owner_pages *p = of_owner(pages);
+    struct owner_pages *p = owner_pages_of(pages);
     struct base_err err = {0};
     if (p->requested)
         (void)end_call(&p->call, &p->responses[0], &err);
@@ -746,7 +752,7 @@ static void close_pages(struct nodei_pages *pages)
 
 static void free_pages(struct nodei_pages *pages)
 {
-    struct owner_pages *p = of_owner(pages);
+    struct owner_pages *p = owner_pages_of(pages);
     BASE_ASSERT(!p->requested);
     base_buf_fini(&p->request);
     base_buf_fini(&p->responses[0]);
@@ -774,9 +780,9 @@ static int open_pages(struct node_session *session, const struct base_table *tab
                       const struct base_read *cmd, int consistency, struct nodei_stream *stream,
                       struct base_err *err)
 {
-    struct owner_pages *p = stream->pages ? of_owner(stream->pages) : pages_new(session);
+    struct owner_pages *p = stream->pages ? owner_pages_of(stream->pages) : pages_new(session);
     /* With buffered writes, the owner must not filter rows that they might be merged with. */
-    const bool filtered = cmd->filter_count > 0, here = session->txn.count > 0;
+    const bool filtered = cmd->filter_count > 0, has_buffered_writes = session->txn.count > 0;
     (void)table;
     if (!p)
         return base_err_no_memory(err, "read");
@@ -784,15 +790,17 @@ static int open_pages(struct node_session *session, const struct base_table *tab
     p->consistency = consistency;
     p->command = (struct base_command){
         .cmd = *cmd,
-        .limits = {.rows_max = !filtered && !here && cmd->row_limit < NODEI_IPC_PAGE_ROWS
-                                   ? cmd->row_limit
-                                   : NODEI_IPC_PAGE_ROWS,
-                   .partition_rows_max = here || filtered ? UINT64_MAX : cmd->partition_row_limit,
+        .limits = {.rows_max =
+                       !filtered && !has_buffered_writes && cmd->row_limit < NODEI_IPC_PAGE_ROWS
+                           ? cmd->row_limit
+                           : NODEI_IPC_PAGE_ROWS,
+                   .partition_rows_max =
+                       has_buffered_writes || filtered ? UINT64_MAX : cmd->partition_row_limit,
                    .bytes_max = NODEI_IPC_PAGE_BYTES,
                    .count_static_only = base_page_counts_static_only(cmd)},
-        .by_index = filtered && !here,
+        .by_index = filtered && !has_buffered_writes,
         .index = cmd->filters,
-        .index_count = filtered && !here ? cmd->filter_count : 0,
+        .index_count = filtered && !has_buffered_writes ? cmd->filter_count : 0,
     };
     int rc = request_page(&p->pages, err);
     if (rc == BASE_OK)
@@ -810,12 +818,12 @@ static int open_read(struct node_session *session, const struct base_table *tabl
 const struct nodei_backend nodei_backend_attached = {
     .reads_ahead = 4,
     .wait = wait_ready,
-    .look_up = look_up,
+    .check_table = check_table,
     .check_available = nodei_check_available_at_owner,
     .availability_ttl_ns = NODEI_LOCAL_AVAILABILITY_TTL_NS,
     .write = write_at_owner,
     .transact = nodei_transact_at_owner,
     .read = open_read,
-    .park = nodei_pages_park,
+    .release_stream = nodei_pages_release_stream,
     .change = change_at_owner,
 };

@@ -21,23 +21,23 @@
 
 enum { REJECTED_ROWS_MAX = 10000, ADMIN_ARGS_MAX = 64 };
 
-int nodei_handler_init(struct nodei_handler *a, struct node *node, struct base_err *err)
+int nodei_handler_init(struct nodei_handler *handler_state, struct node *node, struct base_err *err)
 {
-    *a = (struct nodei_handler){.node = node, .backend = node->backend};
-    base_arena_init(&a->arena);
-    return nodei_session_internal(node, &a->session, err);
+    *handler_state = (struct nodei_handler){.node = node, .backend = node->backend};
+    base_arena_init(&handler_state->arena);
+    return nodei_session_internal_new(node, &handler_state->session, err);
 }
 
-void nodei_handler_fini(struct nodei_handler *a)
+void nodei_handler_fini(struct nodei_handler *handler_state)
 {
-    if (a->stream.source)
-        a->stream.source->ops->close(a->stream.source);
-    nodei_pages_free(a->stream.pages);
-    if (a->session) {
-        nodei_write_call_free(a->session->write_call);
-        nodei_session_internal_free(a->session);
+    if (handler_state->stream.source)
+        handler_state->stream.source->ops->close(handler_state->stream.source);
+    nodei_pages_free(handler_state->stream.pages);
+    if (handler_state->session) {
+        nodei_write_call_free(handler_state->session->write_call);
+        nodei_session_internal_free(handler_state->session);
     }
-    base_arena_fini(&a->arena);
+    base_arena_fini(&handler_state->arena);
 }
 
 /* Paged reads. */
@@ -53,13 +53,14 @@ struct page {
 /* Adds the rows of `source` to the page. If the command has `by_index` set, only rows that match
  * its filters are added. Sets *stopped if filtering reached its limit of rejected rows and ended
  * the page early. */
-static int add_rows(struct nodei_handler *a, struct page *p, const struct base_read *cmd,
-                    struct base_source *source, bool *stopped, struct base_err *err)
+static int add_rows(struct nodei_handler *handler_state, struct page *p,
+                    const struct base_read *cmd, struct base_source *source, bool *stopped,
+                    struct base_err *err)
 {
     const struct base_command *c = &p->command;
     struct base_filtered filtered;
     *stopped = false;
-    (void)a;
+    (void)handler_state;
     if (!c->by_index)
         return base_page_add(&p->writer, source, c->after_pkey, c->rows_before, err);
     int rc = base_filtered_init(&filtered, cmd, p->table, source, REJECTED_ROWS_MAX, err);
@@ -77,31 +78,32 @@ static int add_rows(struct nodei_handler *a, struct page *p, const struct base_r
 }
 
 /* Executes `cmd` on a system table or through the backend, and adds its rows to the page. */
-static int read_part(struct nodei_handler *a, struct page *p, struct base_read *cmd, bool *stopped,
-                     struct base_err *err)
+static int add_read_to_page(struct nodei_handler *handler_state, struct page *p,
+                            struct base_read *cmd, bool *stopped, struct base_err *err)
 {
     struct base_source *system = NULL;
     int rc;
     if (nodei_is_system_table(p->table)) {
-        rc = nodei_system_source(a->node, p->table, cmd, &system, err);
+        rc = nodei_open_system_source(handler_state->node, p->table, cmd, &system, err);
         if (rc != BASE_OK)
             return rc;
-        rc = add_rows(a, p, cmd, system, stopped, err);
+        rc = add_rows(handler_state, p, cmd, system, stopped, err);
         system->ops->close(system);
         return rc;
     }
-    a->stream.raw = !p->command.by_index;
-    rc = a->backend->read(a->session, p->table, cmd, p->consistency, &a->stream, err);
+    handler_state->stream.raw = !p->command.by_index;
+    rc = handler_state->backend->read(handler_state->session, p->table, cmd, p->consistency,
+                                      &handler_state->stream, err);
     if (rc != BASE_OK)
         return rc;
-    rc = add_rows(a, p, cmd, a->stream.source, stopped, err);
-    a->backend->park(&a->stream);
+    rc = add_rows(handler_state, p, cmd, handler_state->stream.source, stopped, err);
+    handler_state->backend->release_stream(&handler_state->stream);
     return rc;
 }
 
 /* Appends one page to `out`. A page that continues an earlier one takes up to two reads: the rest
  * of the partition in which that page ended, and the partitions after it. */
-static int read_page(struct nodei_handler *a, struct page *p, struct base_buf *out,
+static int read_page(struct nodei_handler *handler_state, struct page *p, struct base_buf *out,
                      struct base_err *err)
 {
     const struct base_command *c = &p->command;
@@ -109,15 +111,15 @@ static int read_page(struct nodei_handler *a, struct page *p, struct base_buf *o
     bool has_partition = false, has_range = true, stopped = false;
     int rc = BASE_OK;
     if (c->after_pkey.len &&
-        base_page_continue(&c->cmd, c->after_pkey, c->after_ckey, &a->arena, &partition,
+        base_page_continue(&c->cmd, c->after_pkey, c->after_ckey, &handler_state->arena, &partition,
                            &has_partition, &range, &has_range) != BASE_OK)
         return base_err_no_memory(err, "read");
     base_page_begin(&p->writer, c->cmd.reversed, c->cmd.now_s,
-                    c->cmd.now_s - base_gc_grace(&p->table->options), &c->limits, out);
+                    c->cmd.now_s - base_gc_get_grace_s(&p->table->options), &c->limits, out);
     if (has_partition)
-        rc = read_part(a, p, &partition, &stopped, err);
+        rc = add_read_to_page(handler_state, p, &partition, &stopped, err);
     if (rc == BASE_OK && has_range && !stopped && !p->writer.ended)
-        rc = read_part(a, p, &range, &stopped, err);
+        rc = add_read_to_page(handler_state, p, &range, &stopped, err);
     if (rc == BASE_OK && !stopped)
         rc = base_page_finish(&p->writer, NULL, err);
     if (rc != BASE_OK)
@@ -137,19 +139,19 @@ static int check_filters(struct page *p, struct base_err *err)
     return rc;
 }
 
-static int handle_page(struct nodei_handler *a, struct base_reader *in, struct base_buf *out,
-                       struct base_err *err)
+static int handle_page(struct nodei_handler *handler_state, struct base_reader *in,
+                       struct base_buf *out, struct base_err *err)
 {
     struct page p = {0};
     uint8_t consistency = 0;
     if (!base_get_u8(in, &consistency))
         return base_err_set(err, BASE_E_CORRUPT, "read: truncated request");
     p.consistency = consistency;
-    int rc =
-        base_command_decode(base_slice(in->p, base_reader_left(in)), &a->arena, &p.command, err);
+    int rc = base_command_decode(base_slice(in->p, base_reader_left(in)), &handler_state->arena,
+                                 &p.command, err);
     if (rc != BASE_OK)
         return rc;
-    struct base_schema *schema = node_schema(a->node);
+    struct base_schema *schema = node_schema(handler_state->node);
     p.table = base_schema_table_by_id(schema, p.command.cmd.table_id);
     if (!p.table)
         p.table = base_schema_table_by_id(nodei_system_schema(), p.command.cmd.table_id);
@@ -160,7 +162,7 @@ static int handle_page(struct nodei_handler *a, struct base_reader *in, struct b
     if (rc == BASE_OK)
         rc = check_filters(&p, err);
     if (rc == BASE_OK)
-        rc = read_page(a, &p, out, err);
+        rc = read_page(handler_state, &p, out, err);
     base_schema_release(schema);
     return rc;
 }
@@ -187,8 +189,8 @@ static int check_mutations(const struct base_schema *schema, const struct base_w
     return *table ? BASE_OK : base_err_set(err, BASE_E_NOTFOUND, "the target table was dropped");
 }
 
-static int handle_write(struct nodei_handler *a, struct base_reader *in, struct base_buf *out,
-                        struct base_err *err)
+static int handle_write(struct nodei_handler *handler_state, struct base_reader *in,
+                        struct base_buf *out, struct base_err *err)
 {
     struct base_write spec = {0};
     const struct base_table *table;
@@ -206,29 +208,33 @@ static int handle_write(struct nodei_handler *a, struct base_reader *in, struct 
     int rc = nodei_check_consistency(spec.consistency, true, err);
     if (rc != BASE_OK)
         return rc;
-    struct base_schema *schema = node_schema(a->node);
+    struct base_schema *schema = node_schema(handler_state->node);
     rc = check_mutations(schema, &spec, &table, err);
     if (rc == BASE_OK)
-        rc = a->backend->write(a->session, table, &spec, flags & NODEI_WRITE_DURABLE, out, err);
+        rc = handler_state->backend->write(handler_state->session, table, &spec,
+                                           flags & NODEI_WRITE_DURABLE, out, err);
     base_schema_release(schema);
     return rc;
 }
 
 /* Schema. */
 
-static int handle_schema(struct nodei_handler *a, struct base_buf *out, struct base_err *err)
+static int handle_get_schema(struct nodei_handler *handler_state, struct base_buf *out,
+                             struct base_err *err)
 {
-    struct base_schema *schema = node_schema(a->node);
+    struct base_schema *schema = node_schema(handler_state->node);
     int rc = base_schema_encode(schema, out);
     base_schema_release(schema);
-    return rc == BASE_OK ? rc : base_err_set(err, rc, "schema: %s", base_err_words(rc));
+    return rc == BASE_OK ? rc : base_err_set(err, rc, "schema: %s", base_err_describe(rc));
 }
 
-static int handle_change(struct nodei_handler *a, struct base_reader *in, struct base_err *err)
+static int handle_schema_change(struct nodei_handler *handler_state, struct base_reader *in,
+                                struct base_err *err)
 {
     struct base_change change;
-    int rc = base_change_decode(&a->arena, base_slice(in->p, base_reader_left(in)), &change, err);
-    return rc == BASE_OK ? a->backend->change(a->node, &change, err) : rc;
+    int rc = base_change_decode(&handler_state->arena, base_slice(in->p, base_reader_left(in)),
+                                &change, err);
+    return rc == BASE_OK ? handler_state->backend->change(handler_state->node, &change, err) : rc;
 }
 
 /* Administration. */
@@ -243,21 +249,21 @@ static bool get_text(struct base_reader *in, const char **out)
     return strlen(*out) + 1 == text.len;
 }
 
-static int handle_admin(struct nodei_handler *a, struct base_reader *in, struct base_buf *out,
-                        struct base_err *err)
+static int handle_admin(struct nodei_handler *handler_state, struct base_reader *in,
+                        struct base_buf *out, struct base_err *err)
 {
     const char *command, *args[ADMIN_ARGS_MAX];
     size_t count = 0;
     bool ok = get_text(in, &command);
     while (ok && base_reader_left(in) && (ok = count < ADMIN_ARGS_MAX))
         ok = get_text(in, &args[count++]);
-    return ok ? node_admin(a->node, command, args, count, out, err)
+    return ok ? node_admin(handler_state->node, command, args, count, out, err)
               : base_err_set(err, BASE_E_CORRUPT, "malformed command arguments");
 }
 
 /* Dispatch. */
 
-static int dispatch_request(struct nodei_handler *a, struct base_slice request,
+static int dispatch_request(struct nodei_handler *handler_state, struct base_slice request,
                             struct base_buf *out, struct base_err *err)
 {
     struct base_reader in = base_reader(request);
@@ -266,28 +272,29 @@ static int dispatch_request(struct nodei_handler *a, struct base_slice request,
         return base_err_set(err, BASE_E_CORRUPT, "empty request");
     switch (spec) {
     case NODEI_REQUEST_SCHEMA:
-        return handle_schema(a, out, err);
+        return handle_get_schema(handler_state, out, err);
     case NODEI_REQUEST_PAGE:
-        return handle_page(a, &in, out, err);
+        return handle_page(handler_state, &in, out, err);
     case NODEI_REQUEST_WRITE:
-        return handle_write(a, &in, out, err);
-    case NODEI_REQUEST_CHANGE:
-        return handle_change(a, &in, err);
+        return handle_write(handler_state, &in, out, err);
+    case NODEI_REQUEST_SCHEMA_CHANGE:
+        return handle_schema_change(handler_state, &in, err);
     case NODEI_REQUEST_ADMIN:
-        return handle_admin(a, &in, out, err);
+        return handle_admin(handler_state, &in, out, err);
     case NODEI_REQUEST_TRANSACTION:
-        return nodei_handle_transaction(a, &in, out, err);
+        return nodei_handle_transaction(handler_state, &in, out, err);
     case NODEI_REQUEST_AVAILABLE:
-        return nodei_handle_available(a, &in, out, err);
+        return nodei_handle_available(handler_state, &in, out, err);
     case NODEI_REQUEST_TIMESTAMP:
-        nodei_timestamps_renew(a->node);
+        nodei_timestamps_renew(handler_state->node);
         return BASE_OK;
     default:
         return base_err_set(err, BASE_E_VERSION, "unknown request type %u", spec);
     }
 }
 
-int nodei_handle_request(struct nodei_handler *a, struct base_slice request, struct base_buf *out)
+int nodei_handle_request(struct nodei_handler *handler_state, struct base_slice request,
+                         struct base_buf *out)
 {
     struct base_err err;
     base_err_clear(&err);
@@ -295,8 +302,8 @@ int nodei_handle_request(struct nodei_handler *a, struct base_slice request, str
     int rc = base_buf_put_u8(out, BASE_OK);
     if (rc != BASE_OK)
         return rc;
-    rc = dispatch_request(a, request, out, &err);
-    base_arena_reset(&a->arena);
+    rc = dispatch_request(handler_state, request, out, &err);
+    base_arena_reset(&handler_state->arena);
     if (rc == BASE_OK)
         return BASE_OK;
     /* Only a failed condition has a body after the message: the current values. */
@@ -304,14 +311,14 @@ int nodei_handle_request(struct nodei_handler *a, struct base_slice request, str
     uint8_t head[1 + BASE_VARINT_LEN_MAX];
     head[0] = (uint8_t)rc;
     size_t head_len = (size_t)(base_put_varint(head + 1, text_len) - head);
-    size_t kept = rc == BASE_E_CONDITION ? out->len - 1 : 0;
+    size_t body_len = rc == BASE_E_CONDITION ? out->len - 1 : 0;
     rc = base_buf_reserve(out, head_len + text_len);
     if (rc != BASE_OK)
         return rc;
-    memmove(out->data + head_len + text_len, out->data + 1, kept);
+    memmove(out->data + head_len + text_len, out->data + 1, body_len);
     memcpy(out->data, head, head_len);
     memcpy(out->data + head_len, err.text, text_len);
-    out->len = head_len + text_len + kept;
+    out->len = head_len + text_len + body_len;
     return BASE_OK;
 }
 
@@ -328,5 +335,5 @@ int nodei_handle_locally(struct node *node, const struct base_slice *parts, size
         rc = nodei_handle_request(&handler, base_buf_view(&request), response);
     nodei_handler_fini(&handler);
     base_buf_fini(&request);
-    return rc == BASE_OK ? rc : base_err_set(err, rc, "%s", base_err_words(rc));
+    return rc == BASE_OK ? rc : base_err_set(err, rc, "%s", base_err_describe(rc));
 }

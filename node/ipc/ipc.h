@@ -10,7 +10,7 @@ struct nodei_backend;
 
 /* Creates the owner's struct nodei_shared_state in memory that other processes can map. Call it
  * before the node's timestamps are opened. */
-BASE_MUST int nodei_ipc_prepare(struct node *node, struct base_err *err);
+BASE_MUST int nodei_ipc_create_shared_state(struct node *node, struct base_err *err);
 /* Creates the owner's socket and listener thread. Clients that connect wait until
  * nodei_ipc_start_accepting(), which cannot fail. */
 BASE_MUST int nodei_ipc_open(struct node *node, struct base_err *err);

@@ -24,8 +24,8 @@ enum nodei_ipc_request {
     /* consistency u8, flags u8, count varint, condition (varint length, bytes), mutations -> the
      * current values if the code is CONDITION, otherwise empty */
     NODEI_REQUEST_WRITE,
-    NODEI_REQUEST_CHANGE, /* output of base_change_encode() -> empty */
-    NODEI_REQUEST_ADMIN,  /* command and arguments, each as varint length, bytes, NUL -> JSON */
+    NODEI_REQUEST_SCHEMA_CHANGE, /* output of base_change_encode() -> empty */
+    NODEI_REQUEST_ADMIN, /* command and arguments, each as varint length, bytes, NUL -> JSON */
     /* empty -> empty; extends the timestamp limit to cover the timestamps issued */
     NODEI_REQUEST_TIMESTAMP,
     NODEI_REQUEST_TRANSACTION, /* see transact.c */
@@ -60,12 +60,13 @@ struct nodei_handler {
     const struct nodei_backend *backend; /* the backend that `stream` belongs to */
     struct base_arena arena;
 };
-BASE_MUST int nodei_handler_init(struct nodei_handler *a, struct node *node, struct base_err *err);
-void nodei_handler_fini(struct nodei_handler *a);
+BASE_MUST int nodei_handler_init(struct nodei_handler *handler, struct node *node,
+                                 struct base_err *err);
+void nodei_handler_fini(struct nodei_handler *handler);
 /* Handles one untrusted request and replaces the contents of `out` with the complete response. A
  * failure of the request is encoded in the response. Returns NOMEM if no response could be
  * built. */
-BASE_MUST int nodei_handle_request(struct nodei_handler *a, struct base_slice question,
+BASE_MUST int nodei_handle_request(struct nodei_handler *handler, struct base_slice request,
                                    struct base_buf *out);
 
 /* Handles the request that consists of `parts` on a node in this process. */
@@ -91,23 +92,23 @@ BASE_MUST int nodei_secondary_handle(struct nodei_secondary *s, const struct nod
                                      struct base_buf *response, struct base_err *err);
 
 /* Tests whether an owner that runs as `server` serves processes of the user `client`. (owner.c) */
-bool nodei_ipc_admits(const struct node *node, uid_t server, uid_t client);
+bool nodei_ipc_is_user_allowed(const struct node *node, uid_t server, uid_t client);
 
 /* Sends a request to the owner and waits for the complete response. *body points into `response`. If
- * the owner exits while it has the request, resends it to the next owner when `again` is set, and
+ * the owner exits while it has the request, resends it to the next owner when `can_resend` is set, and
  * returns UNKNOWN otherwise. `session` is checked for interrupts and may be NULL. (client.c) */
 BASE_MUST int nodei_call_owner(struct node *node, struct node_session *session,
-                               const struct base_slice *parts, size_t count, bool again,
+                               const struct base_slice *parts, size_t count, bool can_resend,
                                struct base_buf *response, struct base_slice *body,
                                struct base_err *err);
 /* The owner's and the client's side of nodei_backend.transact. (transact.c) */
-BASE_MUST int nodei_handle_transaction(struct nodei_handler *a, struct base_reader *in,
+BASE_MUST int nodei_handle_transaction(struct nodei_handler *handler, struct base_reader *in,
                                        struct base_buf *out, struct base_err *err);
 BASE_MUST int nodei_transact_at_owner(struct node_session *session, struct base_transaction *spec,
                                       struct base_err *err);
 
 /* The owner's and the client's side of nodei_backend.check_available. (availability.c) */
-BASE_MUST int nodei_handle_available(struct nodei_handler *a, struct base_reader *in,
+BASE_MUST int nodei_handle_available(struct nodei_handler *handler, struct base_reader *in,
                                      struct base_buf *out, struct base_err *err);
 BASE_MUST int nodei_check_available_at_owner(struct node_session *session,
                                              const struct base_table *table, struct base_slice pkey,
@@ -115,6 +116,6 @@ BASE_MUST int nodei_check_available_at_owner(struct node_session *session,
                                              struct base_err *err);
 
 /* Performs the owner's part of nodei_ipc_fork(). (owner.c) */
-void nodei_sharing_fork(struct node *node, enum nodei_fork_phase phase);
+void nodei_ipc_server_fork(struct node *node, enum nodei_fork_phase phase);
 
 #endif

@@ -37,11 +37,11 @@ enum { STACK_SIZE = 512 * 1024, EVENTS = 16 };
 #define HANDSHAKE_TIMEOUT_S 5
 #define READS_POLL_US 10000
 #define READS_POLLS_MAX 200
-#define ACCEPT_RETRY_US 10000        /* delay before retrying accept() when out of descriptors */
-#define KEEP_BYTES ((size_t)1 << 20) /* larger buffers are freed after each request */
+#define ACCEPT_RETRY_US 10000 /* delay before retrying accept() when out of descriptors */
+#define BUFFER_RETAINED_MAX ((size_t)1 << 20) /* larger buffers are freed after each request */
 
 struct client_conn {
-    struct nodei_sharing *sharing;
+    struct nodei_ipc_server *sharing;
     struct client_conn *next, **prev;
     pid_t pid;
     int socket; /* -1 once the channel owns it */
@@ -50,23 +50,23 @@ struct client_conn {
 };
 
 /* The server's state. `mutex` protects the list of clients. */
-struct nodei_sharing {
+struct nodei_ipc_server {
     struct node *node;
     /* previous server, whose thread is releasing or has released the directory */
-    struct nodei_sharing *older;
+    struct nodei_ipc_server *previous;
     int listener, epoll, stop; /* `stop` is an eventfd */
     pthread_t thread;
     bool thread_started;
     atomic_bool closing;
     atomic_bool wanted; /* a daemon has asked to take over the directory */
     pthread_mutex_t mutex;
-    pthread_cond_t left; /* signaled when a client leaves the list */
+    pthread_cond_t client_removed; /* signaled when a client leaves the list */
     struct client_conn *clients;
     unsigned count;
 };
 
 /* Reports errno as a failure of `what`. */
-static int failed(struct base_err *err, const char *what)
+static int report_errno(struct base_err *err, const char *what)
 {
     int errnum = errno;
     char text[128];
@@ -76,20 +76,20 @@ static int failed(struct base_err *err, const char *what)
 
 /* Shared state. */
 
-int nodei_ipc_prepare(struct node *node, struct base_err *err)
+int nodei_ipc_create_shared_state(struct node *node, struct base_err *err)
 {
     if (node->temporary || node->shared_state != &node->own_shared_state)
         return BASE_OK; /* nothing to share, or already mapped before a takeover */
     int fd = memfd_create("ringlet", MFD_CLOEXEC | MFD_ALLOW_SEALING);
     if (fd < 0)
-        return failed(err, "shared memory");
+        return report_errno(err, "shared memory");
     void *at = MAP_FAILED;
     if (fallocate(fd, 0, 0, (off_t)sizeof(struct nodei_shared_state)) == 0 &&
         fcntl(fd, F_ADD_SEALS, F_SEAL_SHRINK | F_SEAL_GROW | F_SEAL_SEAL) == 0)
         at = mmap(NULL, sizeof(struct nodei_shared_state), PROT_READ | PROT_WRITE, MAP_SHARED, fd,
                   0);
     if (at == MAP_FAILED) {
-        int rc = failed(err, "shared memory");
+        int rc = report_errno(err, "shared memory");
         close(fd);
         return rc;
     }
@@ -160,16 +160,16 @@ static int check_can_release(struct node *node, struct base_err *err)
 }
 
 /* Reads the client's handshake, and checks its version and its options or takeover request. */
-static int receive_handshake(const struct client_conn *v, enum nodei_attach_mode *attach_mode,
+static int receive_handshake(const struct client_conn *conn, enum nodei_attach_mode *attach_mode,
                              struct base_err *err)
 {
     struct nodei_handshake handshake;
     uint8_t text[NODEI_HANDSHAKE_TEXT_MAX];
-    if (!read_all(v->socket, &handshake, sizeof handshake)) /* the client may simply retry */
+    if (!read_all(conn->socket, &handshake, sizeof handshake)) /* the client may simply retry */
         return base_err_set(err, BASE_E_UNAVAILABLE,
                             "the handshake timed out or the owner is closing");
     if (handshake.magic != NODEI_HANDSHAKE_MAGIC || handshake.text_len > sizeof text ||
-        !read_all(v->socket, text, handshake.text_len))
+        !read_all(conn->socket, text, handshake.text_len))
         return base_err_set(err, BASE_E_CORRUPT, "invalid handshake");
     if (handshake.version != NODEI_IPC_VERSION)
         return base_err_set(
@@ -179,8 +179,8 @@ static int receive_handshake(const struct client_conn *v, enum nodei_attach_mode
             (long)getpid(), PACKAGE_VERSION, NODEI_IPC_VERSION, handshake.version);
     *attach_mode = (enum nodei_attach_mode)handshake.attach_mode;
     if (*attach_mode == NODEI_ATTACH_TAKE_OVER)
-        return check_can_release(v->sharing->node, err);
-    return check_options(v->sharing->node, base_slice(text, handshake.text_len), err);
+        return check_can_release(conn->sharing->node, err);
+    return check_options(conn->sharing->node, base_slice(text, handshake.text_len), err);
 }
 
 /* Sends the handshake response. On success it passes `fds`, the memory of the channel and of the
@@ -212,7 +212,7 @@ static bool send_handshake(int socket, int rc, const struct base_err *err, const
 }
 
 /* Wakes the listener thread, which releases the directory if that was requested and then exits. */
-static void wake_listener(const struct nodei_sharing *sharing)
+static void wake_listener(const struct nodei_ipc_server *sharing)
 {
     const uint64_t one = 1;
     ssize_t n = write(sharing->stop, &one, sizeof one);
@@ -220,22 +220,22 @@ static void wake_listener(const struct nodei_sharing *sharing)
 }
 
 /* Performs the owner's handshake. Returns true if the client now has a channel to be served. If
- * `refused` is an error code, the client is rejected with it and with the text in *err. */
-static bool do_handshake(struct client_conn *v, int refused, struct base_err *err)
+ * `refusal_rc` is an error code, the client is rejected with it and with the text in *err. */
+static bool do_handshake(struct client_conn *conn, int refusal_rc, struct base_err *err)
 {
-    struct nodei_sharing *sharing = v->sharing;
+    struct nodei_ipc_server *sharing = conn->sharing;
     const struct timeval timeout = {.tv_sec = HANDSHAKE_TIMEOUT_S};
     int fds[2] = {-1, sharing->node->shared_state_fd};
-    (void)setsockopt(v->socket, SOL_SOCKET, SO_RCVTIMEO, &timeout, sizeof timeout);
-    (void)setsockopt(v->socket, SOL_SOCKET, SO_SNDTIMEO, &timeout, sizeof timeout);
+    (void)setsockopt(conn->socket, SOL_SOCKET, SO_RCVTIMEO, &timeout, sizeof timeout);
+    (void)setsockopt(conn->socket, SOL_SOCKET, SO_SNDTIMEO, &timeout, sizeof timeout);
     struct nodei_channel channel = {.socket = -1};
     enum nodei_attach_mode attach_mode = NODEI_ATTACH_AS_CLIENT;
-    int rc = refused ? refused : receive_handshake(v, &attach_mode, err);
+    int rc = refusal_rc ? refusal_rc : receive_handshake(conn, &attach_mode, err);
     if (rc == BASE_OK && attach_mode == NODEI_ATTACH_AS_CLIENT &&
-        nodei_channel_make(&channel, &fds[0], err) != BASE_OK) /* a retry may succeed */
+        nodei_channel_create_server(&channel, &fds[0], err) != BASE_OK) /* a retry may succeed */
         rc = base_err_wrap(err, BASE_E_LIMIT, "process %ld, which owns the directory",
                            (long)getpid());
-    bool sent = send_handshake(v->socket, rc, err, fds);
+    bool sent = send_handshake(conn->socket, rc, err, fds);
     if (rc == BASE_OK && attach_mode == NODEI_ATTACH_TAKE_OVER) {
         atomic_store(&sharing->wanted, true);
         wake_listener(sharing);
@@ -249,40 +249,40 @@ static bool do_handshake(struct client_conn *v, int refused, struct base_err *er
         return false;
     }
     pthread_mutex_lock(&sharing->mutex);
-    channel.socket = v->socket;
-    v->socket = -1;
-    v->channel = channel;
-    v->has_channel = true;
-    struct epoll_event event = {.events = EPOLLRDHUP | EPOLLONESHOT, .data.ptr = v};
+    channel.socket = conn->socket;
+    conn->socket = -1;
+    conn->channel = channel;
+    conn->has_channel = true;
+    struct epoll_event event = {.events = EPOLLRDHUP | EPOLLONESHOT, .data.ptr = conn};
     bool watched = epoll_ctl(sharing->epoll, EPOLL_CTL_ADD, channel.socket, &event) == 0;
     /* A request that was already sent is either answered or rejected. */
     if (!watched || sharing->closing)
-        nodei_channel_hang_up(&v->channel);
+        nodei_channel_hang_up(&conn->channel);
     pthread_mutex_unlock(&sharing->mutex);
     return true;
 }
 
 /* Serving requests. */
 
-static void serve_requests(struct client_conn *v)
+static void serve_requests(struct client_conn *conn)
 {
     struct nodei_handler handler;
     struct base_buf request, response;
     struct base_err err = {0};
     base_buf_init(&request, (size_t)1 << 30);
     base_buf_init(&response, (size_t)1 << 30);
-    int rc = nodei_handler_init(&handler, v->sharing->node, &err);
+    int rc = nodei_handler_init(&handler, conn->sharing->node, &err);
     while (rc == BASE_OK) {
         base_buf_reset(&request);
-        rc = nodei_channel_receive(&v->channel, &request, NULL, &err);
+        rc = nodei_channel_receive(&conn->channel, &request, NULL, &err);
         if (rc == BASE_OK)
             rc = nodei_handle_request(&handler, base_buf_view(&request), &response);
         struct base_slice all = base_buf_view(&response);
         if (rc == BASE_OK)
-            rc = nodei_channel_send(&v->channel, &all, 1, NULL, &err);
-        if (request.cap > KEEP_BYTES)
+            rc = nodei_channel_send(&conn->channel, &all, 1, NULL, &err);
+        if (request.cap > BUFFER_RETAINED_MAX)
             base_buf_fini(&request);
-        if (response.cap > KEEP_BYTES)
+        if (response.cap > BUFFER_RETAINED_MAX)
             base_buf_fini(&response);
     }
     nodei_handler_fini(&handler);
@@ -290,134 +290,135 @@ static void serve_requests(struct client_conn *v)
     base_buf_fini(&response);
 }
 
-static void remove_client(struct client_conn *v)
+static void remove_client(struct client_conn *conn)
 {
-    struct nodei_sharing *sharing = v->sharing;
+    struct nodei_ipc_server *sharing = conn->sharing;
     pthread_mutex_lock(&sharing->mutex);
-    *v->prev = v->next;
-    if (v->next)
-        v->next->prev = v->prev;
+    *conn->prev = conn->next;
+    if (conn->next)
+        conn->next->prev = conn->prev;
     sharing->count--;
-    if (v->has_channel) /* closing the socket also removes it from the epoll set */
-        nodei_channel_fini(&v->channel);
-    if (v->socket >= 0)
-        close(v->socket);
-    pthread_cond_signal(&sharing->left);
+    if (conn->has_channel) /* closing the socket also removes it from the epoll set */
+        nodei_channel_fini(&conn->channel);
+    if (conn->socket >= 0)
+        close(conn->socket);
+    pthread_cond_signal(&sharing->client_removed);
     pthread_mutex_unlock(&sharing->mutex);
-    free(v);
+    free(conn);
 }
 
 static void *run_client_thread(void *ctx)
 {
-    struct client_conn *v = ctx;
+    struct client_conn *conn = ctx;
     struct base_err err = {0};
-    if (do_handshake(v, BASE_OK, &err))
-        serve_requests(v);
-    remove_client(v);
+    if (do_handshake(conn, BASE_OK, &err))
+        serve_requests(conn);
+    remove_client(conn);
     return NULL;
 }
 
 /* Accepting and disconnecting clients. */
 
-bool nodei_ipc_admits(const struct node *node, uid_t server, uid_t client)
+bool nodei_ipc_is_user_allowed(const struct node *node, uid_t server, uid_t client)
 {
     struct stat dir;
     return client == server || client == 0 || (stat(node->dir, &dir) == 0 && client == dir.st_uid);
 }
 
-static int check_client_limits(const struct nodei_sharing *sharing, pid_t pid, struct base_err *err)
+static int check_client_limits(const struct nodei_ipc_server *sharing, pid_t pid,
+                               struct base_err *err)
 {
-    unsigned own = 0;
-    for (const struct client_conn *v = sharing->clients; v; v = v->next)
-        own += v->pid == pid;
-    if (own < NODEI_IPC_CONNECTIONS_MAX && sharing->count < CLIENTS_MAX)
+    unsigned process_count = 0;
+    for (const struct client_conn *conn = sharing->clients; conn; conn = conn->next)
+        process_count += conn->pid == pid;
+    if (process_count < NODEI_IPC_CONNECTIONS_MAX && sharing->count < CLIENTS_MAX)
         return BASE_OK;
     return base_err_set(err, BASE_E_LIMIT,
                         "too many connections to process %ld, which owns the directory: %u in "
                         "total, %u of them from process %ld (limits: %u in total, %u per process)",
-                        (long)getpid(), sharing->count, own, (long)pid, CLIENTS_MAX,
+                        (long)getpid(), sharing->count, process_count, (long)pid, CLIENTS_MAX,
                         NODEI_IPC_CONNECTIONS_MAX);
 }
 
 /* Accepts a connection and adds it to the list. Returns NULL on failure or for an unauthorized
  * user, and sets *refused if a connection limit is reached. The caller holds the mutex, so that a
  * concurrently forked child finds the socket in the list and closes it. */
-static struct client_conn *accept_client(struct nodei_sharing *sharing, int *refused,
+static struct client_conn *accept_client(struct nodei_ipc_server *sharing, int *refusal_rc,
                                          struct base_err *err)
 {
     struct ucred peer_cred = {.pid = 0};
     socklen_t len = sizeof peer_cred;
     int socket = accept4(sharing->listener, NULL, NULL, SOCK_CLOEXEC);
-    *refused = BASE_OK;
+    *refusal_rc = BASE_OK;
     if (socket < 0) { /* the connection stays pending, so epoll reports it again at once */
         if (errno == EMFILE || errno == ENFILE || errno == ENOBUFS || errno == ENOMEM)
             usleep(ACCEPT_RETRY_US);
         return NULL;
     }
-    struct client_conn *v = calloc(1, sizeof *v);
-    if (!v || getsockopt(socket, SOL_SOCKET, SO_PEERCRED, &peer_cred, &len) != 0 ||
-        !nodei_ipc_admits(sharing->node, geteuid(), peer_cred.uid)) {
+    struct client_conn *conn = calloc(1, sizeof *conn);
+    if (!conn || getsockopt(socket, SOL_SOCKET, SO_PEERCRED, &peer_cred, &len) != 0 ||
+        !nodei_ipc_is_user_allowed(sharing->node, geteuid(), peer_cred.uid)) {
         close(socket);
-        free(v);
+        free(conn);
         return NULL;
     }
-    *v = (struct client_conn){.sharing = sharing, .pid = peer_cred.pid, .socket = socket};
-    *refused = check_client_limits(sharing, peer_cred.pid, err);
-    v->prev = &sharing->clients;
-    v->next = sharing->clients;
-    if (v->next)
-        v->next->prev = &v->next;
-    sharing->clients = v;
+    *conn = (struct client_conn){.sharing = sharing, .pid = peer_cred.pid, .socket = socket};
+    *refusal_rc = check_client_limits(sharing, peer_cred.pid, err);
+    conn->prev = &sharing->clients;
+    conn->next = sharing->clients;
+    if (conn->next)
+        conn->next->prev = &conn->next;
+    sharing->clients = conn;
     sharing->count++;
-    return v;
+    return conn;
 }
 
 /* Accepts one connection and starts its thread, or rejects it. */
-static void start_client(struct nodei_sharing *sharing)
+static void start_client(struct nodei_ipc_server *sharing)
 {
     struct base_err err = {0};
     int rc;
     pthread_mutex_lock(&sharing->mutex);
-    struct client_conn *v = accept_client(sharing, &rc, &err);
+    struct client_conn *conn = accept_client(sharing, &rc, &err);
     pthread_mutex_unlock(&sharing->mutex);
-    if (!v)
+    if (!conn)
         return;
     pthread_t thread;
     if (rc == BASE_OK &&
-        nodei_thread_start(&thread, "ringlet-visit", STACK_SIZE, run_client_thread, v) == 0) {
+        nodei_thread_start(&thread, "ringlet-visit", STACK_SIZE, run_client_thread, conn) == 0) {
         pthread_detach(thread);
         return;
     }
     if (rc != BASE_OK)
-        (void)do_handshake(v, rc, &err);
-    remove_client(v);
+        (void)do_handshake(conn, rc, &err);
+    remove_client(conn);
 }
 
 /* Hangs up the channel of a client that has disconnected, to wake its thread. `peer_cred` is the
  * client's struct client_conn. The thread may already have ended and freed it, so the pointer is
  * looked up in the list first. */
-static void hang_up(struct nodei_sharing *sharing, const void *peer_cred)
+static void hang_up_client(struct nodei_ipc_server *sharing, const void *peer_cred)
 {
     pthread_mutex_lock(&sharing->mutex);
-    for (struct client_conn *v = sharing->clients; v; v = v->next)
-        if (v == peer_cred && v->has_channel)
-            nodei_channel_hang_up(&v->channel);
+    for (struct client_conn *conn = sharing->clients; conn; conn = conn->next)
+        if (conn == peer_cred && conn->has_channel)
+            nodei_channel_hang_up(&conn->channel);
     pthread_mutex_unlock(&sharing->mutex);
 }
 
 /* Disconnects all clients, waits for their threads to finish, and closes the listening socket. */
-static void disconnect_all(struct nodei_sharing *sharing)
+static void disconnect_all(struct nodei_ipc_server *sharing)
 {
     pthread_mutex_lock(&sharing->mutex);
     atomic_store(&sharing->closing, true);
-    for (struct client_conn *v = sharing->clients; v; v = v->next) {
-        if (v->has_channel)
-            nodei_channel_hang_up(&v->channel);
+    for (struct client_conn *conn = sharing->clients; conn; conn = conn->next) {
+        if (conn->has_channel)
+            nodei_channel_hang_up(&conn->channel);
         else /* Abort a pending handshake. A completed one may still be followed by a request. */
-            (void)shutdown(v->socket, SHUT_RD);
+            (void)shutdown(conn->socket, SHUT_RD);
     }
     while (sharing->count)
-        pthread_cond_wait(&sharing->left, &sharing->mutex);
+        pthread_cond_wait(&sharing->client_removed, &sharing->mutex);
     pthread_mutex_unlock(&sharing->mutex);
     if (sharing->listener >= 0)
         close(sharing->listener);
@@ -426,20 +427,21 @@ static void disconnect_all(struct nodei_sharing *sharing)
 
 /* Releases the directory. This is the listener thread's last action; if the process remains the
  * owner, a new listener thread is started. */
-static void release_directory(struct nodei_sharing *sharing)
+static void release_directory(struct nodei_ipc_server *sharing)
 {
     disconnect_all(sharing);
-    sharing->node->life->yield(sharing->node);
+    sharing->node->lifecycle->yield(sharing->node);
 }
 
 static void *run_listener(void *ctx)
 {
-    struct nodei_sharing *sharing = ctx;
+    struct nodei_ipc_server *sharing = ctx;
     struct epoll_event events[EVENTS];
-    const bool far = nodei_dirlock_is_remote(sharing->node->dir);
+    const bool is_remote = nodei_dirlock_is_remote(sharing->node->dir);
     for (;;) {
-        int n = epoll_wait(sharing->epoll, events, EVENTS, far ? NODEI_BEAT_MS / 2 : -1);
-        if (far && !nodei_dirlock_heartbeat(sharing->node->lock_fd))
+        int n = epoll_wait(sharing->epoll, events, EVENTS,
+                           is_remote ? NODEI_DIRLOCK_HEARTBEAT_MS / 2 : -1);
+        if (is_remote && !nodei_dirlock_heartbeat(sharing->node->lock_fd))
             base_logf(sharing->node->log, BASE_LOG_ERROR,
                       "%s was taken over by a process on another kernel while this process was "
                       "suspended; terminate this process",
@@ -453,7 +455,7 @@ static void *run_listener(void *ctx)
             if (events[i].data.ptr == &sharing->listener)
                 start_client(sharing);
             else
-                hang_up(sharing, events[i].data.ptr);
+                hang_up_client(sharing, events[i].data.ptr);
         }
     }
 }
@@ -462,7 +464,7 @@ static void *run_listener(void *ctx)
 
 /* Creates the listening socket. This process holds the directory's lock, so an existing socket is
  * stale and is removed. */
-static int make_listener(struct nodei_sharing *sharing, struct base_err *err)
+static int make_listener(struct nodei_ipc_server *sharing, struct base_err *err)
 {
     struct sockaddr_un address = {.sun_family = AF_UNIX};
     int dir;
@@ -476,21 +478,22 @@ static int make_listener(struct nodei_sharing *sharing, struct base_err *err)
     if (sharing->listener < 0 ||
         bind(sharing->listener, (const struct sockaddr *)&address, sizeof address) != 0 ||
         listen(sharing->listener, 128) != 0)
-        rc = failed(err, "listen on " NODEI_IPC_SOCKET);
+        rc = report_errno(err, "listen on " NODEI_IPC_SOCKET);
     else
-        nodei_ipc_socket_with_owner(dir, NODEI_IPC_SOCKET);
+        nodei_grant_socket_to_dir_owner(dir, NODEI_IPC_SOCKET);
     close(dir);
     return rc;
 }
 
 /* Calls epoll_ctl() for *fd. The address `fd` identifies the descriptor's events. */
-static int watch(const struct nodei_sharing *sharing, int operation, const int *fd, uint32_t events)
+static int update_epoll(const struct nodei_ipc_server *sharing, int operation, const int *fd,
+                        uint32_t events)
 {
     struct epoll_event event = {.events = events, .data.ptr = (void *)fd};
     return epoll_ctl(sharing->epoll, operation, *fd, &event);
 }
 
-static void sharing_free(struct nodei_sharing *sharing)
+static void server_free(struct nodei_ipc_server *sharing)
 {
     if (sharing->thread_started) {
         wake_listener(sharing);
@@ -502,27 +505,27 @@ static void sharing_free(struct nodei_sharing *sharing)
         if (fds[i] >= 0)
             close(fds[i]);
     pthread_mutex_destroy(&sharing->mutex);
-    pthread_cond_destroy(&sharing->left);
+    pthread_cond_destroy(&sharing->client_removed);
     free(sharing);
 }
 
-static int sharing_new(struct node *node, struct nodei_sharing **out, struct base_err *err)
+static int server_new(struct node *node, struct nodei_ipc_server **out, struct base_err *err)
 {
-    struct nodei_sharing *sharing = calloc(1, sizeof *sharing);
+    struct nodei_ipc_server *sharing = calloc(1, sizeof *sharing);
     *out = NULL;
     if (!sharing)
         return base_err_no_memory(err, "share the directory");
-    *sharing = (struct nodei_sharing){.node = node, .listener = -1, .epoll = -1, .stop = -1};
+    *sharing = (struct nodei_ipc_server){.node = node, .listener = -1, .epoll = -1, .stop = -1};
     pthread_mutex_init(&sharing->mutex, NULL);
-    pthread_cond_init(&sharing->left, NULL);
+    pthread_cond_init(&sharing->client_removed, NULL);
     int rc = make_listener(sharing, err);
     if (rc == BASE_OK) {
         sharing->epoll = epoll_create1(EPOLL_CLOEXEC);
         sharing->stop = eventfd(0, EFD_CLOEXEC);
         if (sharing->epoll < 0 || sharing->stop < 0 ||
-            watch(sharing, EPOLL_CTL_ADD, &sharing->listener, 0) != 0 ||
-            watch(sharing, EPOLL_CTL_ADD, &sharing->stop, EPOLLIN) != 0)
-            rc = failed(err, "epoll");
+            update_epoll(sharing, EPOLL_CTL_ADD, &sharing->listener, 0) != 0 ||
+            update_epoll(sharing, EPOLL_CTL_ADD, &sharing->stop, EPOLLIN) != 0)
+            rc = report_errno(err, "epoll");
     }
     if (rc == BASE_OK) {
         rc = nodei_thread_start(&sharing->thread, "ringlet-share", STACK_SIZE, run_listener,
@@ -536,23 +539,23 @@ static int sharing_new(struct node *node, struct nodei_sharing **out, struct bas
     if (rc == BASE_OK)
         *out = sharing;
     else
-        sharing_free(sharing);
+        server_free(sharing);
     return rc == BASE_OK ? rc : base_err_wrap(err, rc, "share the directory");
 }
 
 int nodei_ipc_open(struct node *node, struct base_err *err)
 {
-    struct nodei_sharing *older = node->sharing, *sharing;
+    struct nodei_ipc_server *previous = node->sharing, *sharing;
     if (node->temporary)
         return BASE_OK;
-    if (older && !pthread_equal(older->thread, pthread_self())) {
+    if (previous && !pthread_equal(previous->thread, pthread_self())) {
         nodei_ipc_close(node);
-        older = NULL;
+        previous = NULL;
     }
-    int rc = sharing_new(node, &sharing, err);
+    int rc = server_new(node, &sharing, err);
     if (rc != BASE_OK)
         return rc;
-    sharing->older = older;
+    sharing->previous = previous;
     node->sharing = sharing;
     return BASE_OK;
 }
@@ -560,23 +563,23 @@ int nodei_ipc_open(struct node *node, struct base_err *err)
 void nodei_ipc_start_accepting(struct node *node)
 {
     if (node->sharing) {
-        int rc = watch(node->sharing, EPOLL_CTL_MOD, &node->sharing->listener, EPOLLIN);
+        int rc = update_epoll(node->sharing, EPOLL_CTL_MOD, &node->sharing->listener, EPOLLIN);
         BASE_ASSERT(rc == 0);
     }
 }
 
 void nodei_ipc_close(struct node *node)
 {
-    for (struct nodei_sharing *sharing; (sharing = node->sharing) != NULL;) {
-        struct nodei_sharing *older = sharing->older;
-        sharing_free(sharing);
-        node->sharing = older;
+    for (struct nodei_ipc_server *sharing; (sharing = node->sharing) != NULL;) {
+        struct nodei_ipc_server *previous = sharing->previous;
+        server_free(sharing);
+        node->sharing = previous;
     }
 }
 
-void nodei_sharing_fork(struct node *node, enum nodei_fork_phase phase)
+void nodei_ipc_server_fork(struct node *node, enum nodei_fork_phase phase)
 {
-    struct nodei_sharing *sharing = node->sharing;
+    struct nodei_ipc_server *sharing = node->sharing;
     if (!sharing)
         return;
     if (phase == NODEI_FORK_BEFORE) {
@@ -589,7 +592,7 @@ void nodei_sharing_fork(struct node *node, enum nodei_fork_phase phase)
     const int fds[] = {sharing->listener, sharing->epoll, sharing->stop};
     for (size_t i = 0; i < BASE_COUNT(fds); i++)
         close(fds[i]);
-    for (const struct client_conn *v = sharing->clients; v; v = v->next)
-        close(v->has_channel ? v->channel.socket : v->socket);
+    for (const struct client_conn *conn = sharing->clients; conn; conn = conn->next)
+        close(conn->has_channel ? conn->channel.socket : conn->socket);
     node->sharing = NULL;
 }

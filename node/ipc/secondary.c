@@ -32,7 +32,7 @@ struct nodei_secondary {
     pthread_rwlock_t lock;
     struct node *node; /* NULL if not loaded */
     struct base_file *catalog_file;
-    struct cat_file_head head; /* identifies the catalog's latest commit before loading */
+    struct cat_file_meta head; /* identifies the catalog's latest commit before loading */
     bool is_idle;
     char catalog_path[NODEI_PATH_LEN_MAX];
     struct stat catalog_stat; /* identifies the file that was opened */
@@ -116,7 +116,7 @@ static int open_catalog(struct nodei_secondary *s, struct base_err *err)
         s->catalog_stat = (struct stat){0};
     int rc = base_fs_open(node->fs, path, BASE_OPEN_READ, &s->catalog_file, err);
     if (rc == BASE_OK)
-        rc = cat_file_read_head(s->catalog_file, path, &s->head, err);
+        rc = cat_file_read_meta(s->catalog_file, path, &s->head, err);
     int tested = nodei_dirlock_test(node->dir, &is_locked, rc == BASE_OK ? err : NULL);
     s->is_idle = !is_locked;
     if (rc == BASE_OK)
@@ -190,8 +190,8 @@ static int check_not_replaced(const struct nodei_secondary *s, struct base_err *
  * true for a file that is truncated or unreadable. */
 static bool has_newer_commit(const struct nodei_secondary *s)
 {
-    struct cat_file_head now;
-    return cat_file_read_head(s->catalog_file, s->catalog_path, &now, NULL) == BASE_OK &&
+    struct cat_file_meta now;
+    return cat_file_read_meta(s->catalog_file, s->catalog_path, &now, NULL) == BASE_OK &&
            now.transaction > s->head.transaction;
 }
 
@@ -201,7 +201,7 @@ static int try_load(struct nodei_secondary *s, const struct node *reader, bool *
                     struct base_err *err)
 {
     *retry = false;
-    s->head = (struct cat_file_head){0};
+    s->head = (struct cat_file_meta){0};
     s->node = new_node(reader);
     if (!s->node)
         return base_err_no_memory(err, NULL);

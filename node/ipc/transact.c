@@ -94,24 +94,24 @@ static int validate_reads(struct base_transaction *t, struct base_err *err)
 }
 
 /* Decodes the request's reads into `t`. */
-static int get_reads(struct nodei_handler *a, const struct base_schema *schema,
-                     struct base_reader *in, struct base_transaction *t, struct base_err *err)
+static int decode_reads(struct nodei_handler *handler, const struct base_schema *schema,
+                        struct base_reader *in, struct base_transaction *t, struct base_err *err)
 {
     uint64_t count;
     if (!base_get_varint(in, &count) || count > base_reader_left(in))
         return base_err_set(err, BASE_E_CORRUPT, "transaction: truncated request");
-    t->reads = base_arena_zalloc(&a->arena, ((size_t)count + 1) * sizeof *t->reads);
+    t->reads = base_arena_zalloc(&handler->arena, ((size_t)count + 1) * sizeof *t->reads);
     if (!t->reads)
         return base_err_no_memory(err, "transaction");
     for (; t->read_count < count; t->read_count++) {
         struct base_transaction_read *read = &t->reads[t->read_count];
-        struct base_command *command = base_arena_zalloc(&a->arena, sizeof *command);
+        struct base_command *command = base_arena_zalloc(&handler->arena, sizeof *command);
         struct base_slice bytes;
         if (!command)
             return base_err_no_memory(err, "transaction");
         if (!base_get_bytes(in, &bytes))
             return base_err_set(err, BASE_E_CORRUPT, "transaction: truncated request");
-        int rc = base_command_decode(bytes, &a->arena, command, err);
+        int rc = base_command_decode(bytes, &handler->arena, command, err);
         if (rc != BASE_OK)
             return rc;
         read->cmd = &command->cmd;
@@ -120,7 +120,7 @@ static int get_reads(struct nodei_handler *a, const struct base_schema *schema,
             return base_err_set(err, BASE_E_STALE, "the table no longer exists");
         /* In a cluster, writes to other tables do not synchronize with transactions. The caller
          * falls back to lightweight transactions (node/session/insert_if_absent.c). */
-        if (a->backend->evaluates_remotely && !read->table->options.transactional)
+        if (handler->backend->evaluates_remotely && !read->table->options.transactional)
             return base_err_set(err, BASE_E_INVALID,
                                 "a transaction in a cluster can read only transactional tables");
     }
@@ -129,8 +129,8 @@ static int get_reads(struct nodei_handler *a, const struct base_schema *schema,
 
 /* Validates the request's mutations, and lists the partitions that the transaction reads or
  * writes. */
-static int get_mutations(struct nodei_handler *a, struct base_reader *in,
-                         struct txn_request *txn_request, struct base_err *err)
+static int decode_mutations(struct nodei_handler *handler, struct base_reader *in,
+                            struct txn_request *txn_request, struct base_err *err)
 {
     struct base_transaction *t = &txn_request->spec;
     uint64_t count;
@@ -138,7 +138,7 @@ static int get_mutations(struct nodei_handler *a, struct base_reader *in,
     if (!base_get_varint(in, &count) || count > base_reader_left(in))
         return base_err_set(err, BASE_E_CORRUPT, "transaction: truncated request");
     struct base_transaction_partition *all =
-        base_arena_alloc(&a->arena, (t->read_count + (size_t)count + 1) * sizeof *all);
+        base_arena_alloc(&handler->arena, (t->read_count + (size_t)count + 1) * sizeof *all);
     if (!all)
         return base_err_no_memory(err, "transaction");
     txn_request->mutations = base_slice(in->p, base_reader_left(in));
@@ -153,12 +153,12 @@ static int get_mutations(struct nodei_handler *a, struct base_reader *in,
         all[n++] = (struct base_transaction_partition){m.table_id, m.pkey};
     }
     t->partitions = all;
-    t->partition_count = base_transaction_unique(all, n);
+    t->partition_count = base_transaction_sort_partitions(all, n);
     return count ? base_err_set(err, BASE_E_CORRUPT, "transaction: truncated request") : BASE_OK;
 }
 
-int nodei_handle_transaction(struct nodei_handler *a, struct base_reader *in, struct base_buf *out,
-                             struct base_err *err)
+int nodei_handle_transaction(struct nodei_handler *handler, struct base_reader *in,
+                             struct base_buf *out, struct base_err *err)
 {
     struct txn_request txn_request = {.spec.decide = validate_reads, .out = out, .start = out->len};
     struct base_slice digest;
@@ -170,12 +170,12 @@ int nodei_handle_transaction(struct nodei_handler *a, struct base_reader *in, st
     txn_request.known = flags & HAS_DIGEST ? digest.data : NULL;
     txn_request.spec.consistency =
         flags >> LEVEL_SHIFT ? flags >> LEVEL_SHIFT : BASE_CL_LOCAL_QUORUM;
-    struct base_schema *schema = node_schema(a->node);
-    int rc = get_reads(a, schema, in, &txn_request.spec, err);
+    struct base_schema *schema = node_schema(handler->node);
+    int rc = decode_reads(handler, schema, in, &txn_request.spec, err);
     if (rc == BASE_OK)
-        rc = get_mutations(a, in, &txn_request, err);
+        rc = decode_mutations(handler, in, &txn_request, err);
     if (rc == BASE_OK)
-        rc = a->backend->transact(a->session, &txn_request.spec, err);
+        rc = handler->backend->transact(handler->session, &txn_request.spec, err);
     base_schema_release(schema);
     return rc;
 }
@@ -202,7 +202,7 @@ static int put_reads(const struct base_transaction *t, struct base_buf *out, str
             rc = base_buf_put_bytes(out, base_buf_view(&one));
     }
     base_buf_fini(&one);
-    return rc == BASE_OK ? rc : base_err_set(err, rc, "transaction: %s", base_err_words(rc));
+    return rc == BASE_OK ? rc : base_err_set(err, rc, "transaction: %s", base_err_describe(rc));
 }
 
 /* Consumes the next page of the response and opens read->rows on it. */
@@ -218,7 +218,7 @@ static int open_rows(struct base_transaction_read *read, struct base_reader *in,
     if (!base_get_bytes(in, &page) || !base_page_check(page, read->cmd->reversed, &end))
         return base_err_set(err, BASE_E_CORRUPT,
                             "malformed response from the process that owns the data directory");
-    int rc = base_page_source(page, read->cmd->reversed, NULL, &source, err);
+    int rc = base_page_open_source(page, read->cmd->reversed, NULL, &source, err);
     return rc == BASE_OK ? base_merge_open(&source, 1, &options, &read->rows, err) : rc;
 }
 

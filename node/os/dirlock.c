@@ -43,7 +43,7 @@ void nodei_dirlock_after_fork(void)
  * cleanly. */
 struct owner {
     long pid;
-    char kernel[40];
+    char boot_id[40];
     unsigned long long beat;
 };
 
@@ -66,7 +66,7 @@ static struct owner read_owner(int fd)
     struct owner owner = {0};
     char text[96] = "";
     ssize_t n = pread(fd, text, sizeof text - 1, 0);
-    if (n > 0 && sscanf(text, "%ld %39s %llu", &owner.pid, owner.kernel, &owner.beat) < 1)
+    if (n > 0 && sscanf(text, "%ld %39s %llu", &owner.pid, owner.boot_id, &owner.beat) < 1)
         owner = (struct owner){0};
     return owner;
 }
@@ -74,17 +74,17 @@ static struct owner read_owner(int fd)
 /* Records this process in the lock file. Returns 0, or -1 on failure. */
 static int write_owner(int fd, unsigned long long beat)
 {
-    char text[96], kernel[40];
-    (void)nodei_read_boot_id(kernel);
-    int len = snprintf(text, sizeof text, "%ld\n%s\n%llu\n", (long)getpid(), kernel, beat);
+    char text[96], boot_id[40];
+    (void)nodei_read_boot_id(boot_id);
+    int len = snprintf(text, sizeof text, "%ld\n%s\n%llu\n", (long)getpid(), boot_id, beat);
     return pwrite(fd, text, (size_t)len, 0) == len && ftruncate(fd, len) == 0 ? 0 : -1;
 }
 
 static bool is_on_other_kernel(const struct owner *owner)
 {
-    char kernel[40];
-    (void)nodei_read_boot_id(kernel);
-    return owner->kernel[0] && strcmp(owner->kernel, kernel) != 0;
+    char boot_id[40];
+    (void)nodei_read_boot_id(boot_id);
+    return owner->boot_id[0] && strcmp(owner->boot_id, boot_id) != 0;
 }
 
 /* Reports an owner on another kernel. The code is CONFIG rather than BUSY, because no local process
@@ -103,8 +103,8 @@ static int report_other_kernel(struct base_err *err, const char *dir, long pid)
 static int check_remote_heartbeat(int fd, const char *dir, struct base_err *err)
 {
     const struct owner before = read_owner(fd);
-    for (int i = 0; i < NODEI_BEATS_MISSED && is_on_other_kernel(&before); i++) {
-        usleep(NODEI_BEAT_MS * 1000);
+    for (int i = 0; i < NODEI_DIRLOCK_MISSED_HEARTBEATS_MAX && is_on_other_kernel(&before); i++) {
+        usleep(NODEI_DIRLOCK_HEARTBEAT_MS * 1000);
         const struct owner now = read_owner(fd);
         if (!is_on_other_kernel(&now))
             break;
@@ -115,9 +115,9 @@ static int check_remote_heartbeat(int fd, const char *dir, struct base_err *err)
 }
 
 /* Reports who holds the lock. Returns BUSY, or CONFIG for a live owner on another kernel. */
-static int busy(struct base_err *err, const char *dir, bool far, int fd)
+static int report_busy(struct base_err *err, const char *dir, bool remote, int fd)
 {
-    int rc = far ? check_remote_heartbeat(fd, dir, err) : BASE_OK;
+    int rc = remote ? check_remote_heartbeat(fd, dir, err) : BASE_OK;
     if (rc != BASE_OK)
         return rc;
     struct owner owner = read_owner(fd);
@@ -138,13 +138,13 @@ static int busy(struct base_err *err, const char *dir, bool far, int fd)
 
 bool nodei_dirlock_is_remote(const char *dir)
 {
-    static const unsigned long far[] = {0x01021997 /* 9P */, 0x65735546 /* FUSE, virtiofs */,
-                                        0x6969 /* NFS */, 0xff534d42 /* CIFS */,
-                                        0xfe534d42 /* SMB2 */};
+    static const unsigned long remote[] = {0x01021997 /* 9P */, 0x65735546 /* FUSE, virtiofs */,
+                                           0x6969 /* NFS */, 0xff534d42 /* CIFS */,
+                                           0xfe534d42 /* SMB2 */};
     struct statfs fs;
     bool found = false;
-    for (size_t i = 0; statfs(dir, &fs) == 0 && i < sizeof far / sizeof far[0]; i++)
-        found = found || (unsigned long)fs.f_type == far[i];
+    for (size_t i = 0; statfs(dir, &fs) == 0 && i < sizeof remote / sizeof remote[0]; i++)
+        found = found || (unsigned long)fs.f_type == remote[i];
     return found;
 }
 
@@ -164,7 +164,7 @@ static bool is_same_file(int fd, const char *path)
            mine.st_ino == named.st_ino;
 }
 
-int nodei_dirlock_acquire(const char *dir, bool far, int *fd_out, struct base_err *err)
+int nodei_dirlock_acquire(const char *dir, bool remote, int *fd_out, struct base_err *err)
 {
     char path[NODEI_PATH_LEN_MAX];
     *fd_out = -1;
@@ -179,19 +179,19 @@ int nodei_dirlock_acquire(const char *dir, bool far, int *fd_out, struct base_er
         const int fd = *fd_out;
         struct flock lock = {.l_type = F_WRLCK, .l_whence = SEEK_SET};
         if (fcntl(fd, F_OFD_SETLK, &lock) != 0)
-            rc = errno == EAGAIN || errno == EACCES ? busy(err, dir, far, fd)
+            rc = errno == EAGAIN || errno == EACCES ? report_busy(err, dir, remote, fd)
                                                     : base_err_errno(err, "lock", path);
         else if (!is_same_file(fd, path)) {
             *fd_out = -1;
             close(fd);
             continue;
         } else {
-            if (far)
+            if (remote)
                 rc = check_remote_heartbeat(fd, dir, err);
             /* On a full local disk the node starts without the text, which is only
              * informational. */
             if (rc == BASE_OK && write_owner(fd, 0) != 0 &&
-                (far || base_err_from_errno(errno) != BASE_E_NOSPACE))
+                (remote || base_err_from_errno(errno) != BASE_E_NOSPACE))
                 rc = base_err_errno(err, "write", path);
         }
         if (rc != BASE_OK) {

@@ -30,7 +30,7 @@
 /* Nice increments. RocksDB uses 19 and Cassandra none; docs/performance.md shows the effect on the
  * p99 latency of replicated writes. Flushes have the higher priority, because writers stall on a
  * flush sooner than on a compaction. */
-enum { NICER = 10, COMPACTION_NICER = 19 };
+enum { DEFAULT_NICE_INCREMENT = 10, COMPACTION_NICE_INCREMENT = 19 };
 
 struct lane {
     pthread_mutex_t mutex;
@@ -100,7 +100,7 @@ static struct base_job *pop_ready(struct lane *lane)
 }
 
 /* Adds the job to the ready queue, or to the delayed jobs if it has a delay. */
-static void push(struct lane *lane, struct base_job *job)
+static void schedule_job(struct lane *lane, struct base_job *job)
 {
     if (job->delay_ns == 0) {
         push_ready(lane, job);
@@ -114,7 +114,7 @@ static void push(struct lane *lane, struct base_job *job)
     *at = job;
 }
 
-static void move_due(struct lane *lane, uint64_t now_ns)
+static void promote_due_jobs(struct lane *lane, uint64_t now_ns)
 {
     while (lane->delayed && lane->delayed->due_ns <= now_ns) {
         struct base_job *job = lane->delayed;
@@ -125,7 +125,7 @@ static void move_due(struct lane *lane, uint64_t now_ns)
 
 /* Worker threads. */
 
-static void announce_done(struct executor *executor)
+static void signal_job_done(struct executor *executor)
 {
     pthread_mutex_lock(&executor->done_mutex);
     executor->done_count++;
@@ -149,13 +149,13 @@ static void *lane_main(void *arg)
 {
     struct lane *lane = arg;
     if (lane == &lane->executor->lanes[BASE_LANE_COMPACT])
-        nodei_thread_lower_priority(COMPACTION_NICER);
+        nodei_thread_lower_priority(COMPACTION_NICE_INCREMENT);
     else if (lane != &lane->executor->lanes[BASE_LANE_SYNC])
-        nodei_thread_lower_priority(NICER);
+        nodei_thread_lower_priority(DEFAULT_NICE_INCREMENT);
     pthread_mutex_lock(&lane->mutex);
     while (!lane->stopping) {
         if (lane->delayed)
-            move_due(lane, mono_ns());
+            promote_due_jobs(lane, mono_ns());
         struct base_job *job = pop_ready(lane);
         if (!job) {
             lane_sleep(lane);
@@ -170,14 +170,14 @@ static void *lane_main(void *arg)
             lane->stats.pending--;
             lane->stats.completed++;
             pthread_mutex_unlock(&lane->mutex);
-            announce_done(lane->executor);
+            signal_job_done(lane->executor);
             pthread_mutex_lock(&lane->mutex);
             break;
         case BASE_STEP_AGAIN:
             push_ready(lane, job);
             break;
         case BASE_STEP_WAIT:
-            push(lane, job);
+            schedule_job(lane, job);
             break;
         }
     }
@@ -223,7 +223,7 @@ static void executor_post(struct base_executor *e, struct base_job *job)
     BASE_ASSERT(job->step && job->cancelled);
     struct lane *lane = &executor_of(e)->lanes[job->lane];
     pthread_mutex_lock(&lane->mutex);
-    push(lane, job);
+    schedule_job(lane, job);
     lane->stats.pending++;
     pthread_cond_signal(&lane->work);
     pthread_mutex_unlock(&lane->mutex);

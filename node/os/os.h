@@ -89,9 +89,9 @@ BASE_MUST int nodei_check_tree(const char *dir, const char *const *names, size_t
 
 /* Takes an open file description lock on DIR/LOCK and stores the descriptor that holds it in *fd.
  * Returns BUSY, naming the owner's process, if the lock is taken, or CONFIG if the owner runs on
- * another kernel. `far` is the result of nodei_dirlock_is_remote(). If it is set and an owner on
+ * another kernel. `remote` is the result of nodei_dirlock_is_remote(). If it is set and an owner on
  * another kernel did not exit cleanly, the call takes several seconds. */
-BASE_MUST int nodei_dirlock_acquire(const char *dir, bool far, int *fd, struct base_err *err);
+BASE_MUST int nodei_dirlock_acquire(const char *dir, bool remote, int *fd, struct base_err *err);
 /* Sets *is_locked if a process may be holding the lock, without taking it and without needing write
  * permission. Returns CONFIG if a process of another kernel uses the directory. */
 BASE_MUST int nodei_dirlock_test(const char *dir, bool *is_locked, struct base_err *err);
@@ -104,13 +104,13 @@ int nodei_dirlock_announce_daemon(const char *dir);
 bool nodei_dirlock_is_daemon_waiting(const char *dir);
 /* Returns true if the directory is on a file system served by another kernel (9P, virtiofs, NFS,
  * ...). Locks there may not be visible to all processes, so the owner must call
- * nodei_dirlock_heartbeat() every NODEI_BEAT_MS. */
+ * nodei_dirlock_heartbeat() every NODEI_DIRLOCK_HEARTBEAT_MS. */
 bool nodei_dirlock_is_remote(const char *dir);
 /* Increments the heartbeat in the lock file. Returns false if another process took over the
  * directory while this one was suspended, or if the write failed. */
 bool nodei_dirlock_heartbeat(int fd);
-#define NODEI_BEAT_MS 1000
-#define NODEI_BEATS_MISSED 4
+#define NODEI_DIRLOCK_HEARTBEAT_MS 1000
+#define NODEI_DIRLOCK_MISSED_HEARTBEATS_MAX 4
 void nodei_dirlock_release(int fd);         /* unlocks and closes; for the owner */
 void nodei_dirlock_close_inherited(int fd); /* closes a forked child's copy without unlocking */
 /* Called around fork(), the second one in both processes. They keep a child from inheriting a lock
@@ -131,6 +131,6 @@ int nodei_create_file(int dir_fd, const char *name, int flags);
 BASE_MUST int nodei_create_directory(const char *path, const struct stat *owner, mode_t mode,
                                      struct base_err *err);
 /* Lets the directory's owner connect to a socket that another user has bound in the directory. */
-void nodei_ipc_socket_with_owner(int dir_fd, const char *name);
+void nodei_grant_socket_to_dir_owner(int dir_fd, const char *name);
 
 #endif

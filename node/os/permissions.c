@@ -17,7 +17,7 @@
 
 /* Gives `fd` the group of `from`, its owner too if this process is root, and `mode`. Failures are
  * ignored: the file then stays private, as on file systems without permissions. */
-static void inherit(int fd, const struct stat *from, mode_t mode)
+static void inherit_permissions(int fd, const struct stat *from, mode_t mode)
 {
     if (fchown(fd, geteuid() == 0 ? from->st_uid : (uid_t)-1, from->st_gid) != 0)
         mode &= ~(mode_t)S_IRWXG; /* these rights were meant for another group */
@@ -33,7 +33,7 @@ static int create_inheriting(int dir_fd, const char *name, int flags, const stru
     if (fd >= 0) {
         char unnamed[32];
         snprintf(unnamed, sizeof unnamed, "/proc/self/fd/%d", fd);
-        inherit(fd, parent, mode);
+        inherit_permissions(fd, parent, mode);
         if (linkat(AT_FDCWD, unnamed, dir_fd, name, AT_SYMLINK_FOLLOW) == 0)
             return fd;
         close(fd);
@@ -41,7 +41,7 @@ static int create_inheriting(int dir_fd, const char *name, int flags, const stru
     /* The file system has no O_TMPFILE, or the file exists. */
     fd = openat(dir_fd, name, flags | O_EXCL, 0600);
     if (fd >= 0)
-        inherit(fd, parent, mode);
+        inherit_permissions(fd, parent, mode);
     return fd;
 }
 
@@ -77,7 +77,7 @@ static int create_directory_at(int parent, const char *name, const struct stat *
         return errno;
     int fd = open(temporary, O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC);
     if (fd >= 0) {
-        inherit(fd, owner, mode);
+        inherit_permissions(fd, owner, mode);
         close(fd);
     }
     if (renameat2(AT_FDCWD, temporary, parent, name, RENAME_NOREPLACE) == 0 ||
@@ -102,7 +102,7 @@ int nodei_create_directory(const char *path, const struct stat *owner, mode_t mo
     return rc;
 }
 
-void nodei_ipc_socket_with_owner(int dir_fd, const char *name)
+void nodei_grant_socket_to_dir_owner(int dir_fd, const char *name)
 {
     struct stat dir;
     if (fstat(dir_fd, &dir) != 0 || dir.st_uid == geteuid())

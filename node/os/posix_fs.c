@@ -37,7 +37,7 @@ struct posix_file {
     struct base_file file;
     int fd;
     int direct_fd; /* -1: none */
-    bool streams;
+    bool has_early_writeback;
     char path[];
 };
 
@@ -110,10 +110,10 @@ static int posix_write(struct base_file *f, uint64_t offset, const void *buf, si
              full = (offset + len) / STREAM_CHUNK * STREAM_CHUNK;
     /* Wait for the previous chunk's writeback first. Otherwise other syncs, such as the commit
      * log's, would queue behind all the accumulated data. Errors are reported by the final sync. */
-    if (file->streams && full > begun && begun >= STREAM_CHUNK)
+    if (file->has_early_writeback && full > begun && begun >= STREAM_CHUNK)
         (void)sync_file_range(file->fd, (off_t)(begun - STREAM_CHUNK), STREAM_CHUNK,
                               SYNC_FILE_RANGE_WAIT_BEFORE);
-    if (file->streams && full > begun)
+    if (file->has_early_writeback && full > begun)
         (void)sync_file_range(file->fd, (off_t)begun, (off_t)(full - begun), SYNC_FILE_RANGE_WRITE);
     return BASE_OK;
 }
@@ -223,7 +223,7 @@ static int posix_open(struct base_fs *fs, const char *path, int flags, struct ba
         return rc;
     }
     file->direct_fd = -1;
-    file->streams = flags & BASE_OPEN_STREAM;
+    file->has_early_writeback = flags & BASE_OPEN_STREAM;
     if ((flags & BASE_OPEN_DIRECT) && (flags & BASE_OPEN_WRITE)) /* O_DIRECT may be unsupported */
         (void)!nodei_open_file(path, O_WRONLY | O_DIRECT, &file->direct_fd, NULL);
     file->file.ops = &posix_file_ops;
@@ -252,7 +252,7 @@ static int posix_remove(struct base_fs *fs, const char *path, struct base_err *e
 }
 
 /* Creates the hard link `to` if `keep_old` is set, and otherwise renames `from` to `to`. */
-static int add_name(const char *from, const char *to, bool keep_old, struct base_err *err)
+static int link_or_rename(const char *from, const char *to, bool keep_old, struct base_err *err)
 {
     const char *from_name, *to_name;
     int from_dir, to_dir;
@@ -274,13 +274,13 @@ static int add_name(const char *from, const char *to, bool keep_old, struct base
 static int posix_rename(struct base_fs *fs, const char *from, const char *to, struct base_err *err)
 {
     (void)fs;
-    return add_name(from, to, false, err);
+    return link_or_rename(from, to, false, err);
 }
 
 static int posix_link(struct base_fs *fs, const char *from, const char *to, struct base_err *err)
 {
     (void)fs;
-    return add_name(from, to, true, err);
+    return link_or_rename(from, to, true, err);
 }
 
 static int posix_mkdir(struct base_fs *fs, const char *path, struct base_err *err)

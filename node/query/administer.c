@@ -51,9 +51,10 @@ int nodei_admin_describe(struct node *node, const struct cql_admin *admin, struc
     struct base_schema *schema = node_schema(node);
     struct cql_context context = nodei_cql_context(node, "", schema);
     context.keyspace = admin->keyspace;
-    const struct cql_describe_facts facts = {.cluster_name = node->settings.cluster_name,
-                                             .snitch = nodei_snitch_class(&node->settings)};
-    int rc = cql_describe_run(admin->arena, admin->statement, &context, &facts, admin->result, err);
+    const struct cql_describe_cluster_info facts = {.cluster_name = node->settings.cluster_name,
+                                                    .snitch = nodei_snitch_class(&node->settings)};
+    int rc =
+        cql_execute_describe(admin->arena, admin->statement, &context, &facts, admin->result, err);
     base_schema_release(schema);
     return rc;
 }
@@ -61,7 +62,7 @@ int nodei_admin_describe(struct node *node, const struct cql_admin *admin, struc
 /* Arguments and result of listing the data centres on the loop's thread. */
 struct centres_call {
     struct base_arena *arena;
-    struct cql_centre *centres;
+    struct cql_datacenter *centres;
     size_t count;
     int rc;
 };
@@ -93,11 +94,11 @@ static int load_centres(struct node *node, const struct cql_admin *admin,
     if (!node->cluster || (kind != CQL_CREATE_KEYSPACE && kind != CQL_ALTER_KEYSPACE))
         return BASE_OK;
     struct centres_call call = {.arena = arena};
-    int rc = nodei_on_loop(node, list_centres, &call, err);
+    int rc = nodei_run_on_loop(node, list_centres, &call, err);
     context->centres = call.centres;
     context->centre_count = call.count;
     if (rc == BASE_OK && call.rc != BASE_OK)
-        rc = base_err_set(err, call.rc, "%s", base_err_words(call.rc));
+        rc = base_err_set(err, call.rc, "%s", base_err_describe(call.rc));
     return rc;
 }
 
@@ -117,8 +118,8 @@ int nodei_admin_analyze(struct node *node, struct cql_admin *admin, struct cql_c
     return rc;
 }
 
-int nodei_admin_changed(const struct cql_admin *admin, const struct base_change *change,
-                        struct base_err *err)
+int nodei_admin_set_change_result(const struct cql_admin *admin, const struct base_change *change,
+                                  struct base_err *err)
 {
     static const struct {
         const char *change, *target;
@@ -142,5 +143,5 @@ int nodei_admin_changed(const struct cql_admin *admin, const struct base_change 
     int rc = base_arena_copy(admin->arena, change->keyspace, &result->keyspace);
     if (rc == BASE_OK)
         rc = base_arena_copy(admin->arena, change->name, &result->name);
-    return rc == BASE_OK ? BASE_OK : base_err_set(err, rc, "%s", base_err_words(rc));
+    return rc == BASE_OK ? BASE_OK : base_err_set(err, rc, "%s", base_err_describe(rc));
 }

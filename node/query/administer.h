@@ -25,7 +25,7 @@ BASE_MUST int nodei_admin_analyze(struct node *node, struct cql_admin *admin,
                                   struct cql_context *context, struct base_arena *arena,
                                   struct cql_ddl *out, struct base_err *err);
 /* Fills admin->result with the result that reports `change` to the client. */
-BASE_MUST int nodei_admin_changed(const struct cql_admin *admin, const struct base_change *change,
-                                  struct base_err *err);
+BASE_MUST int nodei_admin_set_change_result(const struct cql_admin *admin,
+                                            const struct base_change *change, struct base_err *err);
 
 #endif

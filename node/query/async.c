@@ -32,7 +32,8 @@ static struct nodei_client *client_of(struct cql_ports *ports)
 
 /* Fills `out` with the internode address of a failed replica and the reason. Returns false if the
  * member has left or has no numeric address. */
-static bool describe_failed_replica(const struct repl *repl, const struct repl_failed *failed,
+static bool describe_failed_replica(const struct repl *repl,
+                                    const struct repl_replica_failure *failed,
                                     struct cql_failed_replica *out)
 {
     const struct ring_state *ring = repl_ring(repl);
@@ -54,8 +55,8 @@ static bool describe_failed_replica(const struct repl *repl, const struct repl_f
     return out->address_len > 0;
 }
 
-struct cql_outcome nodei_loop_outcome(const struct node *node, const struct repl_outcome *o,
-                                      bool is_write)
+struct cql_outcome nodei_loop_convert_outcome(const struct node *node, const struct repl_outcome *o,
+                                              bool is_write)
 {
     struct cql_outcome out = {.required = o->required,
                               .received = o->received,
@@ -71,11 +72,11 @@ struct cql_outcome nodei_loop_outcome(const struct node *node, const struct repl
     return out;
 }
 
-int nodei_loop_error(const struct repl_outcome *o, struct base_err *err)
+int nodei_loop_copy_error(const struct repl_outcome *o, struct base_err *err)
 {
     if (o->rc == BASE_OK)
         return BASE_OK;
-    return base_err_set(err, o->rc, "%s", o->err.text[0] ? o->err.text : base_err_words(o->rc));
+    return base_err_set(err, o->rc, "%s", o->err.text[0] ? o->err.text : base_err_describe(o->rc));
 }
 
 /* Writes. */
@@ -88,11 +89,11 @@ struct loop_write {
 };
 
 /* Copies the coordinator's outcome to the CQL write and frees `w`. */
-static void write_take(struct loop_write *w)
+static void complete_write(struct loop_write *w)
 {
     struct cql_write *write = w->write;
-    write->outcome = nodei_loop_outcome(w->client->node, &w->repl.outcome, true);
-    write->rc = nodei_loop_error(&w->repl.outcome, &write->err);
+    write->outcome = nodei_loop_convert_outcome(w->client->node, &w->repl.outcome, true);
+    write->rc = nodei_loop_copy_error(&w->repl.outcome, &write->err);
     write->state = NULL;
     free(w);
 }
@@ -112,7 +113,7 @@ static void write_done(struct repl_write *repl)
     if (w->in_call)
         return;
     struct cql_write *write = w->write;
-    write_take(w);
+    complete_write(w);
     write->ready(write);
 }
 
@@ -132,7 +133,7 @@ static void trace_write(struct nodei_client *client, const struct cql_write *wri
 
 static enum cql_progress loop_write(struct cql_ports *ports, struct cql_write *write)
 {
-    write->rc = client_of(ports)->node->cluster->guard->may_write(
+    write->rc = client_of(ports)->node->cluster->authorizer->may_write(
         client_of(ports), write->spec.mutations, write->spec.mutation_count, &write->err);
     if (write->rc != BASE_OK)
         return CQL_DONE;
@@ -147,13 +148,13 @@ static enum cql_progress loop_write(struct cql_ports *ports, struct cql_write *w
     write->state = w;
     w->repl = (struct repl_write){.spec = write->spec, .done = write_done};
     w->in_call = true;
-    uint64_t observer = nodei_trace_watch(w->client);
+    uint64_t observer = nodei_trace_install_observer(w->client);
     nodei_write_start(w->client->node->cluster, &w->repl);
     repl_trace_observer_set(w->client->node->cluster->repl, observer);
     w->in_call = false;
     if (!w->completed)
         return CQL_PENDING;
-    write_take(w);
+    complete_write(w);
     return CQL_DONE;
 }
 
@@ -167,11 +168,11 @@ struct loop_transaction {
 };
 
 /* Copies the outcome to the CQL transaction and frees `t`. */
-static void transaction_take(struct loop_transaction *t)
+static void complete_transaction(struct loop_transaction *t)
 {
     struct cql_transaction *to = t->transaction;
-    to->outcome = nodei_loop_outcome(t->client->node, &t->inner.outcome, true);
-    to->rc = nodei_loop_error(&t->inner.outcome, &to->err);
+    to->outcome = nodei_loop_convert_outcome(t->client->node, &t->inner.outcome, true);
+    to->rc = nodei_loop_copy_error(&t->inner.outcome, &to->err);
     to->state = NULL;
     free(t);
 }
@@ -183,7 +184,7 @@ static void transaction_done(struct nodei_transaction *inner)
     if (t->in_call)
         return;
     struct cql_transaction *transaction = t->transaction;
-    transaction_take(t);
+    complete_transaction(t);
     transaction->ready(transaction);
 }
 
@@ -191,11 +192,11 @@ static enum cql_progress loop_transact(struct cql_ports *ports, struct cql_trans
 {
     struct nodei_client *client = client_of(ports);
     const struct base_transaction *spec = &transaction->spec;
-    transaction->rc = client->node->cluster->guard->may_write(
+    transaction->rc = client->node->cluster->authorizer->may_write(
         client, transaction->spec.footprint, transaction->written_count, &transaction->err);
     for (size_t i = 0; transaction->rc == BASE_OK && i < spec->read_count; i++)
-        transaction->rc =
-            client->node->cluster->guard->may_read(client, spec->reads[i].table, &transaction->err);
+        transaction->rc = client->node->cluster->authorizer->may_read(client, spec->reads[i].table,
+                                                                      &transaction->err);
     if (transaction->rc != BASE_OK)
         return CQL_DONE;
     struct loop_transaction *t = calloc(1, sizeof *t);
@@ -208,13 +209,13 @@ static enum cql_progress loop_transact(struct cql_ports *ports, struct cql_trans
                                    .transaction = transaction,
                                    .in_call = true};
     transaction->state = t;
-    uint64_t observer = nodei_trace_watch(client);
+    uint64_t observer = nodei_trace_install_observer(client);
     nodei_transaction_start(client->node->cluster, &t->inner);
     repl_trace_observer_set(client->node->cluster->repl, observer);
     t->in_call = false;
     if (!t->completed)
         return CQL_PENDING;
-    transaction_take(t);
+    complete_transaction(t);
     return CQL_DONE;
 }
 
@@ -241,7 +242,7 @@ static void change_free(struct loop_change *c)
 
 /* Analyzes the statement against the current schema and submits the change. Returns false if the
  * analysis failed or there is nothing to change. */
-static bool change_begin(struct loop_change *c)
+static bool submit_change(struct loop_change *c)
 {
     struct cql_admin *admin = c->admin;
     struct node *node = c->client->node;
@@ -264,38 +265,38 @@ static bool change_begin(struct loop_change *c)
 }
 
 /* Handles the outcome of a submitted change. Returns false if it must be retried. */
-static bool change_take(struct loop_change *c)
+static bool handle_change_outcome(struct loop_change *c)
 {
     struct cql_admin *admin = c->admin;
     const struct repl_outcome *outcome = &c->change.repl.outcome;
     if (outcome->rc == BASE_E_STALE && c->tries++ < CHANGE_TRIES_MAX)
         return false;
-    admin->outcome = nodei_loop_outcome(c->client->node, outcome, true);
-    admin->rc = nodei_loop_error(outcome, &admin->err);
+    admin->outcome = nodei_loop_convert_outcome(c->client->node, outcome, true);
+    admin->rc = nodei_loop_copy_error(outcome, &admin->err);
     if (admin->rc == BASE_OK)
-        admin->rc = nodei_admin_changed(admin, &c->ddl.change, &admin->err);
+        admin->rc = nodei_admin_set_change_result(admin, &c->ddl.change, &admin->err);
     return true;
 }
 
 /* Submits the change, with retries. Returns true if it has finished and false if it is pending. */
-static bool change_run(struct loop_change *c)
+static bool run_change(struct loop_change *c)
 {
-    while (change_begin(c)) {
+    while (submit_change(c)) {
         if (!c->completed)
             return false;
-        if (change_take(c))
+        if (handle_change_outcome(c))
             return true;
     }
     return true;
 }
 
 /* Retries the change or reports its result. If the change completed inside the call that started
- * it, change_run() does that instead. */
+ * it, run_change() does that instead. */
 static void change_done(struct nodei_change *change)
 {
     struct loop_change *c = BASE_CONTAINER(change, struct loop_change, change);
     c->completed = true;
-    if (c->in_call || (!change_take(c) && !change_run(c)))
+    if (c->in_call || (!handle_change_outcome(c) && !run_change(c)))
         return;
     struct cql_admin *admin = c->admin;
     change_free(c);
@@ -313,7 +314,7 @@ static enum cql_progress change_schema(struct nodei_client *client, struct cql_a
     c->client = client;
     c->admin = admin;
     c->change.done = change_done;
-    if (!change_run(c))
+    if (!run_change(c))
         return CQL_PENDING;
     change_free(c);
     return CQL_DONE;
@@ -333,10 +334,10 @@ static enum cql_progress loop_admin(struct cql_ports *ports, struct cql_admin *a
     case CQL_ALTER_ROLE:
     case CQL_DROP_ROLE:
     case CQL_LIST_ROLES:
-        return client->node->cluster->guard->administer(client, admin);
+        return client->node->cluster->authorizer->administer(client, admin);
     default:
-        admin->rc = client->node->cluster->guard->may_change(client, admin->statement,
-                                                             admin->keyspace, &admin->err);
+        admin->rc = client->node->cluster->authorizer->may_change(client, admin->statement,
+                                                                  admin->keyspace, &admin->err);
         return admin->rc == BASE_OK ? change_schema(client, admin) : CQL_DONE;
     }
 }

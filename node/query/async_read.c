@@ -23,7 +23,7 @@
 /* Merging and consuming a page of this many small rows occupies the loop for well under 1 ms. */
 #define PAGE_ROWS 1000
 #define SPARE_MAX 64
-enum { PAGE_SIZE_USUAL = 1 << 20 };
+enum { PAGE_ESTIMATE_MAX = 1 << 20 };
 
 struct nodei_loop_read {
     struct nodei_loop_read *next; /* in the free list */
@@ -34,10 +34,10 @@ struct nodei_loop_read {
     struct base_rows rows;
     struct base_source *merge; /* reused across pages and reads */
     struct nodei_read_ticket ticket;
-    bool known; /* the read has been started at the coordinator */
+    bool is_started; /* the read has been started at the coordinator */
     bool rows_open;
-    bool wants_page; /* the next step is to request a page */
-    bool page_due;   /* a page was requested and has not been opened yet */
+    bool wants_page;      /* the next step is to request a page */
+    bool is_page_pending; /* a page was requested and has not been opened yet */
     /* `in_call` is set while a page is being requested, and `completed` once that page has
      * arrived. */
     bool in_call, completed;
@@ -45,7 +45,7 @@ struct nodei_loop_read {
 
 /* Estimates the size of the next page in bytes. */
 
-static size_t expected_bytes(struct nodei_loop_read *r)
+static size_t estimate_page_size(struct nodei_loop_read *r)
 {
     const struct base_read *cmd = r->read->cmd;
     const struct nodei_row_sizes *sizes =
@@ -53,13 +53,13 @@ static size_t expected_bytes(struct nodei_loop_read *r)
     uint64_t rows = r->repl.page_rows_max, bytes = rows * sizes->row;
     if (cmd->pkey.len && bytes > 2 * sizes->partition)
         bytes = 2 * sizes->partition;
-    if (bytes > PAGE_SIZE_USUAL)
-        bytes = PAGE_SIZE_USUAL;
+    if (bytes > PAGE_ESTIMATE_MAX)
+        bytes = PAGE_ESTIMATE_MAX;
     return (size_t)(bytes > sizes->row ? bytes : sizes->row) + 1;
 }
 
 /* Called by read admission when a waiting read may continue. */
-static void go(struct nodei_read_ticket *ticket)
+static void on_resume(struct nodei_read_ticket *ticket)
 {
     struct nodei_loop_read *r = BASE_CONTAINER(ticket, struct nodei_loop_read, ticket);
     r->read->ready(r->read);
@@ -78,20 +78,20 @@ static bool request_page(struct nodei_loop_read *r)
 {
     struct nodei_cluster *cluster = r->client->node->cluster;
     struct repl *repl = cluster->repl;
-    const bool first = !r->known;
+    const bool first = !r->is_started;
     uint64_t wanted = r->read->cmd->filter_count ? PAGE_ROWS
                       : first                    ? r->read->cmd->row_limit
                                                  : r->rows.rows_left;
     r->repl.page_rows_max = wanted < PAGE_ROWS ? wanted : PAGE_ROWS;
     if (first && r->ticket.reader &&
-        !nodei_read_enter(&cluster->read_admission, &r->ticket, expected_bytes(r)))
+        !nodei_read_try_reserve(&cluster->read_admission, &r->ticket, estimate_page_size(r)))
         return false;
-    r->known = true;
+    r->is_started = true;
     r->wants_page = false;
     r->completed = false;
-    r->page_due = true;
+    r->is_page_pending = true;
     r->in_call = true;
-    uint64_t observer = nodei_trace_watch(r->client);
+    uint64_t observer = nodei_trace_install_observer(r->client);
     if (first)
         repl_read_start(repl, &r->repl);
     else
@@ -103,24 +103,25 @@ static bool request_page(struct nodei_loop_read *r)
 
 /* Opens the page that has arrived as the source of r->rows, and charges its size to read
  * admission. */
-static int take_page(struct nodei_loop_read *r, struct base_err *err)
+static int open_page(struct nodei_loop_read *r, struct base_err *err)
 {
     struct base_source *page;
     const struct base_merge_options options = {
         .reversed = r->cmd.reversed,
         .purge = {.now_s = r->cmd.now_s, .gc_before_s = INT64_MIN, .purgeable_ts = INT64_MIN},
     };
-    r->page_due = false;
-    nodei_read_hold(&r->client->node->cluster->read_admission, &r->ticket, r->repl.page.len);
-    r->read->outcome = nodei_loop_outcome(r->client->node, &r->repl.outcome, false);
-    int rc = nodei_loop_error(&r->repl.outcome, err);
+    r->is_page_pending = false;
+    nodei_read_set_reserved(&r->client->node->cluster->read_admission, &r->ticket,
+                            r->repl.page.len);
+    r->read->outcome = nodei_loop_convert_outcome(r->client->node, &r->repl.outcome, false);
+    int rc = nodei_loop_copy_error(&r->repl.outcome, err);
     if (rc == BASE_OK)
-        rc = base_page_source(r->repl.page, r->cmd.reversed, NULL, &page, err);
+        rc = base_page_open_source(r->repl.page, r->cmd.reversed, NULL, &page, err);
     if (rc == BASE_OK)
         rc = r->merge ? base_merge_reopen(r->merge, &page, 1, &options, err)
                       : base_merge_open(&page, 1, &options, &r->merge, err);
     if (rc == BASE_OK)
-        base_rows_page(&r->rows, r->merge, r->repl.more);
+        base_rows_feed_page(&r->rows, r->merge, r->repl.more);
     return rc;
 }
 
@@ -129,12 +130,12 @@ static enum cql_progress next_row(struct nodei_loop_read *r)
 {
     struct cql_read *read = r->read;
     for (;;) {
-        if (r->wants_page && r->known &&
-            !nodei_read_page(&r->client->node->cluster->read_admission, &r->ticket))
+        if (r->wants_page && r->is_started &&
+            !nodei_read_try_next_page(&r->client->node->cluster->read_admission, &r->ticket))
             return CQL_PENDING;
         if (r->wants_page && !request_page(r))
             return CQL_PENDING;
-        if (r->page_due && (read->rc = take_page(r, &read->err)) != BASE_OK)
+        if (r->is_page_pending && (read->rc = open_page(r, &read->err)) != BASE_OK)
             return CQL_DONE;
         read->rc = base_rows_next(&r->rows, &read->row, &read->err);
         if (read->rc != BASE_OK || read->row.pkey.len || r->rows.stopped || !r->rows.more)
@@ -155,7 +156,7 @@ static struct spare_reads *get_spares(const struct nodei_cluster *cluster)
 }
 
 /* Returns a spare or a new read, which is zeroed except for `merge`, or NULL if out of memory. */
-static struct nodei_loop_read *take_read(struct nodei_cluster *cluster)
+static struct nodei_loop_read *acquire_read(struct nodei_cluster *cluster)
 {
     struct spare_reads *spares = get_spares(cluster);
     struct nodei_loop_read *r = spares->first;
@@ -190,39 +191,40 @@ static int open_system(struct nodei_loop_read *r, struct base_err *err)
 }
 
 /* Produces the next row unless read admission makes the read yield. */
-static enum cql_progress step(struct nodei_loop_read *r)
+static enum cql_progress step_read(struct nodei_loop_read *r)
 {
-    return nodei_read_step(&r->client->node->cluster->read_admission, &r->ticket) ? next_row(r)
-                                                                                  : CQL_PENDING;
+    return nodei_read_try_next_row(&r->client->node->cluster->read_admission, &r->ticket)
+               ? next_row(r)
+               : CQL_PENDING;
 }
 
 static enum cql_progress read_open(struct nodei_client *client, struct cql_read *read)
 {
-    struct nodei_loop_read *r = take_read(client->node->cluster);
+    struct nodei_loop_read *r = acquire_read(client->node->cluster);
     if (!r) {
         read->rc = base_err_no_memory(&read->err, "read");
         return CQL_DONE;
     }
     r->client = client;
     r->read = read;
-    r->ticket = (struct nodei_read_ticket){.reader = client->reader, .go = go};
+    r->ticket = (struct nodei_read_ticket){.reader = client->reader, .on_resume = on_resume};
     read->state = r;
     if (nodei_is_system_table(read->table)) {
         read->rc = open_system(r, &read->err);
-        return read->rc == BASE_OK ? step(r) : CQL_DONE;
+        return read->rc == BASE_OK ? step_read(r) : CQL_DONE;
     }
     r->cmd = *read->cmd;
     r->cmd.row_limit = UINT64_MAX;
     nodei_trace_replicas(client, read->table, read->cmd->pkey, false);
-    r->repl = (struct repl_read){.cmd = &r->cmd,
-                                 .table = read->table,
-                                 .consistency =
-                                     nodei_read_level(read->table, read->cmd, read->consistency),
-                                 .timeout_ns = client->read_timeout_ns,
-                                 .done = page_done};
+    r->repl = (struct repl_read){
+        .cmd = &r->cmd,
+        .table = read->table,
+        .consistency = nodei_get_read_consistency(read->table, read->cmd, read->consistency),
+        .timeout_ns = client->read_timeout_ns,
+        .done = page_done};
     base_rows_open(&r->rows, read->cmd, read->table, NULL);
     r->rows_open = r->wants_page = true;
-    return step(r);
+    return step_read(r);
 }
 
 enum cql_progress nodei_loop_read_next(struct cql_ports *ports, struct cql_read *read)
@@ -231,8 +233,8 @@ enum cql_progress nodei_loop_read_next(struct cql_ports *ports, struct cql_read 
     struct nodei_loop_read *r = read->state;
     read->row = (struct base_live_row){0};
     if (r)
-        return step(r);
-    read->rc = client->node->cluster->guard->may_read(client, read->table, &read->err);
+        return step_read(r);
+    read->rc = client->node->cluster->authorizer->may_read(client, read->table, &read->err);
     return read->rc == BASE_OK ? read_open(client, read) : CQL_DONE;
 }
 
@@ -245,8 +247,8 @@ void nodei_loop_read_close(struct cql_ports *ports, struct cql_read *read)
     if (!r)
         return;
     read->state = NULL;
-    nodei_read_leave(&cluster->read_admission, &r->ticket);
-    if (r->known)
+    nodei_read_release(&cluster->read_admission, &r->ticket);
+    if (r->is_started)
         repl_read_close(cluster->repl, &r->repl);
     if (r->rows_open) {
         if (r->rows.source == r->merge)

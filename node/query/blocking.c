@@ -39,8 +39,8 @@ struct node_query {
     struct base_arena exec_arena; /* of the latest execution */
     struct cql_exec exec;
     bool executed;
-    bool is_foreign; /* only the foreign cluster can prepare it */
-    bool is_sent;    /* the first page was forwarded to the backend, so later pages are too */
+    bool is_foreign;    /* only the foreign cluster can prepare it */
+    bool was_forwarded; /* the first page was forwarded to the backend, so later pages are too */
 };
 
 static struct node_session *session_of(struct cql_ports *ports)
@@ -73,13 +73,14 @@ static void read_system(void *ctx, struct repl *repl)
         nodei_system_read(call->node, repl, call->table, call->cmd, &call->source, call->err);
 }
 
-int nodei_system_source(struct node *node, const struct base_table *table,
-                        const struct base_read *cmd, struct base_source **out, struct base_err *err)
+int nodei_open_system_source(struct node *node, const struct base_table *table,
+                             const struct base_read *cmd, struct base_source **out,
+                             struct base_err *err)
 {
     struct system_call call = {.node = node, .table = table, .cmd = cmd, .err = err};
     int rc = BASE_OK;
     if (node->cluster)
-        rc = nodei_on_loop(node, read_system, &call, err);
+        rc = nodei_run_on_loop(node, read_system, &call, err);
     else
         read_system(&call, NULL);
     *out = call.source;
@@ -89,7 +90,7 @@ int nodei_system_source(struct node *node, const struct base_table *table,
 static int open_system(struct node_session *session, struct session_read *r, struct cql_read *read)
 {
     struct base_source *source;
-    int rc = nodei_system_source(session->node, read->table, read->cmd, &source, &read->err);
+    int rc = nodei_open_system_source(session->node, read->table, read->cmd, &source, &read->err);
     if (rc != BASE_OK)
         return rc;
     base_rows_open(&r->rows, read->cmd, read->table, source);
@@ -102,7 +103,7 @@ static int session_read_open(struct node_session *session, struct cql_read *read
     struct session_read *r = calloc(1, sizeof *r);
     if (!r)
         return base_err_no_memory(&read->err, "read");
-    int rc = nodei_is_system_table(read->table) && !atomic_load(&session->node->elsewhere)
+    int rc = nodei_is_system_table(read->table) && !atomic_load(&session->node->remote_owner)
                  ? open_system(session, r, read)
                  : node_read_open(session, read->table, read->cmd, read->consistency, &r->read,
                                   &read->err);
@@ -175,7 +176,7 @@ static int analyze_change(struct node_session *session, struct base_arena *arena
         return rc;
     *change = ddl.change;
     *nothing = ddl.nothing;
-    return ddl.nothing ? BASE_OK : nodei_admin_changed(admin, change, err);
+    return ddl.nothing ? BASE_OK : nodei_admin_set_change_result(admin, change, err);
 }
 
 /* A role statement that is handed to the loop's thread, where all of them run. */
@@ -195,12 +196,12 @@ static void roles_ready(struct cql_admin *admin)
 static void roles_start(struct net_task *task)
 {
     struct roles_call *call = BASE_CONTAINER(task, struct roles_call, task);
-    if (call->client.node->cluster->guard->administer(&call->client, call->admin) == CQL_DONE)
+    if (call->client.node->cluster->authorizer->administer(&call->client, call->admin) == CQL_DONE)
         sem_post(&call->done);
 }
 
 /* Runs a role statement on the loop's thread and waits for it. */
-static int run_roles(struct node_session *session, struct cql_admin *admin)
+static int run_role_statement(struct node_session *session, struct cql_admin *admin)
 {
     struct node *node = session->node;
     if (!node->cluster)
@@ -242,10 +243,10 @@ static enum cql_progress session_admin(struct cql_ports *ports, struct cql_admin
     case CQL_ALTER_ROLE:
     case CQL_DROP_ROLE:
     case CQL_LIST_ROLES:
-        admin->rc = run_roles(session, admin);
+        admin->rc = run_role_statement(session, admin);
         break;
     default:
-        admin->rc = nodei_ddl(session, analyze_change, admin, &admin->err);
+        admin->rc = nodei_run_ddl(session, analyze_change, admin, &admin->err);
     }
     return CQL_DONE;
 }
@@ -351,7 +352,7 @@ const struct cql_prepared *node_query_prepared(const struct node_query *query)
 
 /* Returns true if the statement is forwarded unchanged to the backend. USE runs locally, and so do
  * writes that a transaction buffers and statements that must see buffered writes. */
-static bool is_forwarded(const struct node_query *query)
+static bool should_forward(const struct node_query *query)
 {
     const struct node_session *session = query->client.session;
     enum cql_statement_kind kind = cql_prepared_kind(query->prepared);
@@ -389,8 +390,8 @@ static bool is_write(const struct node_query *query)
 }
 
 /* Frees the previous result and initializes query->exec for a new execution. */
-static void begin(struct node_query *query, const struct cql_value *values, size_t value_count,
-                  const struct node_query_options *options)
+static void init_execution(struct node_query *query, const struct cql_value *values,
+                           size_t value_count, const struct node_query_options *options)
 {
     struct cql_exec *exec = &query->exec;
     if (query->executed)
@@ -413,12 +414,13 @@ static void begin(struct node_query *query, const struct cql_value *values, size
 }
 
 /* Returns the error of the execution, or sets *result. */
-static int finish(struct node_query *query, const struct cql_result **result, struct base_err *err)
+static int get_execution_result(struct node_query *query, const struct cql_result **result,
+                                struct base_err *err)
 {
     const struct cql_exec *exec = &query->exec;
     if (exec->rc != BASE_OK)
         return base_err_set(err, exec->rc, "%s",
-                            exec->err.text[0] ? exec->err.text : base_err_words(exec->rc));
+                            exec->err.text[0] ? exec->err.text : base_err_describe(exec->rc));
     *result = &exec->result;
     return BASE_OK;
 }
@@ -435,25 +437,26 @@ int node_query_run(struct node_query *query, const struct cql_value *values, siz
     if (rc != BASE_OK)
         return rc;
     if (!options->paging_state.len || !query->executed)
-        query->is_sent = query->is_foreign || is_forwarded(query);
-    begin(query, values, value_count, options);
+        query->was_forwarded = query->is_foreign || should_forward(query);
+    init_execution(query, values, value_count, options);
     const struct base_table *table = query->is_foreign ? NULL : cql_prepared_table(query->prepared);
-    if (query->is_sent && (table || cql_prepared_kind(query->prepared) == CQL_TRANSACTION))
-        rc = nodei_refuse_unchecked(query->client.session, table, "CQL over cassandra://", err);
+    if (query->was_forwarded && (table || cql_prepared_kind(query->prepared) == CQL_TRANSACTION))
+        rc = nodei_reject_unvalidated_read(query->client.session, table, "CQL over cassandra://",
+                                           err);
     if (rc != BASE_OK)
         return rc;
     if (query->is_foreign && query->client.session->txn.open &&
         cql_prepared_kind(query->prepared) != CQL_SELECT) {
         exec->rc = base_err_set(&exec->err, BASE_E_INVALID,
                                 "this statement cannot run inside a transaction; commit first");
-    } else if (query->is_sent) {
+    } else if (query->was_forwarded) {
         exec->rc =
             query->client.session->node->backend->query(query->client.session, query->text, exec);
     } else {
         enum cql_progress progress = cql_exec_start(exec);
         BASE_ASSERT(progress == CQL_DONE);
     }
-    return finish(query, result, err);
+    return get_execution_result(query, result, err);
 }
 
 /* Statements on behalf of a remote client. */
@@ -511,14 +514,14 @@ int nodei_query_run_for(struct node_query *query, struct nodei_query_client *cal
         rc = nodei_cluster_wait(node, query->client.session, err);
     if (rc != BASE_OK)
         return rc;
-    begin(query, values, value_count, options);
+    init_execution(query, values, value_count, options);
     rc = sem_init(&run.done, 0, 0);
     BASE_ASSERT(rc == 0);
     nodei_cluster_post(node->cluster, &run.task);
     while (sem_wait(&run.done) != 0)
         continue;
     sem_destroy(&run.done);
-    return finish(query, result, err);
+    return get_execution_result(query, result, err);
 }
 
 void node_query_free(struct node_query *query)
@@ -571,7 +574,7 @@ static int put_summary(const struct node_query *query, struct base_buf *out, str
         rc = base_buf_printf(out, "done");
     else
         rc = base_buf_printf(out, "nothing to do");
-    return rc == BASE_OK ? BASE_OK : base_err_set(err, rc, "%s", base_err_words(rc));
+    return rc == BASE_OK ? BASE_OK : base_err_set(err, rc, "%s", base_err_describe(rc));
 }
 
 int node_query_row_json(const struct cql_result *result, size_t *at, struct base_buf *out,
@@ -607,7 +610,7 @@ int node_query_row_json(const struct cql_result *result, size_t *at, struct base
     if (rc == BASE_OK)
         rc = base_buf_put_u8(out, '}');
     *at = (size_t)(in.p - result->rows.data);
-    return rc == BASE_OK ? BASE_OK : base_err_set(err, rc, "%s", base_err_words(rc));
+    return rc == BASE_OK ? BASE_OK : base_err_set(err, rc, "%s", base_err_describe(rc));
 }
 
 static int put_rows(const struct cql_result *result, struct base_buf *out, struct base_err *err)
@@ -622,7 +625,7 @@ static int put_rows(const struct cql_result *result, struct base_buf *out, struc
     }
     if (rc == BASE_OK)
         rc = base_buf_put_u8(out, ']');
-    return rc == BASE_OK ? BASE_OK : base_err_set(err, rc, "%s", base_err_words(rc));
+    return rc == BASE_OK ? BASE_OK : base_err_set(err, rc, "%s", base_err_describe(rc));
 }
 
 int node_query_text(struct node_query *query, const struct cql_result *result, struct base_buf *out,

@@ -31,20 +31,21 @@ static int report_difference(struct base_err *err, const struct base_table *tabl
 
 /* Columns. */
 
-static int type_differs(const struct base_table *table, const struct base_column *there,
-                        const struct base_column *wanted, struct base_err *err)
+static int report_type_difference(const struct base_table *table,
+                                  const struct base_column *existing,
+                                  const struct base_column *wanted, struct base_err *err)
 {
     struct base_buf a, b;
     base_buf_init(&a, 65536);
     base_buf_init(&b, 65536);
-    bool printed =
-        base_type_print(there->type, &a) == BASE_OK && base_type_print(wanted->type, &b) == BASE_OK;
-    int rc = printed
-                 ? report_difference(err, table, "column %.*s is %.*s, not %.*s",
-                                     BASE_SLICE_ARG(there->name), BASE_SLICE_ARG(base_buf_view(&a)),
-                                     BASE_SLICE_ARG(base_buf_view(&b)))
-                 : report_difference(err, table, "column %.*s has a different type",
-                                     BASE_SLICE_ARG(there->name));
+    bool printed = base_type_print(existing->type, &a) == BASE_OK &&
+                   base_type_print(wanted->type, &b) == BASE_OK;
+    int rc = printed ? report_difference(err, table, "column %.*s is %.*s, not %.*s",
+                                         BASE_SLICE_ARG(existing->name),
+                                         BASE_SLICE_ARG(base_buf_view(&a)),
+                                         BASE_SLICE_ARG(base_buf_view(&b)))
+                     : report_difference(err, table, "column %.*s has a different type",
+                                         BASE_SLICE_ARG(existing->name));
     base_buf_fini(&a);
     base_buf_fini(&b);
     return rc;
@@ -69,17 +70,17 @@ static void describe_column_kind(const struct base_column *column, char *text, s
     }
 }
 
-static int compare_column(const struct base_table *table, const struct base_column *there,
+static int compare_column(const struct base_table *table, const struct base_column *existing,
                           const struct base_column *wanted, struct base_err *err)
 {
     char a[64], b[64];
-    if (!base_type_equal(there->type, wanted->type))
-        return type_differs(table, there, wanted, err);
-    describe_column_kind(there, a, sizeof a);
+    if (!base_type_equal(existing->type, wanted->type))
+        return report_type_difference(table, existing, wanted, err);
+    describe_column_kind(existing, a, sizeof a);
     describe_column_kind(wanted, b, sizeof b);
     if (strcmp(a, b) != 0)
         return report_difference(err, table, "column %.*s is %s, not %s",
-                                 BASE_SLICE_ARG(there->name), a, b);
+                                 BASE_SLICE_ARG(existing->name), a, b);
     return BASE_OK;
 }
 
@@ -87,13 +88,13 @@ static int compare_columns(const struct base_table *table, const struct base_tab
                            struct base_err *err)
 {
     for (size_t i = 0; i < wanted->column_count; i++) {
-        const struct base_column *there = base_table_column(table, wanted->columns[i].name);
-        if (!there)
+        const struct base_column *existing = base_table_column(table, wanted->columns[i].name);
+        if (!existing)
             return report_difference(err, table,
                                      "it has no column %.*s (attach with USING ringlet(%.*s.%.*s))",
                                      BASE_SLICE_ARG(wanted->columns[i].name),
                                      BASE_SLICE_ARG(table->keyspace), BASE_SLICE_ARG(table->name));
-        int rc = compare_column(table, there, &wanted->columns[i], err);
+        int rc = compare_column(table, existing, &wanted->columns[i], err);
         if (rc != BASE_OK)
             return rc;
     }
@@ -109,16 +110,16 @@ static int compare_columns(const struct base_table *table, const struct base_tab
 /* Options. */
 
 /* Returns the name of the first option that has a non-default value in `wanted` and a different
- * value in `there`, or NULL. */
-static const char *first_difference(const struct base_table_options *there,
-                                    const struct base_table_options *wanted)
+ * value in `existing`, or NULL. */
+static const char *find_differing_option(const struct base_table_options *existing,
+                                         const struct base_table_options *wanted)
 {
     struct base_table_options defaults;
     base_table_options_default(&defaults);
     for (size_t i = 0; i < base_table_option_count; i++) {
         const struct base_table_option *row = &base_table_option_list[i];
         if (!base_table_option_equal(row, wanted, &defaults) &&
-            !base_table_option_equal(row, wanted, there))
+            !base_table_option_equal(row, wanted, existing))
             return row->name;
     }
     return NULL;
@@ -131,17 +132,18 @@ struct definition {
     bool attached; /* the table already existed */
 };
 
-/* Returns EXISTS if the table `there` differs from the definition. */
-static int check_same(struct node_session *session, struct base_arena *arena,
-                      const struct base_schema *schema, const struct base_table *there,
-                      const struct definition *d, struct base_err *err)
+/* Returns EXISTS if the table `existing` differs from the definition. */
+static int check_matches_definition(struct node_session *session, struct base_arena *arena,
+                                    const struct base_schema *schema,
+                                    const struct base_table *existing, const struct definition *d,
+                                    struct base_err *err)
 {
     struct cql_context context = nodei_cql_context(session->node, session->keyspace, schema);
     struct base_change drop = {.kind = BASE_CHANGE_TABLE_DROP,
                                .expected_epoch = schema->epoch,
-                               .keyspace = there->keyspace,
-                               .name = there->name,
-                               .table_id = there->id};
+                               .keyspace = existing->keyspace,
+                               .name = existing->name,
+                               .table_id = existing->id};
     struct base_schema *without;
     struct cql_ddl ddl = {0};
     int rc = base_schema_apply(schema, &drop, &without, err);
@@ -150,11 +152,12 @@ static int check_same(struct node_session *session, struct base_arena *arena,
     context.schema = without;
     rc = cql_analyze_table(arena, d->keyspace, d->name, d->columns, d->with, &context, &ddl, err);
     if (rc == BASE_OK)
-        rc = compare_columns(there, ddl.change.table_new, err);
+        rc = compare_columns(existing, ddl.change.table_new, err);
     if (rc == BASE_OK) {
-        const char *option = first_difference(&there->options, &ddl.change.table_new->options);
+        const char *option =
+            find_differing_option(&existing->options, &ddl.change.table_new->options);
         if (option)
-            rc = report_difference(err, there, "option %s has a different value", option);
+            rc = report_difference(err, existing, "option %s has a different value", option);
     }
     base_schema_release(without);
     return rc;
@@ -162,15 +165,15 @@ static int check_same(struct node_session *session, struct base_arena *arena,
 
 /* Implements nodei_ddl_fn. Builds the CREATE TABLE change, or compares an existing table with the
  * definition in `ctx`. */
-static int analyze(struct node_session *session, struct base_arena *arena,
-                   const struct base_schema *schema, void *ctx, struct base_change *change,
-                   bool *nothing, struct base_err *err)
+static int analyze_create_or_attach(struct node_session *session, struct base_arena *arena,
+                                    const struct base_schema *schema, void *ctx,
+                                    struct base_change *change, bool *nothing, struct base_err *err)
 {
     struct definition *d = ctx;
-    const struct base_table *there = base_schema_table(schema, d->keyspace, d->name);
-    *nothing = d->attached = there != NULL;
-    if (there)
-        return check_same(session, arena, schema, there, d, err);
+    const struct base_table *existing = base_schema_table(schema, d->keyspace, d->name);
+    *nothing = d->attached = existing != NULL;
+    if (existing)
+        return check_matches_definition(session, arena, schema, existing, d, err);
     struct cql_context context = nodei_cql_context(session->node, session->keyspace, schema);
     struct cql_ddl ddl = {0};
     int rc =
@@ -191,7 +194,7 @@ int node_create_table(struct node_session *session, struct base_slice keyspace,
     *attached = false;
     int rc = nodei_check_usable(session->node, err);
     if (rc == BASE_OK)
-        rc = nodei_ddl(session, analyze, &d, err);
+        rc = nodei_run_ddl(session, analyze_create_or_attach, &d, err);
     *attached = rc == BASE_OK && d.attached;
     return rc;
 }

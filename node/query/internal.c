@@ -12,7 +12,7 @@
 
 #define RESULT_SIZE_MAX ((size_t)16 << 20)
 
-static void take_outcome(struct nodei_query *query)
+static void copy_outcome(struct nodei_query *query)
 {
     query->rc = query->exec.rc;
     query->err = query->exec.err;
@@ -22,7 +22,7 @@ static void take_outcome(struct nodei_query *query)
 static void exec_done(struct cql_exec *exec)
 {
     struct nodei_query *query = BASE_CONTAINER(exec, struct nodei_query, exec);
-    take_outcome(query);
+    copy_outcome(query);
     query->done(query);
 }
 
@@ -37,7 +37,7 @@ static int copy_values(struct nodei_query *query, const struct cql_value *values
     }
     query->exec.values = copy;
     query->exec.value_count = count;
-    return rc == BASE_OK ? rc : base_err_set(&query->err, rc, "%s", base_err_words(rc));
+    return rc == BASE_OK ? rc : base_err_set(&query->err, rc, "%s", base_err_describe(rc));
 }
 
 static int prepare(struct nodei_query *query, const char *text)
@@ -89,7 +89,7 @@ enum cql_progress nodei_query_start(struct nodei_query *query, struct node *node
         return CQL_DONE;
     if (cql_exec_start(&query->exec) == CQL_PENDING)
         return CQL_PENDING;
-    take_outcome(query);
+    copy_outcome(query);
     return CQL_DONE;
 }
 
@@ -103,7 +103,7 @@ void nodei_query_end(struct nodei_query *query)
     query->schema = NULL;
 }
 
-bool nodei_query_row(struct nodei_query *query, struct base_slice *values, size_t count)
+bool nodei_query_next_row(struct nodei_query *query, struct base_slice *values, size_t count)
 {
     const struct base_buf *rows = &query->exec.result.rows;
     if (query->rc != BASE_OK || query->exec.result.kind != CQL_RESULT_ROWS ||

@@ -31,7 +31,7 @@ enum cql_progress nodei_query_start(struct nodei_query *query, struct node *node
 void nodei_query_end(struct nodei_query *query);
 /* Stores the first `count` columns of the next row in `values`, with data NULL for a null. Returns
  * false if no row is left. The values are valid until nodei_query_end(). */
-bool nodei_query_row(struct nodei_query *query, struct base_slice *values, size_t count);
+bool nodei_query_next_row(struct nodei_query *query, struct base_slice *values, size_t count);
 
 /* Returns a version 1 UUID of this host, with a timestamp that is unique on this node. */
 struct base_uuid nodei_timeuuid(struct node *node);

@@ -2,7 +2,7 @@
  * exported if its custom payload has a sampled W3C `traceparent`, which becomes the span's parent.
  *
  * Invariants:
- *  1. No request waits for the collector. Spans are batched for GATHER_NS, and one POST is in
+ *  1. No request waits for the collector. Spans are batched for BATCH_DELAY_NS, and one POST is in
  *     flight at a time. Spans beyond QUEUE_MAX bytes are dropped and counted.
  *  2. Literals do not leave the node. Quoted strings and numbers are replaced with "?". */
 #include <ctype.h>
@@ -17,17 +17,17 @@
 #include "node/query/otlp.h"
 #include "node/query/query.h"
 
-#define GATHER_NS UINT64_C(1000000000)
+#define BATCH_DELAY_NS UINT64_C(1000000000)
 #define TIMEOUT_MS 10000
 #define QUEUE_MAX ((size_t)4 << 20)
-#define SEND_SIZE ((size_t)256 << 10) /* a queue of this size is sent without delay */
+#define FLUSH_SIZE ((size_t)256 << 10) /* a queue of this size is sent without delay */
 
 struct nodei_spans {
     struct nodei_cluster *cluster;
     struct net_http_client *client;
     struct net_timer timer;
     struct net_http_call call;
-    struct base_buf waiting, body; /* queued spans, comma-separated; the POST in flight */
+    struct base_buf queued, body; /* queued spans, comma-separated; the POST in flight */
     char url[1100], redacted_url[1100];
     uint64_t dropped;
     bool sending;
@@ -57,8 +57,8 @@ static int put_envelope(struct nodei_spans *s)
         "\"scopeSpans\":[{\"scope\":{\"name\":\"ringlet\",\"version\":\"%s\"},\"spans\":[",
         host_id, PACKAGE_VERSION);
     if (rc == BASE_OK)
-        rc = base_buf_put_slice(&s->body, base_buf_view(&s->waiting));
-    base_buf_reset(&s->waiting);
+        rc = base_buf_put_slice(&s->body, base_buf_view(&s->queued));
+    base_buf_reset(&s->queued);
     return rc == BASE_OK ? base_buf_printf(&s->body, "]}]}]}") : rc;
 }
 
@@ -75,14 +75,14 @@ static void on_sent(struct net_http_call *call)
                   "cannot export spans to %s, dropping them: HTTP status %u", s->redacted_url,
                   call->status);
     base_buf_fini(&call->response_body);
-    if (s->waiting.len)
-        net_loop_arm(s->cluster->loop, &s->timer, s->waiting.len < SEND_SIZE ? GATHER_NS : 0);
+    if (s->queued.len)
+        net_loop_arm(s->cluster->loop, &s->timer, s->queued.len < FLUSH_SIZE ? BATCH_DELAY_NS : 0);
 }
 
 static void send_spans(struct nodei_spans *s)
 {
     struct base_err err = {0};
-    if (s->sending || s->waiting.len == 0)
+    if (s->sending || s->queued.len == 0)
         return;
     if (s->dropped)
         base_logf(s->cluster->node->log, BASE_LOG_WARN, "%llu spans were dropped: %s is slow",
@@ -102,7 +102,7 @@ static void send_spans(struct nodei_spans *s)
     s->sending = rc == BASE_OK;
     if (rc != BASE_OK)
         base_logf(s->cluster->node->log, BASE_LOG_WARN, "cannot export spans, dropping them: %s",
-                  err.text[0] ? err.text : base_err_words(rc));
+                  err.text[0] ? err.text : base_err_describe(rc));
 }
 
 static void on_timer(struct net_timer *timer)
@@ -112,7 +112,7 @@ static void on_timer(struct net_timer *timer)
 
 /* Spans. */
 
-bool nodei_spans_wanted(const struct nodei_cluster *cluster)
+bool nodei_is_span_export_enabled(const struct nodei_cluster *cluster)
 {
     return get_spans(cluster) != NULL;
 }
@@ -176,7 +176,7 @@ static void put_attribute(struct base_json_writer *json, const char *key, struct
 }
 
 /* Appends `text` with its literals replaced (invariant 2). */
-static int put_query(struct base_buf *out, const char *text)
+static int put_redacted_query(struct base_buf *out, const char *text)
 {
     int rc = BASE_OK;
     for (char before = ' '; rc == BASE_OK && *text; before = *text++) {
@@ -203,19 +203,19 @@ static int put_query(struct base_buf *out, const char *text)
     return rc;
 }
 
-void nodei_span_put(struct nodei_cluster *cluster, const struct nodei_span *span)
+void nodei_span_enqueue(struct nodei_cluster *cluster, const struct nodei_span *span)
 {
     struct nodei_spans *s = get_spans(cluster);
     struct base_json_writer json;
     struct base_buf query;
-    const size_t before = s->waiting.len;
+    const size_t before = s->queued.len;
     base_buf_init(&query, (size_t)1 << 17);
     int rc = before > QUEUE_MAX ? BASE_E_LIMIT : BASE_OK;
     if (rc == BASE_OK && span->query)
-        rc = put_query(&query, span->query);
+        rc = put_redacted_query(&query, span->query);
     if (rc == BASE_OK && before)
-        rc = base_buf_put_u8(&s->waiting, ',');
-    base_json_writer_init(&json, &s->waiting);
+        rc = base_buf_put_u8(&s->queued, ',');
+    base_json_writer_init(&json, &s->queued);
     base_json_open_object(&json);
     put_hex(&json, "traceId", span->parent.trace, 16);
     put_hex(&json, "spanId", span->id, 8);
@@ -248,12 +248,12 @@ void nodei_span_put(struct nodei_cluster *cluster, const struct nodei_span *span
         rc = base_json_finish(&json);
     base_buf_fini(&query);
     if (rc != BASE_OK) {
-        s->waiting.len = before;
+        s->queued.len = before;
         s->dropped++;
         return;
     }
-    if (!s->sending && (!before || s->waiting.len >= SEND_SIZE))
-        net_loop_arm(cluster->loop, &s->timer, s->waiting.len < SEND_SIZE ? GATHER_NS : 0);
+    if (!s->sending && (!before || s->queued.len >= FLUSH_SIZE))
+        net_loop_arm(cluster->loop, &s->timer, s->queued.len < FLUSH_SIZE ? BATCH_DELAY_NS : 0);
 }
 
 /* The service. */
@@ -272,7 +272,7 @@ static int spans_open(struct nodei_cluster *cluster, struct base_err *err)
         return base_err_no_memory(err, "spans");
     s->cluster = cluster;
     s->timer.fired = on_timer;
-    base_buf_init(&s->waiting, QUEUE_MAX + ((size_t)1 << 20));
+    base_buf_init(&s->queued, QUEUE_MAX + ((size_t)1 << 20));
     base_buf_init(&s->body, QUEUE_MAX + ((size_t)2 << 20));
     snprintf(s->url, sizeof s->url, "%s%s", endpoint,
              strstr(endpoint, "/v1/traces")          ? ""
@@ -308,7 +308,7 @@ static void spans_close(struct nodei_cluster *cluster)
     net_http_client_free(s->client);
     if (s->sending)
         base_buf_fini(&s->call.response_body);
-    base_buf_fini(&s->waiting);
+    base_buf_fini(&s->queued);
     base_buf_fini(&s->body);
     free(s);
 }

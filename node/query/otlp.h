@@ -23,9 +23,9 @@ struct nodei_span {
     const char *error;                             /* NULL on success */
 };
 /* Returns true if otlp_endpoint is configured. */
-bool nodei_spans_wanted(const struct nodei_cluster *cluster);
+bool nodei_is_span_export_enabled(const struct nodei_cluster *cluster);
 /* Copies the span to the export queue, or drops it if the queue is full. Call it only if
- * nodei_spans_wanted() returns true. */
-void nodei_span_put(struct nodei_cluster *cluster, const struct nodei_span *span);
+ * nodei_is_span_export_enabled() returns true. */
+void nodei_span_enqueue(struct nodei_cluster *cluster, const struct nodei_span *span);
 
 #endif

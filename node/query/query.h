@@ -48,8 +48,8 @@ extern const struct nodei_service nodei_system_keyspaces_service;
 /* The state of that service. Use it on the loop's thread only. */
 struct nodei_system_keyspaces_state {
     struct nodei_system_keyspaces *creator; /* NULL unless this node maintains the keyspaces */
-    size_t traces_writing;                  /* writes in flight to system_traces */
-    size_t histories_writing;               /* writes in flight to system_distributed */
+    size_t trace_writes_in_flight;          /* writes in flight to system_traces */
+    size_t history_writes_in_flight;        /* writes in flight to system_distributed */
 };
 struct nodei_cluster;
 struct nodei_system_keyspaces_state *
@@ -78,19 +78,19 @@ void nodei_trace_event(struct nodei_client *client, const char *text);
 /* Attributes replica requests that start from now on to the client's trace, if any. Returns the
  * previous observer, which the caller restores with repl_trace_observer_set() once the request has
  * started. */
-uint64_t nodei_trace_watch(const struct nodei_client *client);
+uint64_t nodei_trace_install_observer(const struct nodei_client *client);
 /* Adds an event that lists the partition's replicas to the client's trace, if any. */
 void nodei_trace_replicas(struct nodei_client *client, const struct base_table *table,
                           struct base_slice pkey, bool write);
 
-/* nodei_repair_history_put() records a finished repair of a keyspace in system_distributed, in the
+/* nodei_record_repair_history() records a finished repair of a keyspace in system_distributed, in the
  * background (repair_history.c). */
 struct repl_repair_report;
-void nodei_repair_history_put(struct node *node, const struct repl_repair_report *report);
+void nodei_record_repair_history(struct node *node, const struct repl_repair_report *report);
 
 /* Records in system_distributed, in the background, that this node has started or finished building
  * a materialized view (view_status.c). */
-void nodei_view_status_put(struct node *node, struct base_uuid view_id, bool built);
+void nodei_record_view_status(struct node *node, struct base_uuid view_id, bool built);
 
 /* The native protocol server (server/native). */
 
@@ -125,8 +125,8 @@ extern const struct nodei_service nodei_reads_service, nodei_spans_service;
 
 /* Opens a source over the rows of a virtual table (blocking.c). Any thread but the loop's may call
  * this. */
-BASE_MUST int nodei_system_source(struct node *node, const struct base_table *table,
-                                  const struct base_read *cmd, struct base_source **out,
-                                  struct base_err *err);
+BASE_MUST int nodei_open_system_source(struct node *node, const struct base_table *table,
+                                       const struct base_read *cmd, struct base_source **out,
+                                       struct base_err *err);
 
 #endif

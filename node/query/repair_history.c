@@ -20,7 +20,7 @@
 #include "replication/replication.h"
 #include "ring/members.h"
 
-enum { WRITING_MAX = 64, TABLES_MAX = 100, VALUES = 12, TEXT_MAX = 1 << 16 };
+enum { WRITES_IN_FLIGHT_MAX = 64, TABLES_MAX = 100, VALUES_PER_ROW_MAX = 12, TEXT_MAX = 1 << 16 };
 
 /* One write of repair history that is in flight. */
 struct history {
@@ -35,7 +35,7 @@ static void finish_write(struct history *h)
         base_logf(h->node->log, BASE_LOG_INFO, "cannot record a repair in repair_history: %s",
                   h->write.err.text);
     nodei_query_end(&h->write);
-    nodei_system_keyspaces_get_state(h->node->cluster)->histories_writing--;
+    nodei_system_keyspaces_get_state(h->node->cluster)->history_writes_in_flight--;
     base_arena_fini(&h->arena);
     free(h);
 }
@@ -47,18 +47,18 @@ static void done(struct nodei_query *query)
 
 /* Bound values. These functions return an unset value if they are out of memory. */
 
-static int by_bytes(const void *a, const void *b)
+static int compare_slices(const void *a, const void *b)
 {
     return base_slice_compare(*(const struct base_slice *)a, *(const struct base_slice *)b);
 }
 
 /* Sorts `items` in place and encodes them as a CQL set, without duplicates. */
-static struct cql_value set_of(struct history *h, struct base_slice *items, size_t count)
+static struct cql_value encode_text_set(struct history *h, struct base_slice *items, size_t count)
 {
     size_t size = 4, n = 0, at = 4;
     if (!items)
         return (struct cql_value){.state = CQL_VALUE_UNSET};
-    qsort(items, count, sizeof *items, by_bytes);
+    qsort(items, count, sizeof *items, compare_slices);
     for (size_t i = 0; i < count; i++)
         size += 4 + items[i].len;
     uint8_t *bytes = base_arena_alloc(&h->arena, size);
@@ -76,7 +76,7 @@ static struct cql_value set_of(struct history *h, struct base_slice *items, size
     return nodei_value(bytes, at);
 }
 
-static struct cql_value time_of(struct history *h, int64_t ms)
+static struct cql_value encode_timestamp(struct history *h, int64_t ms)
 {
     uint8_t *bytes = base_arena_alloc(&h->arena, 8);
     if (!bytes)
@@ -100,7 +100,8 @@ static struct base_slice token_text(struct history *h, int64_t token)
 
 /* Returns the requested ranges if `all` is set, and otherwise those that were repaired, as a
  * set<text>. */
-static struct cql_value ranges(struct history *h, const struct repl_repair_report *r, bool all)
+static struct cql_value encode_range_set(struct history *h, const struct repl_repair_report *r,
+                                         bool all)
 {
     struct base_slice *items = base_arena_alloc(&h->arena, (r->count + 1) * sizeof *items);
     size_t n = 0;
@@ -112,10 +113,11 @@ static struct cql_value ranges(struct history *h, const struct repl_repair_repor
         if (copy)
             items[n++] = base_slice_str(copy);
     }
-    return set_of(h, items, n);
+    return encode_text_set(h, items, n);
 }
 
-static struct cql_value participants(struct history *h, const struct repl_repair_report *r)
+static struct cql_value encode_participant_set(struct history *h,
+                                               const struct repl_repair_report *r)
 {
     const struct ring_state *ring = repl_ring(h->node->cluster->repl);
     struct base_slice *items = base_arena_alloc(&h->arena, (r->member_count + 1) * sizeof *items);
@@ -125,7 +127,7 @@ static struct cql_value participants(struct history *h, const struct repl_repair
         if (at >= 0)
             items[n++] = ring->members[at].address;
     }
-    return set_of(h, items, n);
+    return encode_text_set(h, items, n);
 }
 
 static struct cql_value tables(struct history *h, const struct repl_repair_report *r)
@@ -138,22 +140,23 @@ static struct cql_value tables(struct history *h, const struct repl_repair_repor
         if (table)
             items[n++] = table->name;
     }
-    return set_of(h, items, n);
+    return encode_text_set(h, items, n);
 }
 
 /* Appends one INSERT per table to the batch in `text`, and its bound values to `values`. Returns
  * the number of values. */
 
-static size_t put_tables(struct history *h, const struct repl_repair_report *r,
-                         const struct cql_value *parent, struct cql_value began,
-                         struct cql_value ended, struct cql_value *values, struct base_buf *text)
+static size_t put_table_inserts(struct history *h, const struct repl_repair_report *r,
+                                const struct cql_value *parent, struct cql_value began,
+                                struct cql_value ended, struct cql_value *values,
+                                struct base_buf *text)
 {
     static const char insert[] =
         "INSERT INTO system_distributed.repair_history (keyspace_name, columnfamily_name, id, "
         "parent_id, range_begin, range_end, participants_v2, status, started_at, finished_at, "
         "exception_message) VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?); ";
     const struct base_schema *schema = repl_schema(h->node->cluster->repl);
-    struct cql_value participant_set = participants(h, r),
+    struct cql_value participant_set = encode_participant_set(h, r),
                      first = text_of(token_text(h, r->bounds[0])),
                      last = text_of(token_text(h, r->bounds[2 * r->count - 1])),
                      message = r->repair->outcome.rc == BASE_OK
@@ -194,10 +197,10 @@ static void write_history(struct history *h, const struct repl_repair_report *r)
         "successful_ranges, exception_message) VALUES (?, ?, ?, ?, ?, ?, ?, ?); ";
     struct base_uuid parent = nodei_timeuuid(h->node);
     struct cql_value *values =
-        base_arena_alloc(&h->arena, (TABLES_MAX + 1) * VALUES * sizeof *values);
+        base_arena_alloc(&h->arena, (TABLES_MAX + 1) * VALUES_PER_ROW_MAX * sizeof *values);
     struct cql_value id = nodei_value(parent.b, sizeof parent.b),
-                     began = time_of(h, r->began_s * 1000),
-                     ended = time_of(h, base_clock_wall(h->node->clock).us / 1000);
+                     began = encode_timestamp(h, r->began_s * 1000),
+                     ended = encode_timestamp(h, base_clock_wall(h->node->clock).us / 1000);
     struct base_buf text;
     base_buf_init(&text, TEXT_MAX);
     int rc = values ? base_buf_put(&text, insert, sizeof insert - 1) : BASE_E_NOMEM;
@@ -208,14 +211,14 @@ static void write_history(struct history *h, const struct repl_repair_report *r)
                                         tables(h, r),
                                         began,
                                         ended,
-                                        ranges(h, r, true),
-                                        ranges(h, r, false),
+                                        encode_range_set(h, r, true),
+                                        encode_range_set(h, r, false),
                                         r->repair->outcome.rc == BASE_OK
                                             ? (struct cql_value){.state = CQL_VALUE_UNSET}
                                             : nodei_value_text(r->repair->outcome.err.text)};
         memcpy(values, row, sizeof row);
         n = BASE_COUNT(row);
-        n += put_tables(h, r, &id, began, ended, values + n, &text);
+        n += put_table_inserts(h, r, &id, began, ended, values + n, &text);
         rc = base_buf_put(&text, "APPLY BATCH", sizeof "APPLY BATCH"); /* includes the NUL */
     }
     h->write.done = done;
@@ -229,15 +232,16 @@ static void write_history(struct history *h, const struct repl_repair_report *r)
     base_buf_fini(&text);
 }
 
-void nodei_repair_history_put(struct node *node, const struct repl_repair_report *report)
+void nodei_record_repair_history(struct node *node, const struct repl_repair_report *report)
 {
     struct nodei_cluster *cluster = node->cluster;
     struct history *h = NULL;
-    if (report->count && nodei_system_keyspaces_get_state(cluster)->histories_writing < WRITING_MAX)
+    if (report->count &&
+        nodei_system_keyspaces_get_state(cluster)->history_writes_in_flight < WRITES_IN_FLIGHT_MAX)
         h = calloc(1, sizeof *h);
     if (!h)
         return;
-    nodei_system_keyspaces_get_state(cluster)->histories_writing++;
+    nodei_system_keyspaces_get_state(cluster)->history_writes_in_flight++;
     h->node = node;
     base_arena_init(&h->arena);
     write_history(h, report);

@@ -24,7 +24,7 @@
 #include "node/session/session.h"
 
 enum {
-    PARTS = 128,
+    RANGE_COUNT = 128,
     PAGE_ROWS = 1000,
     PAGES_MAX = 2,
     STACK_SIZE = 512 << 10,
@@ -53,7 +53,7 @@ struct node_scan {
     struct page *first, **last;
     /* Pages in the queue, running workers, the index of the next unclaimed range, and finished
      * ranges. */
-    unsigned page_count, working, part, done;
+    unsigned page_count, worker_count, part, done;
     uint64_t row_count, size_bytes; /* totals so far */
     int rc;                         /* the first error */
     struct base_err err;
@@ -78,7 +78,7 @@ static void wait_for_change(struct node_scan *scan)
 
 /* Worker threads. */
 
-static bool is_ahead(uint64_t count, uint64_t per_second, uint64_t elapsed_ns)
+static bool exceeds_rate(uint64_t count, uint64_t per_second, uint64_t elapsed_ns)
 {
     return per_second && (double)count > (double)per_second * (double)elapsed_ns / 1e9;
 }
@@ -89,8 +89,8 @@ static bool must_wait(const struct node_scan *scan)
     uint64_t ns = base_clock_mono(scan->node->clock).ns - scan->began.ns;
     return !atomic_load(&scan->stopped) &&
            (scan->page_count >= PAGES_MAX * scan->options.jobs ||
-            is_ahead(scan->row_count, scan->options.rows_per_second, ns) ||
-            is_ahead(scan->size_bytes, scan->options.bytes_per_second, ns));
+            exceeds_rate(scan->row_count, scan->options.rows_per_second, ns) ||
+            exceeds_rate(scan->size_bytes, scan->options.bytes_per_second, ns));
 }
 
 static int put_rows(const struct cql_result *result, struct page *page, struct base_err *err)
@@ -129,12 +129,12 @@ static int enqueue_page(struct node_scan *scan, const struct cql_result *result,
 }
 
 /* Executes the statement for token range number `part`, and queues all its pages. */
-static int scan_part(struct node_scan *scan, struct node_query *query, unsigned part,
-                     struct base_buf *paging_state, struct base_err *err)
+static int scan_range(struct node_scan *scan, struct node_query *query, unsigned part,
+                      struct base_buf *paging_state, struct base_err *err)
 {
     uint8_t tokens[2][8];
     int64_t after, upto;
-    base_token_part(part, PARTS, &after, &upto);
+    base_token_get_subrange(part, RANGE_COUNT, &after, &upto);
     base_put_be64(tokens[0], (uint64_t)after);
     base_put_be64(tokens[1], (uint64_t)upto);
     const struct cql_value values[] = {{CQL_VALUE_SET, {tokens[0], 8}},
@@ -168,12 +168,12 @@ static int scan_part(struct node_scan *scan, struct node_query *query, unsigned 
 }
 
 /* Claims the next range and returns its index, or PARTS if none is left or the scan has ended. */
-static unsigned take_part(struct node_scan *scan, bool one_is_done)
+static unsigned claim_range(struct node_scan *scan, bool has_finished_range)
 {
     pthread_mutex_lock(&scan->mutex);
-    scan->done += one_is_done;
-    unsigned part = scan->rc == BASE_OK && !is_stopped(scan) ? scan->part : PARTS;
-    scan->part += part < PARTS;
+    scan->done += has_finished_range;
+    unsigned part = scan->rc == BASE_OK && !is_stopped(scan) ? scan->part : RANGE_COUNT;
+    scan->part += part < RANGE_COUNT;
     pthread_mutex_unlock(&scan->mutex);
     return part;
 }
@@ -191,10 +191,10 @@ static void *run_worker(void *ctx)
         node_session_on_interrupt(session, is_stopped, scan);
         rc = node_query_prepare(session, base_buf_view(&scan->text), &query, &err);
     }
-    unsigned part = rc == BASE_OK ? take_part(scan, false) : PARTS;
-    while (rc == BASE_OK && part < PARTS) {
-        rc = scan_part(scan, query, part, &paging_state, &err);
-        part = take_part(scan, rc == BASE_OK);
+    unsigned part = rc == BASE_OK ? claim_range(scan, false) : RANGE_COUNT;
+    while (rc == BASE_OK && part < RANGE_COUNT) {
+        rc = scan_range(scan, query, part, &paging_state, &err);
+        part = claim_range(scan, rc == BASE_OK);
     }
     node_query_free(query);
     node_session_free(session);
@@ -204,7 +204,7 @@ static void *run_worker(void *ctx)
         scan->rc = rc;
         scan->err = err;
     }
-    scan->working--;
+    scan->worker_count--;
     pthread_cond_broadcast(&scan->changed);
     pthread_mutex_unlock(&scan->mutex);
     return NULL;
@@ -242,7 +242,7 @@ void node_scan_free(struct node_scan *scan)
 
 /* Builds the statement for one range. The caller's selection and condition are inserted verbatim
  * and validated later as CQL. */
-static int put_text(struct node_scan *scan, const struct base_table *table)
+static int build_range_statement(struct node_scan *scan, const struct base_table *table)
 {
     const struct node_scan_options *o = &scan->options;
     struct base_buf *text = &scan->text;
@@ -282,10 +282,10 @@ static int prepare(struct node_scan *scan, struct base_err *err)
     if (rc != BASE_OK)
         return rc;
     const struct base_table *table = cql_prepared_table(node_query_prepared(query));
-    rc = table ? put_text(scan, table)
+    rc = table ? build_range_statement(scan, table)
                : base_err_set(err, BASE_E_INVALID, "%.*s is not a table", BASE_SLICE_ARG(name));
     if (rc == BASE_OK)
-        rc = nodei_refuse_unchecked(scan->session, table, "ringlet_scan", err);
+        rc = nodei_reject_unvalidated_read(scan->session, table, "ringlet_scan", err);
     node_query_free(query);
     if (rc == BASE_OK)
         rc = node_query_prepare(scan->session, base_buf_view(&scan->text), &query, err);
@@ -315,7 +315,7 @@ int node_scan_open(struct node_session *session, const struct node_scan_options 
                                 NODE_SCAN_JOBS_MAX);
     while (rc == BASE_OK && scan->thread_count < options->jobs) {
         pthread_mutex_lock(&scan->mutex);
-        scan->working++;
+        scan->worker_count++;
         pthread_mutex_unlock(&scan->mutex);
         if (nodei_thread_start(&scan->threads[scan->thread_count], "ringlet-scan", STACK_SIZE,
                                run_worker, scan) != 0) {
@@ -338,7 +338,7 @@ static int take_page(struct node_scan *scan, struct base_err *err)
     page_free(scan->page);
     scan->page = NULL;
     pthread_mutex_lock(&scan->mutex);
-    while (rc == BASE_OK && scan->rc == BASE_OK && !scan->first && scan->working) {
+    while (rc == BASE_OK && scan->rc == BASE_OK && !scan->first && scan->worker_count) {
         wait_for_change(scan);
         /* The interrupt check may call into the host, which takes its own locks. */
         pthread_mutex_unlock(&scan->mutex);
@@ -373,7 +373,7 @@ int node_scan_next(struct node_scan *scan, struct base_slice *row, double *done,
     if (rc != BASE_OK || !scan->page)
         return rc;
     pthread_mutex_lock(&scan->mutex);
-    *done = (double)scan->done / PARTS;
+    *done = (double)scan->done / RANGE_COUNT;
     pthread_mutex_unlock(&scan->mutex);
     bool found = base_get_bytes(&scan->rows, row);
     BASE_ASSERT(found);

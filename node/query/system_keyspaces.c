@@ -28,9 +28,9 @@
 #define FIRST_WAIT_NS (2 * SECOND)
 #define RETRY_WAIT_MAX_NS (60 * SECOND)
 
-#define AUTH " AND gc_grace_seconds = 7776000"
-#define TRACES " AND gc_grace_seconds = 0"
-#define HISTORY                                                                                    \
+#define AUTH_TABLE_OPTIONS " AND gc_grace_seconds = 7776000"
+#define TRACE_TABLE_OPTIONS " AND gc_grace_seconds = 0"
+#define HISTORY_TABLE_OPTIONS                                                                      \
     " WITH comment = 'Repair history' AND default_time_to_live = 2592000 AND compaction = "        \
     "{'class': 'TimeWindowCompactionStrategy', 'compaction_window_unit': 'DAYS', "                 \
     "'compaction_window_size': '1'}"
@@ -42,39 +42,40 @@ static const char *const statements[] = {
     "'replication_factor': '1'}",
     "CREATE TABLE IF NOT EXISTS system_auth.roles (role text PRIMARY KEY, can_login boolean, "
     "is_superuser boolean, member_of set<text>, "
-    "salted_hash text) WITH comment = 'role definitions'" AUTH,
+    "salted_hash text) WITH comment = 'role definitions'" AUTH_TABLE_OPTIONS,
     "CREATE TABLE IF NOT EXISTS system_auth.role_members (role text, member text, PRIMARY KEY "
     "(role, member)) "
-    "WITH comment = 'role memberships lookup table'" AUTH,
+    "WITH comment = 'role memberships lookup table'" AUTH_TABLE_OPTIONS,
     "CREATE TABLE IF NOT EXISTS system_auth.role_permissions (role text, resource text, "
     "permissions set<text>, "
-    "PRIMARY KEY (role, resource)) WITH comment = 'permissions granted to db roles'" AUTH,
+    "PRIMARY KEY (role, resource)) WITH comment = 'permissions granted to db "
+    "roles'" AUTH_TABLE_OPTIONS,
     "CREATE TABLE IF NOT EXISTS system_auth.resource_role_permissons_index (resource text, role "
     "text, PRIMARY KEY (resource, role)) "
-    "WITH comment = 'index of db roles with permissions granted on a resource'" AUTH,
+    "WITH comment = 'index of db roles with permissions granted on a resource'" AUTH_TABLE_OPTIONS,
     "CREATE TABLE IF NOT EXISTS system_auth.network_permissions (role text PRIMARY KEY, dcs "
     "frozen<set<text>>) "
-    "WITH comment = 'user network permissions'" AUTH,
+    "WITH comment = 'user network permissions'" AUTH_TABLE_OPTIONS,
     "CREATE TABLE IF NOT EXISTS system_auth.cidr_permissions (role text PRIMARY KEY, cidr_groups "
     "frozen<set<text>>) "
-    "WITH comment = 'user cidr permissions'" AUTH,
+    "WITH comment = 'user cidr permissions'" AUTH_TABLE_OPTIONS,
     "CREATE TABLE IF NOT EXISTS system_auth.cidr_groups (cidr_group text PRIMARY KEY, cidrs "
     "frozen<set<frozen<tuple<inet, smallint>>>>) "
-    "WITH comment = 'cidr groups to cidrs mapping'" AUTH,
+    "WITH comment = 'cidr groups to cidrs mapping'" AUTH_TABLE_OPTIONS,
     "CREATE TABLE IF NOT EXISTS system_auth.identity_to_role (identity text PRIMARY KEY, role "
     "text) "
-    "WITH comment = 'mtls authorized identities lookup table'" AUTH,
+    "WITH comment = 'mtls authorized identities lookup table'" AUTH_TABLE_OPTIONS,
     "CREATE KEYSPACE IF NOT EXISTS system_traces WITH replication = {'class': 'SimpleStrategy', "
     "'replication_factor': '2'}",
     "CREATE TABLE IF NOT EXISTS system_traces.sessions (session_id uuid PRIMARY KEY, client inet, "
     "command text, coordinator inet, "
     "coordinator_port int, duration int, parameters map<text, text>, request text, started_at "
     "timestamp) "
-    "WITH comment = 'tracing sessions'" TRACES,
+    "WITH comment = 'tracing sessions'" TRACE_TABLE_OPTIONS,
     "CREATE TABLE IF NOT EXISTS system_traces.events (session_id uuid, event_id timeuuid, activity "
     "text, source inet, source_elapsed int, "
     "source_port int, thread text, PRIMARY KEY (session_id, event_id)) WITH comment = 'tracing "
-    "events'" TRACES,
+    "events'" TRACE_TABLE_OPTIONS,
     /* Operators commonly begin by setting the replication of this keyspace, so it has to exist. */
     "CREATE KEYSPACE IF NOT EXISTS system_distributed WITH replication = {'class': "
     "'SimpleStrategy', 'replication_factor': '3'}",
@@ -82,11 +83,12 @@ static const char *const statements[] = {
     "columnfamily_name text, id timeuuid, parent_id timeuuid, range_begin text, range_end text, "
     "coordinator inet, coordinator_port int, participants set<inet>, participants_v2 set<text>, "
     "exception_message text, exception_stacktrace text, status text, started_at timestamp, "
-    "finished_at timestamp, PRIMARY KEY ((keyspace_name, columnfamily_name), id))" HISTORY,
+    "finished_at timestamp, PRIMARY KEY ((keyspace_name, columnfamily_name), "
+    "id))" HISTORY_TABLE_OPTIONS,
     "CREATE TABLE IF NOT EXISTS system_distributed.parent_repair_history (parent_id timeuuid "
     "PRIMARY KEY, keyspace_name text, columnfamily_names set<text>, started_at timestamp, "
     "finished_at timestamp, exception_message text, exception_stacktrace text, requested_ranges "
-    "set<text>, successful_ranges set<text>, options map<text, text>)" HISTORY,
+    "set<text>, successful_ranges set<text>, options map<text, text>)" HISTORY_TABLE_OPTIONS,
     "CREATE TABLE IF NOT EXISTS system_distributed.view_build_status (keyspace_name text, "
     "view_name text, host_id uuid, status text, PRIMARY KEY ((keyspace_name, view_name), "
     "host_id)) WITH comment = 'Materialized View build status'",
@@ -106,8 +108,8 @@ struct nodei_system_keyspaces {
     /* Index into `statements`. At the end of the list, only the replication of system_auth is
      * maintained. */
     size_t next;
-    char altering[AUTH_TEXT_MAX]; /* the ALTER KEYSPACE in progress */
-    uint64_t wait_ns;             /* Delay before the next retry. */
+    char alter_text[AUTH_TEXT_MAX]; /* the ALTER KEYSPACE in progress */
+    uint64_t wait_ns;               /* Delay before the next retry. */
     bool in_flight, stopping;
 };
 
@@ -129,7 +131,7 @@ static void ready(struct cql_admin *admin);
 
 /* Replication of system_auth. */
 
-static bool is_by_dc(const struct base_keyspace *keyspace)
+static bool uses_network_topology(const struct base_keyspace *keyspace)
 {
     return base_slice_equal(base_options_get(&keyspace->replication, "class"),
                             BASE_SLICE_LIT("NetworkTopologyStrategy"));
@@ -147,7 +149,7 @@ static bool is_first_of_dc(const struct ring_state *ring, size_t member)
 
 /* Returns the number of members with tokens in `dc`, or in the cluster if it is NULL, up to
  * AUTH_REPLICAS_MAX. */
-static unsigned replicas_in(const struct ring_state *ring, const struct base_slice *dc)
+static unsigned count_auth_replicas(const struct ring_state *ring, const struct base_slice *dc)
 {
     unsigned n = 0;
     for (size_t i = 0; i < ring->member_count && n < AUTH_REPLICAS_MAX; i++)
@@ -169,16 +171,16 @@ static bool has_replication_factor(const struct base_keyspace *auth, struct base
 }
 
 /* Writes the ALTER KEYSPACE that system_auth needs to `text`. Returns false if there is none. */
-static bool put_auth_change(const struct repl *repl, char *text, size_t size)
+static bool format_auth_alter(const struct repl *repl, char *text, size_t size)
 {
     const struct base_schema *schema = repl_schema(repl);
     const struct ring_state *ring = repl_ring(repl);
     const struct base_keyspace *auth = base_schema_keyspace(schema, BASE_SLICE_LIT("system_auth"));
     if (!auth || !auth->grows)
         return false;
-    bool by_dc = is_by_dc(auth), was_by_dc = by_dc, differs = false;
+    bool by_dc = uses_network_topology(auth), was_by_dc = by_dc, differs = false;
     for (size_t i = 0; i < schema->keyspace_count; i++)
-        by_dc |= is_by_dc(&schema->keyspaces[i]);
+        by_dc |= uses_network_topology(&schema->keyspaces[i]);
     for (size_t i = 1; i < ring->member_count; i++) /* logins must not depend on a remote site */
         by_dc |= !base_slice_equal(ring->members[i].dc, ring->members[0].dc);
     int len = snprintf(text, size, "ALTER KEYSPACE system_auth WITH replication = {'class': '%s'",
@@ -188,13 +190,13 @@ static bool put_auth_change(const struct repl *repl, char *text, size_t size)
         if (!is_first_of_dc(ring, i))
             continue;
         struct base_slice dc = ring->members[i].dc;
-        unsigned n = replicas_in(ring, &dc);
+        unsigned n = count_auth_replicas(ring, &dc);
         differs |= !has_replication_factor(auth, dc, n);
         dcs++;
         len += snprintf(text + len, size - (size_t)len, ", '%.*s': %u", BASE_SLICE_ARG(dc), n);
     }
     if (!by_dc && len > 0) {
-        unsigned n = replicas_in(ring, NULL);
+        unsigned n = count_auth_replicas(ring, NULL);
         differs = n && !has_replication_factor(auth, BASE_SLICE_LIT("replication_factor"), n);
         len += snprintf(text + len, size - (size_t)len, ", 'replication_factor': %u", n);
     }
@@ -215,7 +217,7 @@ static bool start_statement(struct nodei_system_keyspaces *k)
     k->admin = (struct cql_admin){.arena = &k->arena, .ready = ready, .result = &k->result};
     k->admin.rc = cql_parse(
         &k->arena,
-        base_slice_str(k->next < BASE_COUNT(statements) ? statements[k->next] : k->altering),
+        base_slice_str(k->next < BASE_COUNT(statements) ? statements[k->next] : k->alter_text),
         &statement, &k->admin.err);
     BASE_ASSERT(k->admin.rc == BASE_OK || k->admin.rc == BASE_E_NOMEM);
     if (k->admin.rc != BASE_OK)
@@ -226,7 +228,7 @@ static bool start_statement(struct nodei_system_keyspaces *k)
 }
 
 /* Advances after a successful statement. After a failure, schedules a retry and returns false. */
-static bool check_statement(struct nodei_system_keyspaces *k)
+static bool handle_statement_result(struct nodei_system_keyspaces *k)
 {
     if (k->admin.rc == BASE_OK || k->admin.rc == BASE_E_EXISTS) {
         k->next += k->next < BASE_COUNT(statements);
@@ -246,11 +248,12 @@ static bool check_statement(struct nodei_system_keyspaces *k)
 static void run_statements(struct nodei_system_keyspaces *k)
 {
     while (k->next < BASE_COUNT(statements)) {
-        if (!start_statement(k) || !check_statement(k))
+        if (!start_statement(k) || !handle_statement_result(k))
             return;
     }
-    if (put_auth_change(cluster_of(k)->repl, k->altering, sizeof k->altering) && start_statement(k))
-        (void)check_statement(k);
+    if (format_auth_alter(cluster_of(k)->repl, k->alter_text, sizeof k->alter_text) &&
+        start_statement(k))
+        (void)handle_statement_result(k);
 }
 
 /* Schedules a change of the replication of system_auth if the members or the schema require one.
@@ -262,7 +265,7 @@ static void check_auth_replication(struct nodei_cluster *cluster)
     struct nodei_system_keyspaces *k = nodei_system_keyspaces_get_state(cluster)->creator;
     char text[AUTH_TEXT_MAX];
     if (!k || k->stopping || k->in_flight || k->next < BASE_COUNT(statements) || k->timer.armed ||
-        !put_auth_change(cluster->repl, text, sizeof text))
+        !format_auth_alter(cluster->repl, text, sizeof text))
         return;
     int self = ring_member_find(repl_ring(cluster->repl), node->identity.host_id);
     net_loop_arm(cluster->loop, &k->timer,
@@ -275,7 +278,7 @@ static void ready(struct cql_admin *admin)
     k->in_flight = false;
     if (k->stopping)
         keyspaces_free(k);
-    else if (check_statement(k))
+    else if (handle_statement_result(k))
         run_statements(k);
 }
 
@@ -340,13 +343,13 @@ static void free_state(struct nodei_cluster *cluster)
 static void put_history(struct nodei_cluster *cluster, const struct repl_repair_report *report)
 {
     if (cluster->serves_clients) /* otherwise this node does not create the tables either */
-        nodei_repair_history_put(cluster->node, report);
+        nodei_record_repair_history(cluster->node, report);
 }
 
 static void put_view_status(struct nodei_cluster *cluster, struct base_uuid view_id, bool built)
 {
     if (cluster->serves_clients)
-        nodei_view_status_put(cluster->node, view_id, built);
+        nodei_record_view_status(cluster->node, view_id, built);
 }
 
 /* Returns true if shutdown may proceed: nothing is in flight, or the time for shutdown has run
@@ -354,7 +357,7 @@ static void put_view_status(struct nodei_cluster *cluster, struct base_uuid view
 static bool is_done(struct nodei_cluster *cluster, bool late)
 {
     const struct nodei_system_keyspaces_state *state = nodei_system_keyspaces_get_state(cluster);
-    return (!state->creator && !state->histories_writing) || late;
+    return (!state->creator && !state->history_writes_in_flight) || late;
 }
 
 const struct nodei_service nodei_system_keyspaces_service = {

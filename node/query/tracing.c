@@ -13,7 +13,7 @@
  * Invariants:
  *  1. The client owns a trace until nodei_trace_end(). After that the trace frees itself, because
  *     the client may be gone.
- *  2. At most WRITING_MAX traces are being written; further ones are dropped with a warning. A
+ *  2. At most WRITES_IN_FLIGHT_MAX traces are being written; further ones are dropped with a warning. A
  *     trace keeps at most EVENTS_MAX events.
  *  3. Every role can read traces, and spans leave the node. A trace therefore holds only the
  *     redacted text of its statement (base/redact/redact.h), and no bound values. */
@@ -37,7 +37,7 @@
 #define EVENTS_MAX 100
 #define REPLICAS_SHOWN_MAX 8
 #define QUERY_LEN_MAX 65536 /* bytes of the statement that are recorded */
-#define WRITING_MAX 256
+#define WRITES_IN_FLIGHT_MAX 256
 #define TTL " USING TTL 86400"
 #define EVENT_VALUES 7
 #define SESSION_VALUES 9
@@ -51,7 +51,7 @@ struct event {
 /* A request to a replica, which is exported as a span. */
 struct on_request {
     struct on_request *next;
-    struct base_slice what, address;
+    struct base_slice verb, address;
     uint64_t began_us, ended_us; /* since the trace began; ended_us is 0 without a response */
     const char *error;
 };
@@ -66,9 +66,9 @@ struct nodei_trace {
     const char *request;                 /* a static string */
     int consistency, serial_consistency; /* -1 if unspecified */
     int32_t page_size;                   /* 0 if unspecified */
-    uint8_t client[16], own[16];
-    size_t client_len, own_len; /* 0 if the address is unknown */
-    int32_t own_port;
+    uint8_t client[16], coordinator[16];
+    size_t client_len, coordinator_len; /* 0 if the address is unknown */
+    int32_t coordinator_port;
     struct event *events, **events_end;
     size_t event_count;
     bool events_at_any; /* the write at QUORUM failed */
@@ -102,7 +102,7 @@ static uint64_t elapsed_us(const struct nodei_trace *trace)
 }
 
 /* Parses a numeric address into `out`. Returns its length, or 0 if `host` is not numeric. */
-static size_t put_address(const char *host, uint8_t out[16])
+static size_t parse_address(const char *host, uint8_t out[16])
 {
     return inet_pton(AF_INET, host, out) == 1 ? 4 : inet_pton(AF_INET6, host, out) == 1 ? 16 : 0;
 }
@@ -115,10 +115,10 @@ static void trace_free(struct nodei_trace *trace)
 
 /* Requests to replicas. */
 
-static void record_request(struct nodei_trace *trace, const char *what, struct base_slice address)
+static void record_request(struct nodei_trace *trace, const char *verb, struct base_slice address)
 {
     struct on_request *a = trace->has_parent ? base_arena_zalloc(&trace->arena, sizeof *a) : NULL;
-    if (!a || base_arena_copy(&trace->arena, base_slice_str(what), &a->what) != BASE_OK ||
+    if (!a || base_arena_copy(&trace->arena, base_slice_str(verb), &a->verb) != BASE_OK ||
         base_arena_copy(&trace->arena, address, &a->address) != BASE_OK)
         return; /* the span is omitted */
     a->began_us = elapsed_us(trace);
@@ -127,41 +127,41 @@ static void record_request(struct nodei_trace *trace, const char *what, struct b
 }
 
 /* Completes the latest matching request that has no response yet. */
-static void record_response(struct nodei_trace *trace, const char *what, struct base_slice address,
+static void record_response(struct nodei_trace *trace, const char *verb, struct base_slice address,
                             int rc)
 {
     struct on_request *a = trace->on_request;
     while (a && (a->ended_us || !base_slice_equal(a->address, address) ||
-                 !base_slice_equal(a->what, base_slice_str(what))))
+                 !base_slice_equal(a->verb, base_slice_str(verb))))
         a = a->next;
     if (!a)
         return;
     a->ended_us = elapsed_us(trace) | 1;
-    a->error = rc == BASE_OK ? NULL : base_err_words(rc);
+    a->error = rc == BASE_OK ? NULL : base_err_describe(rc);
 }
 
-static void on_replica_request(struct repl_trace_observer *observer, const char *what,
+static void on_replica_request(struct repl_trace_observer *observer, const char *verb,
                                struct base_slice address)
 {
     struct nodei_trace *trace = BASE_CONTAINER(observer, struct nodei_trace, observer);
     char text[256];
-    record_request(trace, what, address);
-    snprintf(text, sizeof text, "%s asked of %.*s", what, BASE_SLICE_ARG(address));
+    record_request(trace, verb, address);
+    snprintf(text, sizeof text, "%s asked of %.*s", verb, BASE_SLICE_ARG(address));
     nodei_trace_event(trace->owner, text);
 }
 
-static void on_replica_response(struct repl_trace_observer *observer, const char *what,
+static void on_replica_response(struct repl_trace_observer *observer, const char *verb,
                                 struct base_slice address, int rc)
 {
     struct nodei_trace *trace = BASE_CONTAINER(observer, struct nodei_trace, observer);
     char text[256];
-    record_response(trace, what, address, rc);
-    snprintf(text, sizeof text, "%s answered by %.*s%s%s", what, BASE_SLICE_ARG(address),
-             rc == BASE_OK ? "" : ": ", rc == BASE_OK ? "" : base_err_words(rc));
+    record_response(trace, verb, address, rc);
+    snprintf(text, sizeof text, "%s answered by %.*s%s%s", verb, BASE_SLICE_ARG(address),
+             rc == BASE_OK ? "" : ": ", rc == BASE_OK ? "" : base_err_describe(rc));
     nodei_trace_event(trace->owner, text);
 }
 
-uint64_t nodei_trace_watch(const struct nodei_client *client)
+uint64_t nodei_trace_install_observer(const struct nodei_client *client)
 {
     return repl_trace_observer_set(client->node->cluster->repl,
                                    client->trace ? client->trace->observer.id : 0);
@@ -186,10 +186,10 @@ int nodei_trace_begin(struct nodei_client *client, struct base_slice query, stru
     trace->began_ns = base_clock_mono(node->clock).ns;
     trace->began_us = base_clock_wall(node->clock).us;
     trace->events_end = &trace->events;
-    trace->client_len = put_address(client->address, trace->client);
+    trace->client_len = parse_address(client->address, trace->client);
     if (nodei_split_address(base_slice_str(nodei_cluster_address(node)), host, &port)) {
-        trace->own_len = put_address(host, trace->own);
-        trace->own_port = port;
+        trace->coordinator_len = parse_address(host, trace->coordinator);
+        trace->coordinator_port = port;
     }
     trace->query = base_redact_statement(
         &trace->arena,
@@ -269,7 +269,7 @@ void nodei_trace_replicas(struct nodei_client *client, const struct base_table *
 
 /* Writing to system_traces. */
 
-static struct cql_value be32(struct nodei_trace *trace, int32_t value)
+static struct cql_value encode_int(struct nodei_trace *trace, int32_t value)
 {
     uint8_t *bytes = base_arena_alloc(&trace->arena, 4);
     if (!bytes)
@@ -278,7 +278,7 @@ static struct cql_value be32(struct nodei_trace *trace, int32_t value)
     return nodei_value(bytes, 4);
 }
 
-static int32_t clamp(uint64_t us)
+static int32_t clamp_to_int32(uint64_t us)
 {
     return us > INT32_MAX ? INT32_MAX : (int32_t)us;
 }
@@ -295,8 +295,8 @@ static void finish_write(struct nodei_trace *trace)
         base_logf(trace->node->log, BASE_LOG_WARN, "cannot write a trace: %s",
                   trace->write.err.text);
     nodei_query_end(&trace->write);
-    BASE_ASSERT(nodei_system_keyspaces_get_state(cluster)->traces_writing > 0);
-    nodei_system_keyspaces_get_state(cluster)->traces_writing--;
+    BASE_ASSERT(nodei_system_keyspaces_get_state(cluster)->trace_writes_in_flight > 0);
+    nodei_system_keyspaces_get_state(cluster)->trace_writes_in_flight--;
     trace_free(trace);
 }
 
@@ -310,8 +310,8 @@ struct parameter {
 };
 
 /* Encodes `items`, which must be sorted by name, as a map<text, text>. Skips NULL values. */
-static struct cql_value text_map(struct nodei_trace *trace, const struct parameter *items,
-                                 size_t count)
+static struct cql_value encode_text_map(struct nodei_trace *trace, const struct parameter *items,
+                                        size_t count)
 {
     size_t size = 4, at = 4;
     uint32_t n = 0;
@@ -335,7 +335,7 @@ static struct cql_value text_map(struct nodei_trace *trace, const struct paramet
     return nodei_value(bytes, size);
 }
 
-static struct cql_value parameters(struct nodei_trace *trace)
+static struct cql_value encode_parameters(struct nodei_trace *trace)
 {
     char page[16];
     snprintf(page, sizeof page, "%d", (int)trace->page_size);
@@ -347,22 +347,23 @@ static struct cql_value parameters(struct nodei_trace *trace)
         {"serial_consistency_level",
          trace->serial_consistency < 0 ? NULL : base_consistency_name(trace->serial_consistency)},
     };
-    return text_map(trace, items, BASE_COUNT(items));
+    return encode_text_map(trace, items, BASE_COUNT(items));
 }
 
 static void write_session(struct nodei_trace *trace)
 {
     uint8_t started[8];
     base_put_be64(started, (uint64_t)(trace->began_us / 1000));
-    const struct cql_value values[SESSION_VALUES] = {nodei_value(trace->id.b, sizeof trace->id.b),
-                                                     address(trace->client, trace->client_len),
-                                                     nodei_value_text("QUERY"),
-                                                     address(trace->own, trace->own_len),
-                                                     be32(trace, trace->own_port),
-                                                     be32(trace, trace->duration_us),
-                                                     parameters(trace),
-                                                     nodei_value_text(trace->request),
-                                                     nodei_value(started, sizeof started)};
+    const struct cql_value values[SESSION_VALUES] = {
+        nodei_value(trace->id.b, sizeof trace->id.b),
+        address(trace->client, trace->client_len),
+        nodei_value_text("QUERY"),
+        address(trace->coordinator, trace->coordinator_len),
+        encode_int(trace, trace->coordinator_port),
+        encode_int(trace, trace->duration_us),
+        encode_parameters(trace),
+        nodei_value_text(trace->request),
+        nodei_value(started, sizeof started)};
     trace->write.done = session_done;
     if (nodei_query_start(&trace->write, trace->node,
                           "INSERT INTO system_traces.sessions (session_id, client, command, "
@@ -375,7 +376,7 @@ static void write_session(struct nodei_trace *trace)
 static void write_events(struct nodei_trace *trace, int consistency);
 
 /* Continues after the write of the events: writes the session row, retries at ANY, or gives up. */
-static void events_taken(struct nodei_trace *trace)
+static void handle_events_result(struct nodei_trace *trace)
 {
     int rc = trace->write.rc;
     if (rc != BASE_OK && (trace->events_at_any || rc == BASE_E_NOTFOUND || rc == BASE_E_CLOSED)) {
@@ -393,7 +394,7 @@ static void events_taken(struct nodei_trace *trace)
 
 static void events_done(struct nodei_query *query)
 {
-    events_taken(BASE_CONTAINER(query, struct nodei_trace, write));
+    handle_events_result(BASE_CONTAINER(query, struct nodei_trace, write));
 }
 
 /* Writes all events in one batch. They share a partition, so the batch is one mutation. */
@@ -410,13 +411,14 @@ static void write_events(struct nodei_trace *trace, int consistency)
     int rc = values ? base_buf_put(&text, "BEGIN UNLOGGED BATCH ", 21) : BASE_E_NOMEM;
     for (const struct event *e = trace->events; rc == BASE_OK && e; e = e->next) {
         rc = base_buf_put(&text, insert, sizeof insert - 1);
-        const struct cql_value row[EVENT_VALUES] = {nodei_value(trace->id.b, sizeof trace->id.b),
-                                                    nodei_value(e->id.b, sizeof e->id.b),
-                                                    nodei_value_text(e->text),
-                                                    address(trace->own, trace->own_len),
-                                                    be32(trace, trace->own_port),
-                                                    be32(trace, clamp(e->elapsed_us)),
-                                                    nodei_value_text("ringlet-loop")};
+        const struct cql_value row[EVENT_VALUES] = {
+            nodei_value(trace->id.b, sizeof trace->id.b),
+            nodei_value(e->id.b, sizeof e->id.b),
+            nodei_value_text(e->text),
+            address(trace->coordinator, trace->coordinator_len),
+            encode_int(trace, trace->coordinator_port),
+            encode_int(trace, clamp_to_int32(e->elapsed_us)),
+            nodei_value_text("ringlet-loop")};
         memcpy(values + n, row, sizeof row);
         n += EVENT_VALUES;
     }
@@ -426,7 +428,7 @@ static void write_events(struct nodei_trace *trace, int consistency)
     if (rc == BASE_OK && trace->event_count > 0) {
         if (nodei_query_start(&trace->write, trace->node, (const char *)text.data, values, n,
                               consistency) == CQL_DONE)
-            events_taken(trace);
+            handle_events_result(trace);
     } else { /* no events, or out of memory */
         write_session(trace);
     }
@@ -443,7 +445,7 @@ void nodei_trace_export(struct nodei_client *client, const struct nodei_span_par
 
 /* Exports the request as a child of the client's span, and each replica request as a child of the
  * request's span. */
-static void put_spans(struct nodei_client *client, struct nodei_trace *trace)
+static void export_spans(struct nodei_client *client, struct nodei_trace *trace)
 {
     struct nodei_cluster *cluster = trace->node->cluster;
     struct nodei_span request = {.parent = trace->parent,
@@ -456,17 +458,17 @@ static void put_spans(struct nodei_client *client, struct nodei_trace *trace)
     if (trace->consistency >= 0)
         request.consistency = base_slice_str(base_consistency_name(trace->consistency));
     base_put_le64(request.id, base_random_u64(nodei_random(trace->node)) | 1);
-    nodei_span_put(cluster, &request);
+    nodei_span_enqueue(cluster, &request);
     for (const struct on_request *a = trace->on_request; a; a = a->next) {
         struct nodei_span span = {.parent = trace->parent,
-                                  .name = a->what,
+                                  .name = a->verb,
                                   .began_us = trace->began_us + (int64_t)a->began_us,
                                   .server = a->address,
                                   .error = a->error};
         span.ended_us = a->ended_us ? trace->began_us + (int64_t)a->ended_us : request.ended_us;
         memcpy(span.parent.span, request.id, sizeof request.id);
         base_put_le64(span.id, base_random_u64(nodei_random(trace->node)) | 1);
-        nodei_span_put(cluster, &span);
+        nodei_span_enqueue(cluster, &span);
     }
 }
 
@@ -479,19 +481,19 @@ void nodei_trace_end(struct nodei_client *client)
     client->trace = NULL;
     if (cluster->repl) /* NULL if the cluster is closing along with its clients */
         repl_trace_observer_end(cluster->repl, &trace->observer);
-    trace->duration_us = clamp(elapsed_us(trace));
-    if (trace->has_parent && nodei_spans_wanted(cluster))
-        put_spans(client, trace);
+    trace->duration_us = clamp_to_int32(elapsed_us(trace));
+    if (trace->has_parent && nodei_is_span_export_enabled(cluster))
+        export_spans(client, trace);
     if (trace->is_export_only) {
         trace_free(trace);
         return;
     }
-    if (nodei_system_keyspaces_get_state(cluster)->traces_writing >= WRITING_MAX) {
+    if (nodei_system_keyspaces_get_state(cluster)->trace_writes_in_flight >= WRITES_IN_FLIGHT_MAX) {
         base_logf(trace->node->log, BASE_LOG_WARN,
-                  "dropped a trace: %d traces are already being written", WRITING_MAX);
+                  "dropped a trace: %d traces are already being written", WRITES_IN_FLIGHT_MAX);
         trace_free(trace);
         return;
     }
-    nodei_system_keyspaces_get_state(cluster)->traces_writing++;
+    nodei_system_keyspaces_get_state(cluster)->trace_writes_in_flight++;
     write_events(trace, BASE_CL_QUORUM);
 }

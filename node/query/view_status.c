@@ -10,33 +10,33 @@
 #include "node/query/internal.h"
 #include "replication/replication.h"
 
-struct status {
+struct status_write {
     struct node *node;
     struct nodei_query write;
 };
 
-static void finish_write(struct status *s)
+static void finish_write(struct status_write *s)
 {
     if (s->write.rc != BASE_OK && s->write.rc != BASE_E_NOTFOUND)
         base_logf(s->node->log, BASE_LOG_INFO,
                   "cannot record a view's status in view_build_status: %s", s->write.err.text);
     nodei_query_end(&s->write);
-    nodei_system_keyspaces_get_state(s->node->cluster)->histories_writing--;
+    nodei_system_keyspaces_get_state(s->node->cluster)->history_writes_in_flight--;
     free(s);
 }
 
 static void done(struct nodei_query *query)
 {
-    finish_write(BASE_CONTAINER(query, struct status, write));
+    finish_write(BASE_CONTAINER(query, struct status_write, write));
 }
 
-void nodei_view_status_put(struct node *node, struct base_uuid view_id, bool built)
+void nodei_record_view_status(struct node *node, struct base_uuid view_id, bool built)
 {
     static const char insert[] = "INSERT INTO system_distributed.view_build_status (keyspace_name, "
                                  "view_name, host_id, status) VALUES (?, ?, ?, ?)";
     const struct base_table *view =
         base_schema_table_by_id(repl_schema(node->cluster->repl), view_id);
-    struct status *s = view ? calloc(1, sizeof *s) : NULL;
+    struct status_write *s = view ? calloc(1, sizeof *s) : NULL;
     if (!s)
         return;
     const struct cql_value values[] = {
@@ -44,7 +44,7 @@ void nodei_view_status_put(struct node *node, struct base_uuid view_id, bool bui
         nodei_value(view->name.data, view->name.len),
         nodei_value(node->identity.host_id.b, sizeof node->identity.host_id.b),
         nodei_value_text(built ? "SUCCESS" : "STARTED")};
-    nodei_system_keyspaces_get_state(node->cluster)->histories_writing++;
+    nodei_system_keyspaces_get_state(node->cluster)->history_writes_in_flight++;
     s->node = node;
     s->write.done = done;
     if (nodei_query_start(&s->write, node, insert, values, BASE_COUNT(values), BASE_CL_ONE) ==

@@ -39,7 +39,7 @@ bool nodei_refresh_liveness(struct node_session *session)
 {
     struct liveness_wait wait = {0};
     for (unsigned poll_us = POLL_US_MIN; session->node->coordinator_only; poll_us *= 2) {
-        if (nodei_on_loop(session->node, await_on_loop, &wait, NULL) != BASE_OK)
+        if (nodei_run_on_loop(session->node, await_on_loop, &wait, NULL) != BASE_OK)
             break;
         if (!wait.pending)
             return true;
@@ -65,7 +65,8 @@ int node_refresh_schema(struct node_session *session, bool force, struct base_er
     if (!force && check.since_ns < atomic_load(&node->cluster->schema_recheck_ns))
         return BASE_OK;
     unsigned poll_us = POLL_US_MIN;
-    while (nodei_on_loop(node, check_schema_on_loop, &check, NULL) == BASE_OK && check.pending) {
+    while (nodei_run_on_loop(node, check_schema_on_loop, &check, NULL) == BASE_OK &&
+           check.pending) {
         const uint64_t now_ns = base_clock_mono(node->clock).ns;
         if (nodei_interrupted(session))
             return base_err_set(err, BASE_E_INTERRUPTED,
@@ -91,7 +92,7 @@ int nodei_check_available_in_cluster(struct node_session *session, const struct 
                                       .check_all_ranges = out->all_partitions};
     int rc = nodei_cluster_wait(session->node, session, err);
     for (unsigned poll_us = POLL_US_MIN; rc == BASE_OK; poll_us *= 2) {
-        rc = nodei_on_loop(session->node, check_on_loop, &check, err);
+        rc = nodei_run_on_loop(session->node, check_on_loop, &check, err);
         if (rc != BASE_OK || !check.liveness_pending || poll_us > POLL_US_MAX)
             break;
         if (nodei_interrupted(session))

@@ -30,7 +30,7 @@ struct node_session;
 struct nodei_pages;
 struct nodei_tally;
 
-/* The row stream of a read. Zero it before first use. When the read ends, the backend's `park`
+/* The row stream of a read. Zero it before first use. When the read ends, the backend's `release_stream`
  * releases the stream but keeps its memory, which the next read on the same backend reuses. */
 struct nodei_stream {
     struct base_source *source; /* includes the transaction's writes; open, released or NULL */
@@ -65,8 +65,8 @@ struct nodei_backend {
     int (*wait)(struct node *node, const struct node_session *session, struct base_err *err);
     /* Checks that the table exists before a write is buffered, and sets *durable if its keyspace
      * has durable writes. Returns NOTFOUND if the table does not exist. */
-    int (*look_up)(struct node_session *session, const struct base_table *table, bool *durable,
-                   struct base_err *err);
+    int (*check_table)(struct node_session *session, const struct base_table *table, bool *durable,
+                       struct base_err *err);
     /* Returns UNAVAILABLE if too few replicas are alive to write the partition `pkey` at the level
      * `consistency`, which is SERIAL for a transactional write. Writes nothing, and returns BASE_OK
      * when in doubt. NULL if the backend has no replicas. */
@@ -81,7 +81,7 @@ struct nodei_backend {
     int (*check_batch)(struct node_session *session, struct nodei_tally *tally,
                        struct base_err *err);
     /* Executes a write immediately, with the semantics of node_write. `durable` comes from
-     * `look_up`. */
+     * `check_table`. */
     int (*write)(struct node_session *session, const struct base_table *table,
                  const struct base_write *spec, bool durable, struct base_buf *current,
                  struct base_err *err);
@@ -89,11 +89,11 @@ struct nodei_backend {
      * does not support transactions. */
     int (*transact)(struct node_session *session, struct base_transaction *spec,
                     struct base_err *err);
-    /* Opens stream->source. `cmd` must stay valid until the stream is released with `park`. */
+    /* Opens stream->source. `cmd` must stay valid until the stream is released with `release_stream`. */
     int (*read)(struct node_session *session, const struct base_table *table, struct base_read *cmd,
                 int consistency, struct nodei_stream *stream, struct base_err *err);
     /* Ends the read and releases what it holds, but keeps the stream's memory for reuse. */
-    void (*park)(struct nodei_stream *stream);
+    void (*release_stream)(struct nodei_stream *stream);
     /* Reads the next row of a stream that has `values` set. out->pkey is empty at the end. */
     int (*next)(struct nodei_stream *stream, struct base_live_row *out, struct base_err *err);
     /* Applies one schema change. Returns STALE if another change came first. */

@@ -8,7 +8,7 @@
  *  2. Once a read is closed, the loop no longer accesses the caller's memory (command and table).
  *  3. If a read's last page is small, the loop copies it for the caller and closes the read. A
  *     point read thus needs only one round trip to the loop.
- *  4. A waiting caller checks for an interrupt every WAIT_SLICE_NS. */
+ *  4. A waiting caller checks for an interrupt every INTERRUPT_POLL_NS. */
 #include <errno.h>
 #include <semaphore.h>
 #include <stdatomic.h>
@@ -26,7 +26,7 @@
 #include "node/session/write_checks.h"
 #include "replication/replication.h"
 
-#define WAIT_SLICE_NS 20000000L
+#define INTERRUPT_POLL_NS 20000000L
 #define PAGE_ROWS 5000
 #define CHANGE_RETRY_NS 1000000u
 #define REPEAT_TIME_MIN_NS 100000000u /* a write with less time left is not repeated */
@@ -67,10 +67,10 @@ static void waiter_signal(struct waiter *w)
 }
 
 /* Sets *ts to the wall-clock time at which the next interrupt check is due. */
-static void slice_from_now(struct timespec *ts)
+static void get_poll_deadline(struct timespec *ts)
 {
     clock_gettime(CLOCK_REALTIME, ts);
-    ts->tv_nsec += WAIT_SLICE_NS;
+    ts->tv_nsec += INTERRUPT_POLL_NS;
     if (ts->tv_nsec >= 1000000000L) {
         ts->tv_nsec -= 1000000000L;
         ts->tv_sec++;
@@ -84,7 +84,7 @@ static bool waiter_wait(struct waiter *w, const struct node_session *session)
         struct timespec until;
         bool polls = session && session->interrupted;
         if (polls)
-            slice_from_now(&until);
+            get_poll_deadline(&until);
         if ((polls ? sem_timedwait(&w->done, &until) : sem_wait(&w->done)) == 0)
             return true;
         BASE_ASSERT(errno == EINTR || errno == ETIMEDOUT);
@@ -98,14 +98,14 @@ static int outcome_error(const struct repl_outcome *outcome, struct base_err *er
     if (outcome->rc == BASE_OK)
         return BASE_OK;
     return base_err_set(err, outcome->rc, "%s",
-                        outcome->err.text[0] ? outcome->err.text : base_err_words(outcome->rc));
+                        outcome->err.text[0] ? outcome->err.text : base_err_describe(outcome->rc));
 }
 
 /* Waiting for the node to become ready. */
 
 /* Tests whether authentication with every contact has failed, so that waiting is useless. Each gets
  * two attempts, because a node that restarts replaces its token. The caller holds the mutex. */
-static bool is_rejected(const struct node *node)
+static bool has_authentication_failed(const struct node *node)
 {
     return node->coordinator_only &&
            node->cluster->rejection_count >= 2 * node->location->endpoint_count;
@@ -121,9 +121,9 @@ int nodei_cluster_wait(struct node *node, const struct node_session *session, st
     pthread_mutex_lock(&cluster->mutex);
     int stage = atomic_load(&cluster->stage);
     while ((stage == REPL_STARTING || stage == REPL_JOINING) && !interrupted &&
-           !is_rejected(node) && base_clock_mono(node->clock).ns < end) {
+           !has_authentication_failed(node) && base_clock_mono(node->clock).ns < end) {
         struct timespec until;
-        slice_from_now(&until);
+        get_poll_deadline(&until);
         pthread_cond_timedwait(&cluster->changed, &cluster->mutex, &until);
         stage = atomic_load(&cluster->stage);
         interrupted = session && nodei_interrupted(session);
@@ -135,7 +135,7 @@ int nodei_cluster_wait(struct node *node, const struct node_session *session, st
         return base_err_set(err, BASE_E_INTERRUPTED,
                             "interrupted while waiting for the cluster; nothing was done");
     char why[512];
-    nodei_cluster_refusal(node, why, sizeof why);
+    nodei_cluster_get_refusal(node, why, sizeof why);
     if (why[0])
         return base_err_set(err, BASE_E_UNAVAILABLE, "%s", why);
     if (node->coordinator_only)
@@ -143,7 +143,7 @@ int nodei_cluster_wait(struct node *node, const struct node_session *session, st
                             "no cluster node responded at %s; check that a node is running there, "
                             "and whether it uses TLS (https://) or not (http://)",
                             node->dir);
-    return nodei_cluster_ready(node, err) == BASE_OK ? BASE_OK : BASE_E_UNAVAILABLE;
+    return nodei_cluster_check_ready(node, err) == BASE_OK ? BASE_OK : BASE_E_UNAVAILABLE;
 }
 
 /* Writes. */
@@ -207,7 +207,8 @@ static struct nodei_write_call *write_call_new(struct nodei_cluster *cluster)
 
 /* Sets write->spec to `spec` with a reference to its bytes or a copy of them, because the caller
  * may return before the write completes. */
-static int keep_bytes(struct repl_write *write, const struct base_write *spec, struct base_err *err)
+static int retain_write_bytes(struct repl_write *write, const struct base_write *spec,
+                              struct base_err *err)
 {
     struct base_buf bytes;
     write->spec = *spec;
@@ -219,7 +220,7 @@ static int keep_bytes(struct repl_write *write, const struct base_write *spec, s
     base_buf_init_shared(&bytes, SIZE_MAX / 2);
     int rc = base_buf_reserve(&bytes, spec->mutations.len + spec->condition.len);
     if (rc != BASE_OK)
-        return base_err_set(err, rc, "write: %s", base_err_words(rc));
+        return base_err_set(err, rc, "write: %s", base_err_describe(rc));
     rc = base_buf_put_slice(&bytes, spec->mutations);
     write->spec.mutations = base_buf_view(&bytes);
     if (rc == BASE_OK)
@@ -232,8 +233,8 @@ static int keep_bytes(struct repl_write *write, const struct base_write *spec, s
 }
 
 /* Always succeeds, because the replicas check the table themselves. */
-static int look_up(struct node_session *session, const struct base_table *table, bool *durable,
-                   struct base_err *err)
+static int check_table(struct node_session *session, const struct base_table *table, bool *durable,
+                       struct base_err *err)
 {
     (void)session, (void)table, (void)err;
     *durable = true;
@@ -254,7 +255,7 @@ static int write_once(struct node_session *session, const struct base_table *tab
         return base_err_no_memory(err, "write");
     base_buf_reset(&call->current);
     call->write = (struct repl_write){.timeout_ns = timeout_ns, .done = write_done};
-    int rc = keep_bytes(&call->write, spec, err);
+    int rc = retain_write_bytes(&call->write, spec, err);
     if (rc != BASE_OK)
         return rc;
     waiter_reset(&call->waiter);
@@ -301,9 +302,9 @@ static int repeat_write(struct node_session *session, const struct base_table *t
 /* Implements nodei_backend.write. A coordinator-only node skips replicas that were reported dead,
  * although they may be back. If that can be why the write failed, it is repeated once with fresh
  * liveness (decision 51). */
-static int write_now(struct node_session *session, const struct base_table *table,
-                     const struct base_write *spec, bool durable, struct base_buf *current,
-                     struct base_err *err)
+static int write_with_retry(struct node_session *session, const struct base_table *table,
+                            const struct base_write *spec, bool durable, struct base_buf *current,
+                            struct base_err *err)
 {
     struct node *node = session->node;
     (void)durable;
@@ -392,7 +393,7 @@ static void change_done(struct repl_change *repl_change)
 /* Starts the change, or retries later if the loop is behind. The thread that makes a snapshot
  * durable publishes it shortly before the loop adopts it. A change built from that snapshot must
  * wait, so that it is not validated against the previous one. */
-static void change_try(struct nodei_change *change)
+static void try_start_change(struct nodei_change *change)
 {
     struct nodei_cluster *cluster = change->cluster;
     uint64_t now = net_loop_now(cluster->loop).ns;
@@ -410,7 +411,7 @@ static void retry_change(struct net_timer *timer)
     struct nodei_change *change = BASE_CONTAINER(timer, struct nodei_change, timer);
     BASE_ASSERT(change->cluster->changes_waiting > 0);
     change->cluster->changes_waiting--;
-    change_try(change);
+    try_start_change(change);
 }
 
 void nodei_change_start(struct node *node, struct nodei_change *change,
@@ -421,7 +422,7 @@ void nodei_change_start(struct node *node, struct nodei_change *change,
     change->repl = (struct repl_change){.change = spec, .agreed = true, .done = change_done};
     change->timer = (struct net_timer){.fired = retry_change};
     change->wait_limit_ns = net_loop_now(cluster->loop).ns + node->settings.metadata_timeout_ns;
-    change_try(change);
+    try_start_change(change);
 }
 
 struct change_call {
@@ -469,11 +470,11 @@ struct cluster_pages {
     struct waiter waiter, close_waiter;
     bool open; /* the loop may still reference the read */
     /* Set by the loop when it has closed the read after the last page. */
-    bool over;
+    bool is_closed_by_loop;
     struct base_buf last; /* copy of the last page */
 };
 
-static struct cluster_pages *of_cluster(struct nodei_pages *pages)
+static struct cluster_pages *cluster_pages_of(struct nodei_pages *pages)
 {
     return BASE_CONTAINER(pages, struct cluster_pages, pages);
 }
@@ -486,7 +487,7 @@ static void page_done(struct repl_read *read)
         if (base_buf_put_slice(&p->last, read->page) == BASE_OK) {
             repl_read_close(p->cluster->repl, read);
             read->page = base_buf_view(&p->last);
-            p->over = true;
+            p->is_closed_by_loop = true;
         } /* out of memory: treat it like a large page */
     }
     waiter_signal(&p->waiter);
@@ -520,14 +521,14 @@ static void post_page_request(struct cluster_pages *p, struct net_task *task)
 static int request_page(struct nodei_pages *pages, struct base_err *err)
 {
     (void)err;
-    post_page_request(of_cluster(pages), &of_cluster(pages)->next_task);
+    post_page_request(cluster_pages_of(pages), &cluster_pages_of(pages)->next_task);
     return BASE_OK;
 }
 
 static int take_page(struct nodei_pages *pages, struct base_slice *page, bool *more,
                      struct base_err *err)
 {
-    struct cluster_pages *p = of_cluster(pages);
+    struct cluster_pages *p = cluster_pages_of(pages);
     if (!waiter_wait(&p->waiter, p->session))
         return base_err_set(err, BASE_E_INTERRUPTED, "interrupted");
     *page = p->read.page;
@@ -539,8 +540,8 @@ static int take_page(struct nodei_pages *pages, struct base_slice *page, bool *m
  * and `done` is not called again. */
 static void close_pages(struct nodei_pages *pages)
 {
-    struct cluster_pages *p = of_cluster(pages);
-    if (!pages->awaited && p->over)
+    struct cluster_pages *p = cluster_pages_of(pages);
+    if (!pages->is_page_requested && p->is_closed_by_loop)
         p->open = false;
     if (!p->open)
         return;
@@ -552,7 +553,7 @@ static void close_pages(struct nodei_pages *pages)
 
 static void free_pages(struct nodei_pages *pages)
 {
-    struct cluster_pages *p = of_cluster(pages);
+    struct cluster_pages *p = cluster_pages_of(pages);
     BASE_ASSERT(!p->open);
     waiter_fini(&p->waiter);
     waiter_fini(&p->close_waiter);
@@ -588,7 +589,7 @@ static int open_pages(struct node_session *session, const struct base_table *tab
     int rc = nodei_cluster_wait(session->node, session, err);
     if (rc != BASE_OK)
         return rc;
-    struct cluster_pages *p = stream->pages ? of_cluster(stream->pages) : pages_new(session);
+    struct cluster_pages *p = stream->pages ? cluster_pages_of(stream->pages) : pages_new(session);
     if (!p)
         return base_err_no_memory(err, "read");
     stream->pages = &p->pages;
@@ -600,11 +601,11 @@ static int open_pages(struct node_session *session, const struct base_table *tab
     p->read = (struct repl_read){
         .cmd = &p->cmd,
         .table = table,
-        .consistency = nodei_read_level(table, cmd, consistency),
+        .consistency = nodei_get_read_consistency(table, cmd, consistency),
         .page_rows_max = !filtered && cmd->row_limit < PAGE_ROWS ? cmd->row_limit : PAGE_ROWS,
         .done = page_done,
     };
-    p->over = false;
+    p->is_closed_by_loop = false;
     p->open = true;
     nodei_pages_begin(&p->pages, cmd->reversed);
     post_page_request(p, &p->first_task);
@@ -623,12 +624,12 @@ const struct nodei_backend nodei_backend_cluster = {
     .keys_ahead = 1,
     .evaluates_remotely = true,
     .wait = nodei_cluster_wait,
-    .look_up = look_up,
+    .check_table = check_table,
     .check_available = nodei_check_available_in_cluster,
     .availability_ttl_ns = NODEI_LOCAL_AVAILABILITY_TTL_NS,
-    .write = write_now,
+    .write = write_with_retry,
     .transact = transact,
     .read = open_read,
-    .park = nodei_pages_park,
+    .release_stream = nodei_pages_release_stream,
     .change = change_schema,
 };

@@ -41,10 +41,10 @@ static int wait_ready(struct node *node, const struct node_session *session, str
 
 int nodei_store_enter(struct node_session *session, struct base_err *err)
 {
-    nodei_enter(session);
+    nodei_enter_store(session);
     if (BASE_LIKELY(session->node->backend == &nodei_backend_local))
         return BASE_OK;
-    nodei_leave(session);
+    nodei_leave_store(session);
     return base_err_set(err, BASE_E_CLOSED, "ownership of the store has changed");
 }
 
@@ -52,14 +52,14 @@ int nodei_store_enter(struct node_session *session, struct base_err *err)
 
 _Static_assert(NODEI_CONDITION_LOCKS == 64, "a lock set must be a 64-bit mask");
 
-static uint64_t lock_of(struct base_slice pkey)
+static uint64_t get_lock_mask(struct base_slice pkey)
 {
     return (uint64_t)1 << (base_checksum(pkey.data, pkey.len) % NODEI_CONDITION_LOCKS);
 }
 
-/* Takes `locks` and returns the set to pass to unlock(). Takes nothing and returns 0 if the session
+/* Takes `locks` and returns the set to pass to unlock_partitions(). Takes nothing and returns 0 if the session
  * already holds the locks that it needs. */
-static uint64_t lock(struct node_session *session, uint64_t locks)
+static uint64_t lock_partitions(struct node_session *session, uint64_t locks)
 {
     if (session->has_locks || !locks)
         return 0;
@@ -70,7 +70,7 @@ static uint64_t lock(struct node_session *session, uint64_t locks)
     return locks;
 }
 
-static void unlock(struct node_session *session, uint64_t locks)
+static void unlock_partitions(struct node_session *session, uint64_t locks)
 {
     for (size_t i = 0; i < NODEI_CONDITION_LOCKS; i++)
         if (locks >> i & 1)
@@ -80,7 +80,8 @@ static void unlock(struct node_session *session, uint64_t locks)
 }
 
 /* Returns the locks of the partitions of transactional tables that `spec` writes. */
-static uint64_t locks_of_write(const struct node_session *session, const struct base_write *spec)
+static uint64_t get_transactional_locks(const struct node_session *session,
+                                        const struct base_write *spec)
 {
     struct base_reader in = base_reader(spec->mutations);
     struct base_mutation m;
@@ -90,21 +91,21 @@ static uint64_t locks_of_write(const struct node_session *session, const struct 
     struct base_schema *schema = node_schema(session->node);
     for (size_t i = 0; i < spec->mutation_count && base_mutation_decode(&in, &m); i++) {
         const struct base_table *table = base_schema_table_by_id(schema, m.table_id);
-        locks |= table && table->options.transactional ? lock_of(m.pkey) : 0;
+        locks |= table && table->options.transactional ? get_lock_mask(m.pkey) : 0;
     }
     base_schema_release(schema);
     return locks;
 }
 
 /* Writes. Each layer calls the next:
- *  - write_now() repeats an attempt that a concurrent TRUNCATE has invalidated.
+ *  - write_with_retry() repeats an attempt that a concurrent TRUNCATE has invalidated.
  *  - write_once() makes one attempt as a counter, conditional or plain write.
  *  - write_group() passes the resulting mutations to the store. */
 
-/* Implements nodei_backend.look_up. Returns NOTFOUND if `table` no longer exists, and sets *durable
+/* Implements nodei_backend.check_table. Returns NOTFOUND if `table` no longer exists, and sets *durable
  * to whether its keyspace has durable_writes. */
-static int look_up(struct node_session *session, const struct base_table *table, bool *durable,
-                   struct base_err *err)
+static int check_table(struct node_session *session, const struct base_table *table, bool *durable,
+                       struct base_err *err)
 {
     struct nodei_table_ref ref;
     *durable = false;
@@ -112,7 +113,7 @@ static int look_up(struct node_session *session, const struct base_table *table,
     if (rc != BASE_OK)
         return rc;
     rc = nodei_table_find(session, table, &ref, err);
-    nodei_leave(session);
+    nodei_leave_store(session);
     *durable = rc == BASE_OK && ref.durable;
     return rc;
 }
@@ -120,11 +121,11 @@ static int look_up(struct node_session *session, const struct base_table *table,
 /* Writes one commit log group. Under back-pressure it waits in short slices, so that it can be
  * interrupted and does not block DROP TABLE.
  *
- * `views_known` means that the caller has already included any materialized view updates in `spec`.
+ * `has_view_updates` means that the caller has already included any materialized view updates in `spec`.
  * If it is false and the schema has views, the write goes to nodei_write_with_views(), which adds
  * the updates and comes back through nodei_store_write(). */
 static int write_group(struct node_session *session, const struct base_write *spec, bool durable,
-                       bool views_known, struct base_err *err)
+                       bool has_view_updates, struct base_err *err)
 {
     struct node *node = session->node;
     uint64_t left = node->settings.write_request_timeout_ns;
@@ -135,13 +136,13 @@ static int write_group(struct node_session *session, const struct base_write *sp
         if (rc != BASE_OK)
             return rc;
         if (BASE_UNLIKELY(atomic_load_explicit(&node->view_count, memory_order_relaxed)) &&
-            !views_known) {
-            nodei_leave(session);
+            !has_view_updates) {
+            nodei_leave_store(session);
             return nodei_write_with_views(session, spec, durable, err);
         }
         rc = lsm_write_at(node->store, session->write_epoch, spec->mutations, spec->mutation_count,
                           durability, slice, err);
-        nodei_leave(session);
+        nodei_leave_store(session);
         if (BASE_LIKELY(rc == BASE_OK))
             return BASE_OK;
         left -= slice;
@@ -226,8 +227,8 @@ static int evaluate_condition(struct node_session *session, const struct base_ta
     cmd.table_id = table->id;
     cmd.epoch = node_schema_epoch(session->node);
     cmd.pkey = pkey;
-    int rc =
-        base_conditions_slices(&rows.arena, spec->condition, (struct base_slice){0}, &slices, err);
+    int rc = base_conditions_compute_slices(&rows.arena, spec->condition, (struct base_slice){0},
+                                            &slices, err);
     cmd.slices = slices;
     if (rc == BASE_OK && slices.count)
         rc = read_rows(session, table, &cmd, level, &rows, err);
@@ -271,7 +272,7 @@ int nodei_evaluate_and_write(struct node_session *session, const struct base_tab
 struct counting {
     struct node_session *session;
     struct base_schema *schema;
-    struct lsm_overlay *made; /* results so far; NULL if there is only one mutation */
+    struct lsm_overlay *results; /* results so far; NULL if there is only one mutation */
     struct base_arena arena;
     struct base_buf group;
     struct base_err *err;
@@ -281,21 +282,21 @@ struct counting {
 static int read_counters(struct counting *c, const struct base_table *table,
                          const struct base_read *cmd, struct base_source **out)
 {
-    struct base_source *made = NULL;
+    struct base_source *results = NULL;
     struct nodei_table_ref ref;
-    int rc = c->made ? lsm_overlay_read(c->made, cmd, &made, c->err) : BASE_OK;
+    int rc = c->results ? lsm_overlay_read(c->results, cmd, &results, c->err) : BASE_OK;
     if (rc == BASE_OK)
         rc = nodei_store_enter(c->session, c->err);
     if (rc == BASE_OK) {
         rc = nodei_table_find(c->session, table, &ref, c->err);
         if (rc == BASE_OK) {
-            rc = lsm_read(ref.table, cmd, true, &made, made ? 1 : 0, NULL, out, c->err);
-            made = NULL; /* lsm_read took ownership */
+            rc = lsm_read(ref.table, cmd, true, &results, results ? 1 : 0, NULL, out, c->err);
+            results = NULL; /* lsm_read took ownership */
         }
-        nodei_leave(c->session);
+        nodei_leave_store(c->session);
     }
-    if (made)
-        made->ops->close(made);
+    if (results)
+        results->ops->close(results);
     return rc;
 }
 
@@ -316,7 +317,7 @@ static int apply_counter_update(struct counting *c, const struct base_mutation *
     cmd.table_id = m->table_id;
     cmd.pkey = m->pkey;
     cmd.now_s = node_now_s(node);
-    int rc = base_counters_slices(&c->arena, m, &cmd.slices, c->err);
+    int rc = base_counters_compute_slices(&c->arena, m, &cmd.slices, c->err);
     if (rc == BASE_OK)
         rc = read_counters(c, table, &cmd, &source);
     if (rc != BASE_OK)
@@ -326,14 +327,14 @@ static int apply_counter_update(struct counting *c, const struct base_mutation *
     rc = base_counters_add(m, source, node->counting.host, node_timestamp(node), &c->arena,
                            &c->group, c->err);
     source->ops->close(source);
-    return rc == BASE_OK && c->made
-               ? lsm_overlay_apply(c->made, base_slice(c->group.data + at, c->group.len - at),
+    return rc == BASE_OK && c->results
+               ? lsm_overlay_apply(c->results, base_slice(c->group.data + at, c->group.len - at),
                                    c->err)
                : rc;
 }
 
 /* Sets *locks to the locks of all partitions in `mutations`. Returns false if they are corrupt. */
-static bool locks_of_all(struct base_slice mutations, uint64_t *locks)
+static bool get_all_locks(struct base_slice mutations, uint64_t *locks)
 {
     struct base_reader in = base_reader(mutations);
     struct base_mutation m;
@@ -341,7 +342,7 @@ static bool locks_of_all(struct base_slice mutations, uint64_t *locks)
     while (base_reader_left(&in)) {
         if (!base_mutation_decode(&in, &m))
             return false;
-        *locks |= lock_of(m.pkey);
+        *locks |= get_lock_mask(m.pkey);
     }
     return true;
 }
@@ -357,26 +358,26 @@ static int write_counters(struct node_session *session, const struct base_write 
     if (spec->condition.len)
         return base_err_set(err, BASE_E_INVALID,
                             "Conditional updates are not supported on counter tables");
-    if (!locks_of_all(spec->mutations, &locks))
+    if (!get_all_locks(spec->mutations, &locks))
         return base_err_set(err, BASE_E_CORRUPT, "write: malformed mutations");
-    locks = lock(session, locks);
+    locks = lock_partitions(session, locks);
     base_arena_init(&c.arena);
     base_buf_init(&c.group, SIZE_MAX / 4);
     c.schema = node_schema(node);
-    c.made = spec->mutation_count > 1 ? lsm_overlay_new() : NULL;
-    int rc = spec->mutation_count > 1 && !c.made ? base_err_no_memory(err, "counters") : BASE_OK;
+    c.results = spec->mutation_count > 1 ? lsm_overlay_new() : NULL;
+    int rc = spec->mutation_count > 1 && !c.results ? base_err_no_memory(err, "counters") : BASE_OK;
     while (rc == BASE_OK && base_reader_left(&in)) {
         bool read = base_mutation_decode(&in, &m);
-        BASE_ASSERT(read); /* locks_of_all already decoded it */
+        BASE_ASSERT(read); /* get_all_locks already decoded it */
         rc = apply_counter_update(&c, &m);
     }
-    const struct base_write made = {.mutations = base_buf_view(&c.group),
-                                    .mutation_count = spec->mutation_count};
+    const struct base_write results = {.mutations = base_buf_view(&c.group),
+                                       .mutation_count = spec->mutation_count};
     if (rc == BASE_OK)
-        rc = write_group(session, &made, durable, false, err);
-    unlock(session, locks);
-    if (c.made)
-        lsm_overlay_release(c.made);
+        rc = write_group(session, &results, durable, false, err);
+    unlock_partitions(session, locks);
+    if (c.results)
+        lsm_overlay_release(c.results);
     base_schema_release(c.schema);
     base_buf_fini(&c.group);
     base_arena_fini(&c.arena);
@@ -384,15 +385,16 @@ static int write_counters(struct node_session *session, const struct base_write 
 }
 
 /* Evaluates and applies a conditional write under the lock of its partition. */
-static int write_if(struct node_session *session, const struct base_table *table,
-                    const struct base_write *spec, struct base_buf *current, struct base_err *err)
+static int write_conditionally(struct node_session *session, const struct base_table *table,
+                               const struct base_write *spec, struct base_buf *current,
+                               struct base_err *err)
 {
     uint64_t locks;
-    if (!locks_of_all(spec->mutations, &locks))
+    if (!get_all_locks(spec->mutations, &locks))
         return base_err_set(err, BASE_E_CORRUPT, "conditional write: the mutation is corrupt");
-    locks = lock(session, locks);
+    locks = lock_partitions(session, locks);
     int rc = nodei_evaluate_and_write(session, table, spec, current, err);
-    unlock(session, locks);
+    unlock_partitions(session, locks);
     return rc;
 }
 
@@ -406,16 +408,16 @@ static int write_once(struct node_session *session, const struct base_table *tab
     if (BASE_UNLIKELY(nodei_is_counter_write(session, table)))
         return write_counters(session, spec, durable, err);
     if (spec->condition.len)
-        return write_if(session, table, spec, current, err);
-    uint64_t locks = locks_of_write(session, spec);
+        return write_conditionally(session, table, spec, current, err);
+    uint64_t locks = get_transactional_locks(session, spec);
     if (BASE_LIKELY(!locks))
         return write_group(session, spec, durable, false, err);
     const struct base_transaction t = {.mutations = spec->mutations,
                                        .mutation_count = spec->mutation_count};
-    locks = lock(session, locks);
+    locks = lock_partitions(session, locks);
     const int rc = spec->keeps_timestamps ? write_group(session, spec, durable, false, err)
                                           : commit(session, &t, durable, err);
-    unlock(session, locks);
+    unlock_partitions(session, locks);
     return rc;
 }
 
@@ -436,9 +438,9 @@ static bool end_attempt(struct node_session *session, int rc)
 /* Implements nodei_backend.write. Calls write_once() until end_attempt() accepts the result. A
  * nonzero session->write_epoch means that this call is nested in another attempt, whose caller does
  * the retrying. */
-static int write_now(struct node_session *session, const struct base_table *table,
-                     const struct base_write *spec, bool durable, struct base_buf *current,
-                     struct base_err *err)
+static int write_with_retry(struct node_session *session, const struct base_table *table,
+                            const struct base_write *spec, bool durable, struct base_buf *current,
+                            struct base_err *err)
 {
     if (session->write_epoch) /* part of a conditional write */
         return write_once(session, table, spec, durable, current, err);
@@ -457,15 +459,15 @@ static int write_now(struct node_session *session, const struct base_table *tabl
 /* Reads. */
 
 /* Completes a materialized view before it is read. The session remembers a success. */
-static int require_built(struct node_session *session, const struct base_table *view,
-                         struct base_err *err)
+static int ensure_view_built(struct node_session *session, const struct base_table *view,
+                             struct base_err *err)
 {
     struct nodei_table_ref ref;
     int rc = nodei_store_enter(session, err);
     if (rc != BASE_OK)
         return rc;
     rc = nodei_table_find(session, view, &ref, err);
-    nodei_leave(session);
+    nodei_leave_store(session);
     if (rc != BASE_OK || ref.is_built)
         return rc;
     rc = nodei_build_view(session->node, view->id, err);
@@ -473,7 +475,7 @@ static int require_built(struct node_session *session, const struct base_table *
         rc = nodei_store_enter(session, err);
     if (rc == BASE_OK) {
         nodei_table_mark_built(session, view);
-        nodei_leave(session);
+        nodei_leave_store(session);
     }
     return rc;
 }
@@ -481,13 +483,13 @@ static int require_built(struct node_session *session, const struct base_table *
 /* Opens a read of the store, merged with `own`, the uncommitted writes of the session's
  * transaction. Takes ownership of `own`, which may be NULL. Takes no partition lock: its callers,
  * open_read() and the reads of transact_once(), already hold those that are needed. */
-static int open_now(struct node_session *session, const struct base_table *table,
-                    const struct base_read *cmd, struct base_source *own,
-                    struct nodei_stream *stream, struct base_err *err)
+static int open_store_read(struct node_session *session, const struct base_table *table,
+                           const struct base_read *cmd, struct base_source *own,
+                           struct nodei_stream *stream, struct base_err *err)
 {
     struct base_source *reuse = stream->source;
     struct nodei_table_ref ref;
-    int rc = BASE_UNLIKELY(table->view != NULL) ? require_built(session, table, err) : BASE_OK;
+    int rc = BASE_UNLIKELY(table->view != NULL) ? ensure_view_built(session, table, err) : BASE_OK;
     if (rc == BASE_OK)
         rc = nodei_store_enter(session, err);
     if (rc != BASE_OK) {
@@ -502,7 +504,7 @@ static int open_now(struct node_session *session, const struct base_table *table
     } else if (own) {
         own->ops->close(own);
     }
-    nodei_leave(session);
+    nodei_leave_store(session);
     return rc;
 }
 
@@ -511,19 +513,20 @@ static int open_read(struct node_session *session, const struct base_table *tabl
                      struct base_err *err)
 {
     (void)consistency;
-    bool of_one = table->options.transactional && cmd->pkey.len;
-    uint64_t locks = BASE_UNLIKELY(of_one) ? lock(session, lock_of(cmd->pkey)) : 0;
+    bool needs_lock = table->options.transactional && cmd->pkey.len;
+    uint64_t locks =
+        BASE_UNLIKELY(needs_lock) ? lock_partitions(session, get_lock_mask(cmd->pkey)) : 0;
     struct base_source *own = NULL;
-    int rc = nodei_txn_source(session, cmd, &own, err);
+    int rc = nodei_txn_open_source(session, cmd, &own, err);
     if (rc == BASE_OK)
-        rc = open_now(session, table, cmd, own, stream, err);
-    unlock(session, locks);
+        rc = open_store_read(session, table, cmd, own, stream, err);
+    unlock_partitions(session, locks);
     return rc;
 }
 
-static void park_read(struct nodei_stream *stream)
+static void release_read(struct nodei_stream *stream)
 {
-    lsm_read_park(stream->source);
+    lsm_read_release_pins(stream->source);
 }
 
 /* Transactions. */
@@ -552,7 +555,7 @@ static int lazy_partition(struct base_source *src, struct base_partition *out, s
     *out = (struct base_partition){.deletion = BASE_DELETION_NONE};
     if (!lazy->started) {
         struct nodei_stream stream = {0};
-        rc = open_now(lazy->session, lazy->read->table, lazy->read->cmd, NULL, &stream, err);
+        rc = open_store_read(lazy->session, lazy->read->table, lazy->read->cmd, NULL, &stream, err);
         lazy->rows = stream.source;
         lazy->started = true;
     }
@@ -578,7 +581,8 @@ static void lazy_close(struct base_source *src)
 }
 
 /* Gives each read of the transaction a source that opens on first use. */
-static int open_rows(struct node_session *session, struct base_transaction *t, struct base_err *err)
+static int open_lazy_reads(struct node_session *session, struct base_transaction *t,
+                           struct base_err *err)
 {
     static const struct base_source_ops ops = {lazy_partition, lazy_next, lazy_close};
     for (size_t i = 0; i < t->read_count; i++) {
@@ -596,15 +600,15 @@ static int transact_once(struct node_session *session, struct base_transaction *
 {
     uint64_t locks = 0;
     for (size_t i = 0; i < t->partition_count; i++)
-        locks |= lock_of(t->partitions[i].pkey);
-    locks = lock(session, locks);
-    int rc = open_rows(session, t, err);
+        locks |= get_lock_mask(t->partitions[i].pkey);
+    locks = lock_partitions(session, locks);
+    int rc = open_lazy_reads(session, t, err);
     if (rc == BASE_OK)
         rc = t->decide(t, err);
     base_transaction_close_rows(t);
     if (rc == BASE_OK && t->mutation_count)
         rc = commit(session, t, true, err);
-    unlock(session, locks);
+    unlock_partitions(session, locks);
     return rc;
 }
 
@@ -630,7 +634,7 @@ static int apply_change(struct node *node, const struct base_change *change,
     base_buf_init(&entry, NODEI_CHANGE_SIZE_MAX);
     int rc = base_change_encode(change, &entry);
     if (rc != BASE_OK)
-        base_err_set(err, rc, "schema change: %s", base_err_words(rc));
+        base_err_set(err, rc, "schema change: %s", base_err_describe(rc));
     else
         rc = nodei_schema_apply_change(node, change, base_buf_view(&entry), (struct base_slice){0},
                                        after, err);
@@ -643,7 +647,7 @@ static int change_schema(struct node *node, const struct base_change *change, st
     struct base_schema *after;
     pthread_mutex_lock(&node->ddl_mutex);
     int rc =
-        atomic_load(&node->elsewhere)
+        atomic_load(&node->remote_owner)
             ? base_err_set(err, BASE_E_STALE, "ownership of the store has changed")
             : base_change_check_guardrails(node->schema, change,
                                            nodei_settings_forbidden_changes(&node->settings), err);
@@ -662,10 +666,10 @@ static int change_schema(struct node *node, const struct base_change *change, st
 const struct nodei_backend nodei_backend_local = {
     .reads_ahead = 1,
     .wait = wait_ready,
-    .look_up = look_up,
-    .write = write_now,
+    .check_table = check_table,
+    .write = write_with_retry,
     .transact = transact,
     .read = open_read,
-    .park = park_read,
+    .release_stream = release_read,
     .change = change_schema,
 };

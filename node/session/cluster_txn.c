@@ -71,7 +71,8 @@ void nodei_transaction_start(struct nodei_cluster *cluster, struct nodei_transac
 
 /* Plain reads. */
 
-int nodei_read_level(const struct base_table *table, const struct base_read *cmd, int consistency)
+int nodei_get_read_consistency(const struct base_table *table, const struct base_read *cmd,
+                               int consistency)
 {
     if (BASE_LIKELY(!table->options.transactional))
         return consistency;
@@ -83,7 +84,7 @@ int nodei_read_level(const struct base_table *table, const struct base_read *cmd
 /* Plain writes. */
 
 /* A plain write that is executed as one or more transactions. */
-struct plain {
+struct transactional_write {
     struct nodei_transaction transaction;
     struct base_transaction spec;
     struct nodei_cluster *cluster;
@@ -95,7 +96,7 @@ struct plain {
     bool has_committed;        /* an earlier transaction of this write has committed */
 };
 
-static int by_partition(const void *a, const void *b)
+static int compare_by_partition(const void *a, const void *b)
 {
     const struct base_mutation *x = a, *y = b;
     int c = memcmp(x->table_id.b, y->table_id.b, sizeof x->table_id.b);
@@ -112,7 +113,7 @@ int nodei_sort_mutations(const struct base_write *spec, struct base_arena *arena
     for (size_t i = 0; i < spec->mutation_count; i++)
         if (!base_mutation_decode(&in, &all[i]))
             return BASE_E_CORRUPT;
-    qsort(all, spec->mutation_count, sizeof *all, by_partition);
+    qsort(all, spec->mutation_count, sizeof *all, compare_by_partition);
     *out = all;
     return BASE_OK;
 }
@@ -122,13 +123,13 @@ int nodei_merge_partition(const struct base_mutation *all, size_t count, size_t 
 {
     const struct base_mutation *first = &all[*at];
     size_t n = 1;
-    while (*at + n < count && by_partition(first, first + n) == 0)
+    while (*at + n < count && compare_by_partition(first, first + n) == 0)
         n++;
     *at += n;
     return base_mutation_put_merged(out, first, n, scratch);
 }
 
-static void finish_write(struct plain *p)
+static void finish_write(struct transactional_write *p)
 {
     struct repl_write *write = p->write;
     struct repl_outcome *outcome = &write->outcome;
@@ -145,9 +146,9 @@ static void finish_write(struct plain *p)
 }
 
 /* The transaction's `decide` callback. It supplies the collected mutations unconditionally. */
-static int give_mutations(struct base_transaction *t, struct base_err *err)
+static int supply_mutations(struct base_transaction *t, struct base_err *err)
 {
-    const struct plain *p = t->ctx;
+    const struct transactional_write *p = t->ctx;
     (void)err;
     t->mutations = base_buf_view(&p->mutations);
     t->mutation_count = t->partition_count;
@@ -156,7 +157,7 @@ static int give_mutations(struct base_transaction *t, struct base_err *err)
 
 /* Collects the mutations of the next transaction, up to BASE_TRANSACTION_PARTITIONS_MAX
  * partitions. */
-static int collect_mutations(struct plain *p)
+static int collect_mutations(struct transactional_write *p)
 {
     struct base_transaction_partition *partitions =
         (struct base_transaction_partition *)(uintptr_t)p->spec.partitions;
@@ -177,7 +178,7 @@ static int collect_mutations(struct plain *p)
     return rc;
 }
 
-static void start_next_transaction(struct plain *p)
+static void start_next_transaction(struct transactional_write *p)
 {
     struct repl_outcome *outcome = &p->write->outcome;
     int rc = collect_mutations(p);
@@ -196,7 +197,7 @@ static void start_next_transaction(struct plain *p)
 
 static void transaction_done(struct nodei_transaction *t)
 {
-    struct plain *p = BASE_CONTAINER(t, struct plain, transaction);
+    struct transactional_write *p = BASE_CONTAINER(t, struct transactional_write, transaction);
     p->write->outcome = t->outcome;
     p->has_committed |= t->outcome.rc == BASE_OK;
     if (t->outcome.rc == BASE_OK && p->next < p->count)
@@ -205,7 +206,7 @@ static void transaction_done(struct nodei_transaction *t)
         finish_write(p);
 }
 
-static int read_mutations(struct plain *p)
+static int read_mutations(struct transactional_write *p)
 {
     p->spec.partitions =
         base_arena_alloc(&p->arena, BASE_TRANSACTION_PARTITIONS_MAX * sizeof *p->spec.partitions);
@@ -216,7 +217,7 @@ static int read_mutations(struct plain *p)
 
 static void write_as_transaction(struct nodei_cluster *cluster, struct repl_write *write)
 {
-    struct plain *p = calloc(1, sizeof *p);
+    struct transactional_write *p = calloc(1, sizeof *p);
     if (!p) {
         write->outcome.rc = BASE_E_NOMEM;
         write->done(write);
@@ -225,7 +226,7 @@ static void write_as_transaction(struct nodei_cluster *cluster, struct repl_writ
     p->transaction = (struct nodei_transaction){.spec = &p->spec, .done = transaction_done};
     p->spec = (struct base_transaction){.keeps_timestamps = write->spec.keeps_timestamps,
                                         .consistency = write->spec.consistency,
-                                        .decide = give_mutations,
+                                        .decide = supply_mutations,
                                         .ctx = p};
     p->cluster = cluster;
     p->write = write;
@@ -300,5 +301,5 @@ int nodei_transact_in_cluster(struct node_session *session, struct base_transact
                ? BASE_OK
                : base_err_set(err, outcome->rc, "%s",
                               outcome->err.text[0] ? outcome->err.text
-                                                   : base_err_words(outcome->rc));
+                                                   : base_err_describe(outcome->rc));
 }

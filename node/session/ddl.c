@@ -8,7 +8,8 @@
 
 #define DDL_TRIES_MAX 1000 /* limit on retries after concurrent schema changes */
 
-int nodei_ddl(struct node_session *session, nodei_ddl_fn *analyze, void *ctx, struct base_err *err)
+int nodei_run_ddl(struct node_session *session, nodei_ddl_fn *analyze, void *ctx,
+                  struct base_err *err)
 {
     struct node *node = session->node;
     int rc = node->backend->wait(node, session, err);

@@ -21,7 +21,7 @@ typedef int nodei_ddl_fn(struct node_session *session, struct base_arena *arena,
 /* Applies the schema change that `analyze` builds. If another change comes first, calls `analyze`
  * again with a newer snapshot. On success the change is durable, applied and published. After an
  * error from the metadata log, nothing has changed. */
-BASE_MUST int nodei_ddl(struct node_session *session, nodei_ddl_fn *analyze, void *ctx,
-                        struct base_err *err);
+BASE_MUST int nodei_run_ddl(struct node_session *session, nodei_ddl_fn *analyze, void *ctx,
+                            struct base_err *err);
 
 #endif

@@ -37,7 +37,7 @@ static void decode_target(struct base_slice mutations, int64_t now_s, struct tar
     struct base_slice ckey = {0}, row;
     bool decoded = base_mutation_decode(&in, &out->mutation);
     struct base_reader rows = out->mutation.rows;
-    decoded = decoded && (!out->mutation.row_count || base_mutation_row(&rows, &ckey, &row));
+    decoded = decoded && (!out->mutation.row_count || base_mutation_next_row(&rows, &ckey, &row));
     BASE_ASSERT(decoded);
     out->bytes = base_slice(mutations.data, (size_t)(in.p - mutations.data));
     out->row = (struct base_range){ckey, ckey};
@@ -100,7 +100,7 @@ static int find_own_write(struct node_session *session, const struct target *tar
     struct base_partition partition = {.deletion = BASE_DELETION_NONE};
     struct base_item item = {.kind = BASE_ITEM_END};
     *written = false;
-    int rc = nodei_txn_source(session, &target->cmd, &own, err);
+    int rc = nodei_txn_open_source(session, &target->cmd, &own, err);
     if (rc != BASE_OK || !own)
         return rc;
     rc = own->ops->partition(own, &partition, err);
@@ -144,16 +144,16 @@ int node_insert_if_absent(struct node_session *session, const struct base_table 
     struct target target;
     BASE_ASSERT(spec->mutation_count == 1 && session->txn.open);
     decode_target(spec->mutations, node_now_s(session->node), &target);
-    if (scope != NODE_INSERT_IN_TRANSACTION && !nodei_has_checked_reads(session) &&
+    if (scope != NODE_INSERT_IN_TRANSACTION && !nodei_has_validated_reads(session) &&
         session->txn.count == 0 &&
-        (scope == NODE_INSERT_ONLY_ROW || node_session_batch_unlogged(session)))
+        (scope == NODE_INSERT_ONLY_ROW || node_session_is_batch_unlogged(session)))
         return write_if_absent(session, table, &target, spec->consistency, spec->local_serial, err);
     int rc = check_absent(session, table, &target, spec->consistency, err);
     if (rc != BASE_OK)
         return rc;
     /* A transactional table needs no guard, because the commit validates the read. */
     if (scope == NODE_INSERT_IN_TRANSACTION || table->options.transactional ||
-        node_session_batch_unlogged(session))
+        node_session_is_batch_unlogged(session))
         return nodei_write_above_stored(session, table, spec, err);
     return write_with_guard(session, table, spec, &target, err);
 }
@@ -228,7 +228,7 @@ static int commit_atomically(struct node_session *session, const struct base_sch
     while (rc == BASE_OK && base_reader_left(&in) && base_mutation_decode(&in, &m))
         partitions[t.partition_count++] = (struct base_transaction_partition){m.table_id, m.pkey};
     if (rc == BASE_OK) {
-        t.partition_count = base_transaction_unique(partitions, t.partition_count);
+        t.partition_count = base_transaction_sort_partitions(partitions, t.partition_count);
         rc = nodei_transact_now(session, &t, err);
     }
     free(t.reads);
@@ -243,10 +243,10 @@ static int put_unguarded(struct node_session *session, const struct base_mutatio
                          struct base_slice bytes, struct base_arena *arena, struct base_buf *out)
 {
     const struct base_overwrite rule = {.time = BASE_OVERWRITE_COMMIT_TIME,
-                                        .commit_us = nodei_take_commit_time(session->node)};
+                                        .commit_us = nodei_issue_commit_timestamp(session->node)};
     struct base_err unused = {0};
     int64_t oldest, newest;
-    int rc = base_mutation_times(m, &oldest, &newest) ? BASE_OK : BASE_E_CORRUPT;
+    int rc = base_mutation_get_timestamp_range(m, &oldest, &newest) ? BASE_OK : BASE_E_CORRUPT;
     base_arena_reset(arena);
     if (rc == BASE_OK && newest > session->txn.guarded_since_us && newest < rule.commit_us)
         rc = base_overwrite_apply(bytes, &rule, arena, &bytes, &unused);
@@ -287,7 +287,7 @@ static int write_unguarded(struct node_session *session, const struct base_write
     int rc = collect_unguarded(session, spec, &bytes, &rest.mutation_count);
     rest.mutations = base_buf_view(&bytes);
     rc = rc == BASE_OK ? nodei_write_unguarded(session, &rest, err)
-                       : base_err_set(err, rc, "%s", base_err_words(rc));
+                       : base_err_set(err, rc, "%s", base_err_describe(rc));
     base_buf_fini(&bytes);
     return rc;
 }
@@ -299,7 +299,8 @@ static int commit_row_by_row(struct node_session *session, const struct base_sch
 {
     const size_t count = session->txn.guard_count;
     size_t written = 0;
-    int rc = nodei_has_checked_reads(session) ? nodei_validate_reads(session, spec, err) : BASE_OK;
+    int rc =
+        nodei_has_validated_reads(session) ? nodei_validate_reads(session, spec, err) : BASE_OK;
     while (rc == BASE_OK && written < count) {
         const struct base_table *table;
         struct target target;
@@ -327,7 +328,7 @@ int nodei_write_guarded(struct node_session *session, const struct base_write *s
 {
     struct base_schema *schema = node_schema(session->node);
     int rc = BASE_E_INVALID;
-    if (!session->node->backend->evaluates_remotely && !nodei_has_checked_reads(session))
+    if (!session->node->backend->evaluates_remotely && !nodei_has_validated_reads(session))
         rc = commit_atomically(session, schema, spec, err);
     if (rc == BASE_E_INVALID)
         rc = commit_row_by_row(session, schema, spec, err);

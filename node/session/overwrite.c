@@ -15,11 +15,12 @@
 
 static int describe_failure(int rc, struct base_err *err)
 {
-    return rc == BASE_OK ? rc
-                         : base_err_set(err, rc, "assign write timestamps: %s", base_err_words(rc));
+    return rc == BASE_OK
+               ? rc
+               : base_err_set(err, rc, "assign write timestamps: %s", base_err_describe(rc));
 }
 
-int64_t nodei_take_commit_time(struct node *node)
+int64_t nodei_issue_commit_timestamp(struct node *node)
 {
     (void)node_timestamp(node); /* a commit uses two */
     return node_timestamp(node);
@@ -61,15 +62,16 @@ static int read_summary(struct node_session *session, const struct base_table *t
 }
 
 /* Reads the data that *mutation overwrites, and replaces *mutation with the result of the rule. */
-static int raise_mutation(struct node_session *session, const struct base_table *table,
-                          struct base_overwrite rule, int consistency, struct base_arena *arena,
-                          struct base_slice *mutation, struct base_err *err)
+static int raise_timestamps(struct node_session *session, const struct base_table *table,
+                            struct base_overwrite rule, int consistency, struct base_arena *arena,
+                            struct base_slice *mutation, struct base_err *err)
 {
     struct base_reader in = base_reader(*mutation);
     struct base_mutation m;
     struct base_slice summary = {0};
     int64_t since_us, newest_us;
-    if (!base_mutation_decode(&in, &m) || !base_mutation_times(&m, &since_us, &newest_us))
+    if (!base_mutation_decode(&in, &m) ||
+        !base_mutation_get_timestamp_range(&m, &since_us, &newest_us))
         return describe_failure(BASE_E_CORRUPT, err);
     if (rule.time != BASE_OVERWRITE_OWN_TIME)
         since_us = rule.commit_us - 1;
@@ -90,9 +92,9 @@ int nodei_write_above_stored(struct node_session *session, const struct base_tab
     base_arena_init(&arena);
     raised.condition = (struct base_slice){0};
     if (!table->options.transactional && !session->node->backend->evaluates_remotely)
-        rc = raise_mutation(session, table, rule,
-                            spec->consistency == BASE_CL_ANY ? BASE_CL_ONE : spec->consistency,
-                            &arena, &raised.mutations, err);
+        rc = raise_timestamps(session, table, rule,
+                              spec->consistency == BASE_CL_ANY ? BASE_CL_ONE : spec->consistency,
+                              &arena, &raised.mutations, err);
     if (raised.mutations.data != spec->mutations.data)
         raised.bytes = NULL;
     if (rc == BASE_OK)
@@ -128,7 +130,7 @@ static int list_reads(struct commit *c, const struct base_transaction *t, struct
         c->read[i] = (struct base_transaction_partition){read->table->id, read->cmd->pkey};
         c->is_serializable |= read->table->options.transactional;
     }
-    c->read_count = base_transaction_unique(c->read, t->read_count);
+    c->read_count = base_transaction_sort_partitions(c->read, t->read_count);
     return BASE_OK;
 }
 
@@ -148,7 +150,7 @@ static int stamp_partition(const struct commit *c, struct base_transaction_parti
                                                  : BASE_OVERWRITE_LATER_OF_BOTH;
     else if (!base_transaction_contains(c->read, c->read_count, partition))
         return BASE_OK;
-    return raise_mutation(c->session, table, rule, BASE_CL_ONE, arena, mutation, err);
+    return raise_timestamps(c->session, table, rule, BASE_CL_ONE, arena, mutation, err);
 }
 
 int nodei_stamp_commit(struct node_session *session, const struct base_transaction *t,
@@ -158,7 +160,7 @@ int nodei_stamp_commit(struct node_session *session, const struct base_transacti
     const struct nodei_suspended_txn suspended = nodei_txn_suspend(session);
     struct commit c = {.session = session,
                        .schema = node_schema(session->node),
-                       .commit_us = nodei_take_commit_time(session->node)};
+                       .commit_us = nodei_issue_commit_timestamp(session->node)};
     struct base_arena arena, scratch;
     struct base_mutation *all = NULL;
     base_arena_init(&arena);
@@ -201,12 +203,12 @@ static int read_list_positions(struct node_session *session, const struct base_t
     struct base_source *rows;
     struct base_buf page;
     bool is_checked = false;
-    int rc = nodei_prepare_access(session, table, false, &is_checked, err);
+    int rc = nodei_prepare_transactional_access(session, table, false, &is_checked, err);
     if (rc != BASE_OK || !is_checked)
         return rc;
     rc = make_read(session, m, arena, &cmd, err);
     if (rc == BASE_OK)
-        rc = nodei_checked_read(session, table, &cmd, &page, &rows, err);
+        rc = nodei_open_validated_read(session, table, &cmd, &page, &rows, err);
     if (rc != BASE_OK)
         return rc;
     rc = base_overwrite_summarize(table, m, rows, INT64_MAX, arena, out, err);
@@ -225,7 +227,7 @@ static int stamp_buffered_mutation(struct node_session *session, const struct ba
                        : BASE_OK;
     const struct base_overwrite rule = {.table = table,
                                         .time = BASE_OVERWRITE_COMMIT_TIME,
-                                        .commit_us = nodei_take_commit_time(session->node),
+                                        .commit_us = nodei_issue_commit_timestamp(session->node),
                                         .summaries = &positions,
                                         .summary_count = 1};
     return rc == BASE_OK ? base_overwrite_apply(*mutation, &rule, arena, mutation, err) : rc;
@@ -257,10 +259,10 @@ int nodei_stamp_buffered(struct node_session *session, struct base_arena *arena,
 }
 
 /* Finds the oldest and the newest timestamp in `source`, and closes it. */
-static int take_times(struct base_source *source, int64_t *oldest, int64_t *newest,
-                      struct base_err *err)
+static int find_times_and_close(struct base_source *source, int64_t *oldest, int64_t *newest,
+                                struct base_err *err)
 {
-    const int rc = base_overwrite_find_times(source, oldest, newest, err);
+    const int rc = base_overwrite_find_timestamp_range(source, oldest, newest, err);
     source->ops->close(source);
     return rc;
 }
@@ -272,8 +274,8 @@ static int find_oldest_buffered(struct node_session *session, const struct base_
     struct base_source *source;
     int64_t unused;
     *oldest = INT64_MAX;
-    const int rc = nodei_txn_source(session, cmd, &source, err);
-    return rc == BASE_OK && source ? take_times(source, oldest, &unused, err) : rc;
+    const int rc = nodei_txn_open_source(session, cmd, &source, err);
+    return rc == BASE_OK && source ? find_times_and_close(source, oldest, &unused, err) : rc;
 }
 
 /* Returns how much to add to the buffered timestamps so that all of them exceed the stored ones. */
@@ -282,8 +284,9 @@ static uint64_t compute_shift(int64_t own_oldest, int64_t stored_newest)
     return stored_newest < own_oldest ? 0 : (uint64_t)stored_newest - (uint64_t)own_oldest + 1;
 }
 
-int nodei_txn_source_above(struct node_session *session, const struct base_read *cmd,
-                           struct base_slice page, struct base_source **out, struct base_err *err)
+int nodei_txn_open_source_above(struct node_session *session, const struct base_read *cmd,
+                                struct base_slice page, struct base_source **out,
+                                struct base_err *err)
 {
     struct base_source *source;
     int64_t own_oldest, stored_newest = BASE_TS_NONE, unused;
@@ -291,12 +294,12 @@ int nodei_txn_source_above(struct node_session *session, const struct base_read 
     int rc = find_oldest_buffered(session, cmd, &own_oldest, err);
     if (rc != BASE_OK || own_oldest == INT64_MAX)
         return rc;
-    rc = base_page_source(page, cmd->reversed, NULL, &source, err);
+    rc = base_page_open_source(page, cmd->reversed, NULL, &source, err);
     if (rc == BASE_OK)
-        rc = take_times(source, &unused, &stored_newest, err);
+        rc = find_times_and_close(source, &unused, &stored_newest, err);
     session->txn.read_shift_us = compute_shift(own_oldest, stored_newest);
     if (rc == BASE_OK)
-        rc = nodei_txn_source(session, cmd, out, err);
+        rc = nodei_txn_open_source(session, cmd, out, err);
     session->txn.read_shift_us = 0;
     return rc;
 }
@@ -317,7 +320,7 @@ static int find_newest_stored(struct node_session *session, const struct base_ta
     const struct nodei_suspended_txn suspended = nodei_txn_suspend(session);
     int rc = session->node->backend->read(session, table, &unlimited, consistency, &stream, err);
     if (rc == BASE_OK)
-        rc = base_overwrite_find_times(stream.source, &unused, newest, err);
+        rc = base_overwrite_find_timestamp_range(stream.source, &unused, newest, err);
     if (stream.source)
         stream.source->ops->close(stream.source);
     nodei_pages_free(stream.pages);
@@ -333,7 +336,7 @@ int nodei_read_ordinary(struct node_session *session, const struct base_table *t
     const struct nodei_backend *backend = session->node->backend;
     int64_t own_oldest = INT64_MAX, stored_newest = BASE_TS_NONE;
     int rc = BASE_OK;
-    if (backend->transact && (txn->tally.transactional || nodei_has_checked_reads(session)))
+    if (backend->transact && (txn->tally.transactional || nodei_has_validated_reads(session)))
         rc = find_oldest_buffered(session, cmd, &own_oldest, err);
     if (rc == BASE_OK && own_oldest != INT64_MAX)
         rc = find_newest_stored(session, table, cmd, consistency, &stored_newest, err);

@@ -21,10 +21,10 @@ static void drop_page(struct nodei_pages *pages)
 
 static int request_page(struct nodei_pages *pages, struct base_err *err)
 {
-    BASE_ASSERT(!pages->awaited);
+    BASE_ASSERT(!pages->is_page_requested);
     drop_page(pages);
     int rc = pages->ops->request_next(pages, err);
-    pages->awaited = rc == BASE_OK;
+    pages->is_page_requested = rc == BASE_OK;
     return rc;
 }
 
@@ -33,17 +33,18 @@ static int request_page(struct nodei_pages *pages, struct base_err *err)
 static int take_page(struct nodei_pages *pages, struct base_err *err)
 {
     struct base_slice page;
-    BASE_ASSERT(pages->awaited && !pages->page);
+    BASE_ASSERT(pages->is_page_requested && !pages->page);
     int rc = pages->ops->take(pages, &page, &pages->more, err);
-    pages->awaited = rc == BASE_E_INTERRUPTED;
-    return rc == BASE_OK ? base_page_source(page, pages->reversed, NULL, &pages->page, err) : rc;
+    pages->is_page_requested = rc == BASE_E_INTERRUPTED;
+    return rc == BASE_OK ? base_page_open_source(page, pages->reversed, NULL, &pages->page, err)
+                         : rc;
 }
 
 /* Advances to the next page, or sets *end if there is none. */
 static int next_page(struct nodei_pages *pages, bool *end, struct base_err *err)
 {
     *end = false;
-    if (!pages->awaited) {
+    if (!pages->is_page_requested) {
         if (!pages->more) {
             drop_page(pages);
             *end = true;
@@ -66,7 +67,7 @@ static int copy_partition_header(struct nodei_pages *pages, struct base_partitio
         rc = base_buf_put_slice(&pages->static_row, partition->static_row);
     partition->pkey = base_buf_view(&pages->pkey);
     partition->static_row = base_buf_view(&pages->static_row);
-    return rc == BASE_OK ? BASE_OK : base_err_set(err, rc, "read: %s", base_err_words(rc));
+    return rc == BASE_OK ? BASE_OK : base_err_set(err, rc, "read: %s", base_err_describe(rc));
 }
 
 /* Advances to the next partition, fetching as many pages as necessary. */
@@ -136,7 +137,7 @@ static void pages_close(struct base_source *src)
     struct nodei_pages *pages = BASE_CONTAINER(src, struct nodei_pages, source);
     drop_page(pages);
     pages->ops->close(pages);
-    pages->awaited = false;
+    pages->is_page_requested = false;
 }
 
 static const struct base_source_ops source_ops = {pages_partition, pages_next, pages_close};
@@ -150,12 +151,12 @@ void nodei_pages_init(struct nodei_pages *pages, const struct nodei_pages_ops *o
 
 void nodei_pages_begin(struct nodei_pages *pages, bool reversed)
 {
-    BASE_ASSERT(!pages->page && !pages->awaited);
+    BASE_ASSERT(!pages->page && !pages->is_page_requested);
     base_buf_reset(&pages->pkey);
     pages->has_pending = false;
     pages->more = false;
     pages->reversed = reversed;
-    pages->awaited = true;
+    pages->is_page_requested = true;
 }
 
 void nodei_pages_free(struct nodei_pages *pages)
@@ -169,8 +170,8 @@ void nodei_pages_free(struct nodei_pages *pages)
 
 /* Opens or reopens stream->source as the merge of the pages and `own`, the transaction's writes,
  * which may be NULL. */
-static int merge(struct nodei_stream *stream, const struct base_read *cmd, struct base_source *own,
-                 struct base_err *err)
+static int open_merge(struct nodei_stream *stream, const struct base_read *cmd,
+                      struct base_source *own, struct base_err *err)
 {
     struct base_source *sources[2] = {&stream->pages->source, own};
     const struct base_merge_options options = {
@@ -185,23 +186,23 @@ static int merge(struct nodei_stream *stream, const struct base_read *cmd, struc
 
 int nodei_pages_read(struct node_session *session, const struct base_table *table,
                      struct base_read *cmd, int consistency, struct nodei_stream *stream,
-                     nodei_pages_ask_fn *request_next, struct base_err *err)
+                     nodei_pages_open_fn *request_next, struct base_err *err)
 {
     struct base_source *own;
-    int rc = nodei_txn_source(session, cmd, &own, err);
+    int rc = nodei_txn_open_source(session, cmd, &own, err);
     if (rc != BASE_OK)
         return rc;
     /* A remote index could omit rows that match once the transaction's writes are merged in. */
     cmd->no_index |= own != NULL;
     rc = request_next(session, table, cmd, consistency, stream, err);
     if (rc == BASE_OK)
-        return merge(stream, cmd, own, err);
+        return open_merge(stream, cmd, own, err);
     if (own)
         own->ops->close(own);
     return rc;
 }
 
-void nodei_pages_park(struct nodei_stream *stream)
+void nodei_pages_release_stream(struct nodei_stream *stream)
 {
     static const struct base_merge_options none;
     int rc = base_merge_reopen(stream->source, NULL, 0, &none, NULL); /* closes the pages */

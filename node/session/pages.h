@@ -27,7 +27,7 @@ struct nodei_pages {
     struct base_source source;
     const struct nodei_pages_ops *ops;
     bool reversed;
-    bool awaited;             /* a page was requested and has not been taken yet */
+    bool is_page_requested;   /* a page was requested and has not been taken yet */
     bool more;                /* more pages follow the current one */
     struct base_source *page; /* the current page */
     struct base_buf pkey;     /* key of the current partition; empty between partitions */
@@ -42,16 +42,16 @@ void nodei_pages_begin(struct nodei_pages *pages, bool reversed);
 void nodei_pages_free(struct nodei_pages *pages); /* accepts NULL */
 
 /* Requests the first page of a read and sets stream->pages. */
-typedef int nodei_pages_ask_fn(struct node_session *session, const struct base_table *table,
-                               const struct base_read *cmd, int consistency,
-                               struct nodei_stream *stream, struct base_err *err);
+typedef int nodei_pages_open_fn(struct node_session *session, const struct base_table *table,
+                                const struct base_read *cmd, int consistency,
+                                struct nodei_stream *stream, struct base_err *err);
 /* Implements nodei_backend.read (backend.h) over pages. Starts the read with `request_next` and opens
  * stream->source as the merge of the pages and the transaction's own writes. */
 BASE_MUST int nodei_pages_read(struct node_session *session, const struct base_table *table,
                                struct base_read *cmd, int consistency, struct nodei_stream *stream,
-                               nodei_pages_ask_fn *request_next, struct base_err *err);
+                               nodei_pages_open_fn *request_next, struct base_err *err);
 /* Implements the backend's `park`. Closes the pages and the source of the transaction's writes, and
  * keeps the stream's memory for reuse. */
-void nodei_pages_park(struct nodei_stream *stream);
+void nodei_pages_release_stream(struct nodei_stream *stream);
 
 #endif

@@ -37,7 +37,7 @@ struct node_read {
 
 /* Interrupt checks. */
 
-static int interrupted(struct base_err *err)
+static int report_interrupt(struct base_err *err)
 {
     return base_err_set(err, BASE_E_INTERRUPTED, "interrupted");
 }
@@ -46,7 +46,7 @@ static int poll_partition(struct base_source *src, struct base_partition *out, s
 {
     struct node_read *read = BASE_CONTAINER(src, struct node_read, poll);
     if (++read->item_count % ITEMS_PER_POLL == 0 && nodei_interrupted(read->session))
-        return interrupted(err);
+        return report_interrupt(err);
     return read->stream.source->ops->partition(read->stream.source, out, err);
 }
 
@@ -54,17 +54,17 @@ static int poll_next(struct base_source *src, struct base_item *out, struct base
 {
     struct node_read *read = BASE_CONTAINER(src, struct node_read, poll);
     if (++read->item_count % ITEMS_PER_POLL == 0 && nodei_interrupted(read->session))
-        return interrupted(err);
+        return report_interrupt(err);
     return read->stream.source->ops->next(read->stream.source, out, err);
 }
 
-static void stay_open(struct base_source *src)
+static void ignore_close(struct base_source *src)
 {
     (void)src; /* the node_read owns the stream */
 }
 
 static const struct base_source_ops poll_ops = {
-    .partition = poll_partition, .next = poll_next, .close = stay_open};
+    .partition = poll_partition, .next = poll_next, .close = ignore_close};
 
 /* Opening, reading and closing. */
 
@@ -89,9 +89,9 @@ static int check_view_readable(struct node_session *session, const struct base_t
     struct base_source *own = NULL;
     cmd.table_id = view->view->table_id;
     cmd.slices = base_slices_all;
-    int rc = nodei_refuse_unchecked(session, view, "a materialized view", err);
+    int rc = nodei_reject_unvalidated_read(session, view, "a materialized view", err);
     if (rc == BASE_OK && session->read_scope == NODE_READS_TRANSACTION)
-        rc = nodei_txn_source(session, &cmd, &own, err);
+        rc = nodei_txn_open_source(session, &cmd, &own, err);
     if (own) {
         rc = own->ops->partition(own, &written, err);
         own->ops->close(own);
@@ -111,7 +111,7 @@ static int open_stream(struct node_read *read, const struct base_table *table, i
     bool is_checked = false;
     int rc = node->backend->wait(node, session, err);
     if (rc == BASE_OK && BASE_UNLIKELY(table->options.transactional))
-        rc = nodei_prepare_access(session, table, false, &is_checked, err);
+        rc = nodei_prepare_transactional_access(session, table, false, &is_checked, err);
     else if (rc == BASE_OK && BASE_UNLIKELY(table->view != NULL))
         rc = check_view_readable(session, table, err);
     if (rc != BASE_OK)
@@ -127,7 +127,8 @@ static int open_stream(struct node_read *read, const struct base_table *table, i
     read->stream.values = false;
     if (is_checked) {
         free_stream(read);
-        rc = nodei_checked_read(session, table, &read->cmd, &read->page, &read->stream.source, err);
+        rc = nodei_open_validated_read(session, table, &read->cmd, &read->page,
+                                       &read->stream.source, err);
         read->checked = rc == BASE_OK;
         return rc;
     }
@@ -189,19 +190,19 @@ int node_read_next(struct node_read *read, struct base_live_row *row, struct bas
     }
     if (BASE_UNLIKELY(++read->row_count % ROWS_PER_POLL == 0) && nodei_interrupted(read->session)) {
         *row = (struct base_live_row){0};
-        return interrupted(err);
+        return report_interrupt(err);
     }
     if (read->stream.values)
         return read->backend->next(&read->stream, row, err);
     return base_rows_next(&read->rows, row, err);
 }
 
-unsigned node_reads_ahead(const struct node_session *session)
+unsigned node_max_concurrent_reads(const struct node_session *session)
 {
     return session->node->backend->reads_ahead;
 }
 
-unsigned node_keys_ahead(const struct node_session *session, const struct base_table *table)
+unsigned node_max_keys_per_read(const struct node_session *session, const struct base_table *table)
 {
     const struct node *node = session->node;
     unsigned ahead =
@@ -222,7 +223,7 @@ void node_read_close(struct node_read *read)
     if (read->checked)
         free_stream(read);
     else
-        read->backend->park(&read->stream);
+        read->backend->release_stream(&read->stream);
     BASE_ASSERT(read->session->open_reads > 0);
     read->session->open_reads--;
 }

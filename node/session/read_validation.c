@@ -34,8 +34,8 @@
 struct checked { /* a recorded read and the digest of its result */
     struct base_uuid table_id;
     struct base_slice command; /* in the arena */
-    uint64_t sum;
-    bool has_sum;       /* false until the next round computes the digest */
+    uint64_t digest;
+    bool has_digest;    /* false until the next round computes the digest */
     uint64_t partition; /* nodei_hash_partition */
 };
 struct read_list {
@@ -56,7 +56,7 @@ static int conflict(struct base_err *err)
 }
 
 /* Returns true if the reads belong, or may belong, to a transaction that was started with BEGIN. */
-static bool is_explicit(enum node_read_scope scope)
+static bool is_explicit_transaction(enum node_read_scope scope)
 {
     return scope == NODE_READS_TRANSACTION || scope == NODE_READS_UNKNOWN_START;
 }
@@ -71,22 +71,22 @@ void node_session_on_transactional_access(struct node_session *session,
 }
 
 /* Calls the callback of node_session_on_transactional_access(), if there is one. */
-static int notify_owner(struct node_session *session, bool writes, struct base_err *err)
+static int call_access_callback(struct node_session *session, bool writes, struct base_err *err)
 {
     return session->before_transactional
                ? session->before_transactional(session->before_transactional_ctx, writes, err)
                : BASE_OK;
 }
 
-int nodei_prepare_access(struct node_session *session, const struct base_table *table, bool writes,
-                         bool *is_checked, struct base_err *err)
+int nodei_prepare_transactional_access(struct node_session *session, const struct base_table *table,
+                                       bool writes, bool *is_checked, struct base_err *err)
 {
     *is_checked = false;
     if (!table->options.transactional)
         return BASE_OK;
-    int rc = notify_owner(session, writes, err);
+    int rc = call_access_callback(session, writes, err);
     const size_t count = session->checked ? session->checked->partitions.count : 0;
-    *is_checked = session->txn.open || is_explicit(session->read_scope) ||
+    *is_checked = session->txn.open || is_explicit_transaction(session->read_scope) ||
                   (session->read_scope == NODE_READS_STATEMENT &&
                    session->node->backend->transact && count < NODE_STATEMENT_READS_MAX);
     return rc;
@@ -104,13 +104,13 @@ static bool shows_transactional_rows(struct node_session *session, const struct 
     return is_transactional;
 }
 
-int nodei_refuse_unchecked(struct node_session *session, const struct base_table *table,
-                           const char *operation, struct base_err *err)
+int nodei_reject_unvalidated_read(struct node_session *session, const struct base_table *table,
+                                  const char *operation, struct base_err *err)
 {
     if (table && !shows_transactional_rows(session, table))
         return BASE_OK;
-    int rc = notify_owner(session, false, err);
-    if (rc != BASE_OK || !(is_explicit(session->read_scope) || session->txn.open))
+    int rc = call_access_callback(session, false, err);
+    if (rc != BASE_OK || !(is_explicit_transaction(session->read_scope) || session->txn.open))
         return rc;
     return base_err_set(err, BASE_E_INVALID,
                         "%s cannot use a transactional table inside an SQL transaction, because "
@@ -149,8 +149,8 @@ struct round {
 };
 
 /* Serializes the rows of `read` into `page`. */
-static int take_page(struct base_transaction_read *read, struct base_buf *page,
-                     struct base_err *err)
+static int serialize_rows(struct base_transaction_read *read, struct base_buf *page,
+                          struct base_err *err)
 {
     static const struct base_page_limits all = BASE_PAGE_LIMITS_NONE;
     base_buf_reset(page);
@@ -166,13 +166,13 @@ static int decide(struct base_transaction *spec, struct base_err *err)
     const struct read_list *reads = &round->session->checked->partitions;
     int rc = BASE_OK;
     for (size_t i = 0; i < spec->read_count && rc == BASE_OK; i++) {
-        rc = take_page(&spec->reads[i], round->page, err);
+        rc = serialize_rows(&spec->reads[i], round->page, err);
         if (rc != BASE_OK || i >= reads->count)
             break;
-        const uint64_t sum = base_checksum(round->page->data, round->page->len);
-        if (!reads->all[i].has_sum) {
-            reads->all[i].sum = sum;
-        } else if (sum != reads->all[i].sum) {
+        const uint64_t digest = base_checksum(round->page->data, round->page->len);
+        if (!reads->all[i].has_digest) {
+            reads->all[i].digest = digest;
+        } else if (digest != reads->all[i].digest) {
             round->conflict = true;
             return conflict(err);
         }
@@ -270,7 +270,7 @@ static int run_round(struct node_session *session, const struct base_table *tabl
     if (round.conflict)
         rc = conflict(err);
     for (size_t i = 0; i < reads->count && rc == BASE_OK; i++)
-        reads->all[i].has_sum = true;
+        reads->all[i].has_digest = true;
     base_buf_fini(&round.mutations);
     base_arena_fini(&round.arena);
     base_schema_release(schema);
@@ -281,7 +281,7 @@ static int run_round(struct node_session *session, const struct base_table *tabl
 
 /* Creates the session's record of reads if it has none. Returns CONFLICT after an earlier
  * conflict. */
-static int open_reads(struct node_session *session, struct base_err *err)
+static int ensure_read_record(struct node_session *session, struct base_err *err)
 {
     if (session->checked)
         return session->checked->conflict ? conflict(err) : BASE_OK;
@@ -302,7 +302,7 @@ static int record_read(struct nodei_checked_reads *reads, struct read_list *list
         const struct checked *known = &list->all[i];
         if (base_uuid_equal(known->table_id, read.table_id) &&
             base_slice_equal(known->command, read.command))
-            return read.has_sum && read.sum != known->sum ? conflict(err) : BASE_OK;
+            return read.has_digest && read.digest != known->digest ? conflict(err) : BASE_OK;
     }
     if (list->count == READS_MAX)
         return base_err_set(err, BASE_E_LIMIT,
@@ -344,7 +344,7 @@ static int read_scan(struct node_session *session, const struct base_table *tabl
     }
     struct base_transaction_read read = {.cmd = &decoded.cmd, .rows = stream.source};
     if (rc == BASE_OK)
-        rc = take_page(&read, page, err);
+        rc = serialize_rows(&read, page, err);
     if (stream.source)
         stream.source->ops->close(stream.source);
     nodei_pages_free(stream.pages);
@@ -379,7 +379,7 @@ static int read_and_record(struct node_session *session, const struct base_table
 }
 
 /* Applies invariant 2 to the result of a read. */
-static int note_failure(struct node_session *session, int rc, struct base_err *err)
+static int handle_read_result(struct node_session *session, int rc, struct base_err *err)
 {
     const bool may_be_stale = !session->txn.open && session->read_scope != NODE_READS_TRANSACTION;
     if (may_be_stale && rc == BASE_E_LIMIT && session->checked->partitions.count &&
@@ -392,33 +392,33 @@ static int note_failure(struct node_session *session, int rc, struct base_err *e
         return rc;
     /* When the callback is told of a write, the session's user learns when the transaction ends. */
     if (session->read_scope == NODE_READS_UNKNOWN_START)
-        (void)notify_owner(session, true, NULL);
+        (void)call_access_callback(session, true, NULL);
     if (!session->txn.open)
         node_txn_discard_reads(session);
     return rc;
 }
 
-int nodei_checked_read(struct node_session *session, const struct base_table *table,
-                       const struct base_read *cmd, struct base_buf *page, struct base_source **out,
-                       struct base_err *err)
+int nodei_open_validated_read(struct node_session *session, const struct base_table *table,
+                              const struct base_read *cmd, struct base_buf *page,
+                              struct base_source **out, struct base_err *err)
 {
     struct base_source *sources[2];
-    if (!cmd->pkey.len && is_explicit(session->read_scope))
+    if (!cmd->pkey.len && is_explicit_transaction(session->read_scope))
         return base_err_set(err, BASE_E_INVALID,
                             "inside BEGIN a transactional table can be read only by partition "
                             "key: add = or IN on the whole key, or scan before BEGIN");
     /* From its first read on, a transaction is atomic even in unlogged mode. */
-    int rc = node_session_batch_unlogged(session) ? node_txn_apply(session, err) : BASE_OK;
+    int rc = node_session_is_batch_unlogged(session) ? node_txn_apply(session, err) : BASE_OK;
     if (rc == BASE_OK)
-        rc = open_reads(session, err);
+        rc = ensure_read_record(session, err);
     if (rc != BASE_OK)
         return rc;
     base_buf_init(page, PAGE_MAX);
-    rc = note_failure(session, read_and_record(session, table, cmd, page, err), err);
+    rc = handle_read_result(session, read_and_record(session, table, cmd, page, err), err);
     if (rc == BASE_OK)
-        rc = nodei_txn_source_above(session, cmd, base_buf_view(page), &sources[1], err);
+        rc = nodei_txn_open_source_above(session, cmd, base_buf_view(page), &sources[1], err);
     if (rc == BASE_OK) {
-        rc = base_page_source(base_buf_view(page), cmd->reversed, NULL, &sources[0], err);
+        rc = base_page_open_source(base_buf_view(page), cmd->reversed, NULL, &sources[0], err);
         if (rc != BASE_OK && sources[1])
             sources[1]->ops->close(sources[1]);
     }
@@ -434,7 +434,7 @@ int nodei_checked_read(struct node_session *session, const struct base_table *ta
 
 /* COMMIT. */
 
-bool nodei_has_checked_reads(const struct node_session *session)
+bool nodei_has_validated_reads(const struct node_session *session)
 {
     return BASE_UNLIKELY(session->checked != NULL);
 }
@@ -484,7 +484,7 @@ static int validate_scans(struct node_session *session, const struct base_write 
         const struct checked *scan = &reads->scans.all[i];
         const struct base_table *table = base_schema_table_by_id(schema, scan->table_id);
         rc = table ? read_scan(session, table, scan->command, page, err) : conflict(err);
-        if (rc == BASE_OK && base_checksum(page->data, page->len) != scan->sum)
+        if (rc == BASE_OK && base_checksum(page->data, page->len) != scan->digest)
             rc = conflict(err);
     }
     base_schema_release(schema);
@@ -531,8 +531,8 @@ int nodei_validate_reads(struct node_session *session, const struct base_write *
     return validate_reads(session, write, false, err);
 }
 
-int nodei_write_checked(struct node_session *session, const struct base_write *write,
-                        struct base_err *err)
+int nodei_validate_and_write(struct node_session *session, const struct base_write *write,
+                             struct base_err *err)
 {
     /* A round may apply its mutations more than once, which counters do not tolerate. */
     const bool applies = !session->txn.counts;

@@ -30,10 +30,10 @@ int node_session_new(struct node *node, struct node_session **out, struct base_e
     *out = NULL;
     int rc = nodei_check_usable(node, err);
     if (rc == BASE_OK)
-        rc = nodei_session_internal(node, out, err);
+        rc = nodei_session_internal_new(node, out, err);
     if (rc != BASE_OK)
         return rc;
-    (*out)->is_callers = true;
+    (*out)->is_external = true;
     node_acquire(node);
     return rc;
 }

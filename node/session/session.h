@@ -36,8 +36,8 @@ BASE_MUST int nodei_check_consistency(int consistency, bool is_write, struct bas
 
 /* Opens the transaction's buffered writes as a source for `cmd`, which the caller closes. Sets *out
  * to NULL if there are none. In unlogged mode the writes are sent instead, and *out is NULL. */
-BASE_MUST int nodei_txn_source(struct node_session *session, const struct base_read *cmd,
-                               struct base_source **out, struct base_err *err);
+BASE_MUST int nodei_txn_open_source(struct node_session *session, const struct base_read *cmd,
+                                    struct base_source **out, struct base_err *err);
 /* Discards the session's transaction and frees its buffers. */
 void nodei_txn_fini(struct node_session *session);
 /* Between suspend and resume the session behaves as if no transaction were open: reads see only
@@ -72,7 +72,7 @@ bool nodei_is_counter_write(const struct node_session *session, const struct bas
 BASE_MUST int nodei_cluster_wait(struct node *node, const struct node_session *session,
                                  struct base_err *err);
 
-/* Calls nodei_enter, which keeps the store and its tables alive until nodei_leave, if this process
+/* Calls nodei_enter_store, which keeps the store and its tables alive until nodei_leave_store, if this process
  * still owns the store. Otherwise returns CLOSED, and the request is repeated with the node's new
  * backend. */
 BASE_MUST int nodei_store_enter(struct node_session *session, struct base_err *err);
@@ -90,7 +90,7 @@ BASE_MUST int nodei_write_with_views(struct node_session *session, const struct 
  * instance. A view that was dropped counts as complete. */
 BASE_MUST int nodei_build_view(struct node *node, struct base_uuid view_id, struct base_err *err);
 /* Executes a CQL transaction immediately. Returns INVALID if the backend does not support
- * transactions, or inside an SQL transaction (see nodei_refuse_unchecked). */
+ * transactions, or inside an SQL transaction (see nodei_reject_unvalidated_read). */
 BASE_MUST int nodei_transact(struct node_session *session, struct base_transaction *spec,
                              struct base_err *err);
 
@@ -101,7 +101,7 @@ BASE_MUST int nodei_transact_now(struct node_session *session, struct base_trans
 /* Timestamps of conditional writes and transactions (overwrite.c). */
 
 /* Issues the timestamps of one commit, and returns base_overwrite.commit_us. */
-int64_t nodei_take_commit_time(struct node *node);
+int64_t nodei_issue_commit_timestamp(struct node *node);
 /* Passes the single mutation of `spec`, whose condition has been found to hold, to node_write. Its
  * timestamps are first raised above those of the data that the session sees, unless its commit will
  * do that. */
@@ -115,10 +115,10 @@ BASE_MUST int nodei_stamp_commit(struct node_session *session, const struct base
  * transaction's statements take effect in their order. The new mutations live in `arena`. */
 BASE_MUST int nodei_stamp_buffered(struct node_session *session, struct base_arena *arena,
                                    struct base_write *spec, struct base_err *err);
-/* Like nodei_txn_source, but the writes win against all rows of `page`, as they will at commit. */
-BASE_MUST int nodei_txn_source_above(struct node_session *session, const struct base_read *cmd,
-                                     struct base_slice page, struct base_source **out,
-                                     struct base_err *err);
+/* Like nodei_txn_open_source, but the writes win against all rows of `page`, as they will at commit. */
+BASE_MUST int nodei_txn_open_source_above(struct node_session *session, const struct base_read *cmd,
+                                          struct base_slice page, struct base_source **out,
+                                          struct base_err *err);
 
 /* Opens the backend's read of an ordinary table. In a transaction that has used a transactional
  * table, the buffered writes win against the stored rows, as they will at commit. That costs a
@@ -132,22 +132,25 @@ BASE_MUST int nodei_read_ordinary(struct node_session *session, const struct bas
 
 /* Calls the callback of node_session_on_transactional_access() if the table, which is about to be
  * accessed, is transactional. Sets *is_checked if the access must be validated, in which case a
- * read goes through nodei_checked_read instead of the backend. Returns the error of the
+ * read goes through nodei_open_validated_read instead of the backend. Returns the error of the
  * callback. */
-BASE_MUST int nodei_prepare_access(struct node_session *session, const struct base_table *table,
-                                   bool writes, bool *is_checked, struct base_err *err);
+BASE_MUST int nodei_prepare_transactional_access(struct node_session *session,
+                                                 const struct base_table *table, bool writes,
+                                                 bool *is_checked, struct base_err *err);
 /* Returns INVALID if `operation`, which cannot be validated, would read a transactional table
  * or a view of one inside a transaction. `table` is NULL if it is known to be transactional. */
-BASE_MUST int nodei_refuse_unchecked(struct node_session *session, const struct base_table *table,
-                                     const char *operation, struct base_err *err);
+BASE_MUST int nodei_reject_unvalidated_read(struct node_session *session,
+                                            const struct base_table *table, const char *operation,
+                                            struct base_err *err);
 /* Executes and records `cmd`, and validates the transaction's earlier reads. *out yields the rows
  * merged with the transaction's own writes. It reads from `page`, which this function initializes;
  * on success the caller closes *out and then frees `page`. Returns CONFLICT if an earlier read has
  * changed. */
-BASE_MUST int nodei_checked_read(struct node_session *session, const struct base_table *table,
-                                 const struct base_read *cmd, struct base_buf *page,
-                                 struct base_source **out, struct base_err *err);
-bool nodei_has_checked_reads(const struct node_session *session);
+BASE_MUST int nodei_open_validated_read(struct node_session *session,
+                                        const struct base_table *table, const struct base_read *cmd,
+                                        struct base_buf *page, struct base_source **out,
+                                        struct base_err *err);
+bool nodei_has_validated_reads(const struct node_session *session);
 /* Returns a hash that identifies a partition among those of one transaction. */
 uint64_t nodei_hash_partition(struct base_uuid table_id, struct base_slice pkey);
 /* Returns `count` plus the number of partitions that the transaction has read and whose hashes are
@@ -159,8 +162,8 @@ size_t nodei_count_partitions_with_reads(const struct node_session *session,
 BASE_MUST int nodei_validate_reads(struct node_session *session, const struct base_write *write,
                                    struct base_err *err);
 /* Applies `write` if no recorded read has changed, and otherwise returns CONFLICT. */
-BASE_MUST int nodei_write_checked(struct node_session *session, const struct base_write *write,
-                                  struct base_err *err);
+BASE_MUST int nodei_validate_and_write(struct node_session *session, const struct base_write *write,
+                                       struct base_err *err);
 
 /* Fetches the members' liveness again after a request of a coordinator-only node has found too few
  * replicas. Blocks for about a second at most. Returns true if the request should be repeated, and
@@ -172,7 +175,8 @@ void nodei_write_call_free(struct nodei_write_call *call);
 
 /* Returns the consistency level at which to execute a read. For a transactional table that is
  * SERIAL for one partition and at least QUORUM for several, whatever the client requested. */
-int nodei_read_level(const struct base_table *table, const struct base_read *cmd, int consistency);
+int nodei_get_read_consistency(const struct base_table *table, const struct base_read *cmd,
+                               int consistency);
 /* Decodes the write's mutations into an array in `arena`, sorted by table and partition. Returns
  * NOMEM or CORRUPT on failure. */
 BASE_MUST int nodei_sort_mutations(const struct base_write *spec, struct base_arena *arena,

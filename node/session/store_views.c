@@ -28,7 +28,7 @@ static int open_source(struct node_session *session, const struct base_read *cmd
     struct lsm_table *table = lsm_table_find(session->node->store, cmd->table_id);
     rc = table ? lsm_read(table, cmd, true, NULL, 0, NULL, out, err)
                : base_err_set(err, BASE_E_NOTFOUND, "the table does not exist on this node");
-    nodei_leave(session);
+    nodei_leave_store(session);
     return rc;
 }
 
@@ -42,7 +42,7 @@ static int add_updates(struct node_session *session, const struct base_view_part
     w->table = partition->table;
     int rc = base_view_prepare_read(arena, partition, &cmd);
     if (rc != BASE_OK)
-        return base_err_set(err, rc, "materialized views: %s", base_err_words(rc));
+        return base_err_set(err, rc, "materialized views: %s", base_err_describe(rc));
     rc = open_source(session, &cmd, &before, err);
     if (rc == BASE_OK) {
         rc = base_view_update(w, base_buf_view(&partition->mutations), before, err);
@@ -65,9 +65,9 @@ int nodei_write_with_views(struct node_session *session, const struct base_write
     struct base_schema *schema = node_schema(node);
     int rc = base_buf_put_slice(&group, spec->mutations);
     if (rc == BASE_OK)
-        rc = base_view_partitions(schema, spec->mutations, &arena, &partition);
+        rc = base_view_find_partitions(schema, spec->mutations, &arena, &partition);
     if (rc != BASE_OK)
-        (void)base_err_set(err, rc, "materialized views: %s", base_err_words(rc));
+        (void)base_err_set(err, rc, "materialized views: %s", base_err_describe(rc));
     for (; rc == BASE_OK && partition; partition = partition->next)
         rc = add_updates(session, partition, &arena, &w, err);
     if (rc == BASE_OK)
@@ -83,7 +83,7 @@ int nodei_write_with_views(struct node_session *session, const struct base_write
 /* Building a view. */
 
 /* The full token range, which a standalone node owns. */
-static const int64_t everything[2] = {INT64_MIN, INT64_MAX};
+static const int64_t full_token_range[2] = {INT64_MIN, INT64_MAX};
 
 struct progress {
     struct base_uuid view_id;
@@ -133,7 +133,7 @@ static int build_page(struct node_session *session, const struct base_schema *sc
                                  .only = view,
                                  .now_s = base_clock_wall_s(node->clock),
                                  .out = &group};
-    int rc = base_view_scan_next(scan, after, upto, &cmd);
+    int rc = base_view_scan_prepare_read(scan, after, upto, &cmd);
     if (rc == BASE_OK)
         rc = open_source(session, &cmd, &source, err);
     if (rc == BASE_OK) {
@@ -154,13 +154,13 @@ static int build_page(struct node_session *session, const struct base_schema *sc
 }
 
 /* Records that the view is built without adding any more rows to it. */
-static int finish_empty(struct node_session *session, const struct base_table *view,
-                        struct progress *p, struct base_err *err)
+static int mark_view_built(struct node_session *session, const struct base_table *view,
+                           struct progress *p, struct base_err *err)
 {
     struct base_buf group;
     base_buf_init(&group, UPDATES_MAX);
     p->found.done = true;
-    int rc = repl_view_progress_add(&p->found, everything[0], everything[1]);
+    int rc = repl_view_progress_add(&p->found, full_token_range[0], full_token_range[1]);
     if (rc == BASE_OK)
         rc = repl_view_progress_put(&group, view->id, &p->found, node_timestamp(session->node));
     if (rc == BASE_OK)
@@ -178,13 +178,14 @@ static void wait_for_earlier_writes(struct node *node, const struct base_schema 
 }
 
 /* Builds the part of the view that is not recorded as built. The caller holds build_mutex. */
-static int build(struct node_session *session, const struct base_schema *schema,
-                 const struct base_table *view, struct progress *p, struct base_err *err)
+static int build_remaining(struct node_session *session, const struct base_schema *schema,
+                           const struct base_table *view, struct progress *p, struct base_err *err)
 {
     struct base_view_scan scan = {0};
     int64_t after, upto;
     int rc = read_progress(session, p, err);
-    if (rc != BASE_OK || !repl_view_progress_next(&p->found, everything, 1, &after, &upto))
+    if (rc != BASE_OK ||
+        !repl_view_progress_find_unbuilt(&p->found, full_token_range, 1, &after, &upto))
         return rc;
     wait_for_earlier_writes(session->node, schema);
     p->found.done = false;
@@ -193,7 +194,7 @@ static int build(struct node_session *session, const struct base_schema *schema,
         rc = build_page(session, schema, view, &scan, p, after, upto, err);
     if (rc == BASE_E_STALE) { /* the rest was truncated, and later writes maintain the view */
         base_err_clear(err);
-        rc = finish_empty(session, view, p, err);
+        rc = mark_view_built(session, view, p, err);
     }
     base_view_scan_fini(&scan);
     return rc;
@@ -207,13 +208,14 @@ static int build_if_incomplete(struct node_session *session, const struct base_s
     struct progress p = {.view_id = view->id};
     int64_t after, upto;
     int rc = read_progress(session, &p, err);
-    if (rc == BASE_OK && repl_view_progress_next(&p.found, everything, 1, &after, &upto)) {
+    if (rc == BASE_OK &&
+        repl_view_progress_find_unbuilt(&p.found, full_token_range, 1, &after, &upto)) {
         pthread_mutex_lock(&node->build_mutex);
         rc = node->is_secondary
                  ? base_err_set(err, BASE_E_UNAVAILABLE,
                                 "a read-only process cannot build the view; retry after a process "
                                 "with write permission has opened the store")
-                 : build(session, schema, view, &p, err);
+                 : build_remaining(session, schema, view, &p, err);
         pthread_mutex_unlock(&node->build_mutex);
     }
     repl_view_progress_fini(&p.found);
@@ -225,7 +227,7 @@ int nodei_build_view(struct node *node, struct base_uuid view_id, struct base_er
     struct base_schema *schema = node_schema(node);
     const struct base_table *view = base_schema_table_by_id(schema, view_id);
     struct node_session *session = NULL;
-    int rc = view ? nodei_session_internal(node, &session, err) : BASE_OK;
+    int rc = view ? nodei_session_internal_new(node, &session, err) : BASE_OK;
     if (session)
         rc = build_if_incomplete(session, schema, view, err);
     if (rc != BASE_OK)

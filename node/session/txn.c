@@ -9,7 +9,7 @@
  *  1. A savepoint is an offset in the buffer, plus a mark in the overlay once the overlay has
  *     reached that offset. A rollback truncates both and cannot fail.
  *  2. overlay_upto <= buf.len, and it lies on a mutation boundary.
- *  3. `marks` is in ascending order of both level and len.
+ *  3. `savepoints` is in ascending order of both level and len.
  *  4. A failed apply changes nothing, so COMMIT can be retried.
  *  5. If the bytes of the first write are reference-counted, they are kept by reference (`first`)
  *     and copied only if something other than COMMIT follows. Most transactions have one write.
@@ -58,7 +58,7 @@ static void drop_overlay(struct nodei_txn *txn)
     txn->overlay_upto = 0;
 }
 
-static void drop_first(struct nodei_txn *txn)
+static void release_first_write(struct nodei_txn *txn)
 {
     base_shared_release(txn->first);
     txn->first = NULL;
@@ -71,15 +71,15 @@ static int copy_first_to_buffer(struct nodei_txn *txn)
         return BASE_OK;
     int rc = base_buf_put_slice(&txn->buf, txn->first_mutations);
     if (rc == BASE_OK)
-        drop_first(txn);
+        release_first_write(txn);
     return rc;
 }
 
 /* Empties the buffer. Savepoints remain and move to its start. */
-static void empty(struct nodei_txn *txn)
+static void clear_buffer(struct nodei_txn *txn)
 {
     drop_overlay(txn);
-    drop_first(txn);
+    release_first_write(txn);
     txn->count = 0;
     txn->guard_count = 0;
     txn->tally = (struct nodei_tally){0};
@@ -88,14 +88,14 @@ static void empty(struct nodei_txn *txn)
     if (txn->buf.cap > NODEI_KEEP_BYTES)
         base_buf_fini(&txn->buf);
     base_buf_reset(&txn->buf);
-    for (size_t i = 0; i < txn->mark_count; i++)
-        txn->marks[i] = (struct nodei_savepoint){.level = txn->marks[i].level};
+    for (size_t i = 0; i < txn->savepoint_count; i++)
+        txn->savepoints[i] = (struct nodei_savepoint){.level = txn->savepoints[i].level};
 }
 
 /* Passes a write to the backend, and repeats it if the store has changed owners meanwhile. */
-static int write_now(struct node_session *session, const struct base_table *table,
-                     const struct base_write *spec, bool durable, struct base_buf *current,
-                     struct base_err *err)
+static int write_to_backend(struct node_session *session, const struct base_table *table,
+                            const struct base_write *spec, bool durable, struct base_buf *current,
+                            struct base_err *err)
 {
     for (;;) {
         const struct nodei_backend *backend = session->node->backend;
@@ -106,27 +106,27 @@ static int write_now(struct node_session *session, const struct base_table *tabl
 }
 
 /* Sends an unconditional write. `table` is the table of one of the mutations, or NULL. */
-static int send(struct node_session *session, const struct base_table *table,
-                const struct base_write *spec, bool durable, struct base_err *err)
+static int send_write(struct node_session *session, const struct base_table *table,
+                      const struct base_write *spec, bool durable, struct base_err *err)
 {
-    return write_now(session, table, spec, durable, NULL, err);
+    return write_to_backend(session, table, spec, durable, NULL, err);
 }
 
 int nodei_txn_send(struct node_session *session, const struct base_write *spec,
                    struct base_err *err)
 {
-    return send(session, NULL, spec, session->txn.durable, err);
+    return send_write(session, NULL, spec, session->txn.durable, err);
 }
 
 int nodei_write_unguarded(struct node_session *session, const struct base_write *spec,
                           struct base_err *err)
 {
-    return nodei_has_checked_reads(session) ? nodei_write_checked(session, spec, err)
-                                            : nodei_txn_send(session, spec, err);
+    return nodei_has_validated_reads(session) ? nodei_validate_and_write(session, spec, err)
+                                              : nodei_txn_send(session, spec, err);
 }
 
 /* Writes the buffered mutations, and empties the buffer on success. */
-static int apply(struct node_session *session, struct base_err *err)
+static int apply_buffer(struct node_session *session, struct base_err *err)
 {
     struct nodei_txn *txn = &session->txn;
     if (txn->count == 0)
@@ -136,11 +136,11 @@ static int apply(struct node_session *session, struct base_err *err)
         .bytes = txn->first,
         .mutation_count = txn->count,
         .consistency = txn->consistency,
-        .logged = !node_session_batch_unlogged(session) && txn->count > 1};
+        .logged = !node_session_is_batch_unlogged(session) && txn->count > 1};
     const int rc = txn->guard_count ? nodei_write_guarded(session, &spec, err)
                                     : nodei_write_unguarded(session, &spec, err);
     if (rc == BASE_OK)
-        empty(txn);
+        clear_buffer(txn);
     return rc;
 }
 
@@ -161,8 +161,8 @@ static int buffer_write(struct node_session *session, const struct base_table *t
 }
 
 /* Adds a write to the transaction, by reference if invariant 5 allows it. */
-static int append(struct node_session *session, const struct base_table *table,
-                  const struct base_write *spec, bool durable, struct base_err *err)
+static int append_write(struct node_session *session, const struct base_table *table,
+                        const struct base_write *spec, bool durable, struct base_err *err)
 {
     struct nodei_txn *txn = &session->txn;
     const bool counts = base_table_has_counters(table);
@@ -172,7 +172,7 @@ static int append(struct node_session *session, const struct base_table *table,
         return base_err_set(
             err, BASE_E_INVALID,
             "a transaction cannot modify both counter and non-counter tables; commit in between");
-    if (spec->bytes && txn->count == 0 && txn->mark_count == 0 &&
+    if (spec->bytes && txn->count == 0 && txn->savepoint_count == 0 &&
         spec->mutations.len <= txn->buf.len_max) {
         txn->first = base_shared_acquire(spec->bytes);
         txn->first_mutations = spec->mutations;
@@ -197,7 +197,7 @@ static bool may_be_transactional(const struct node_session *session, const struc
            session->node->backend->transact;
 }
 
-/* Like append(), but first gives the mutations of transactional tables the current time. */
+/* Like append_write(), but first gives the mutations of transactional tables the current time. */
 static int append_stamped(struct node_session *session, const struct base_table *table,
                           struct base_write spec, bool durable, struct base_err *err)
 {
@@ -205,7 +205,7 @@ static int append_stamped(struct node_session *session, const struct base_table 
     base_arena_init(&arena);
     int rc = nodei_stamp_buffered(session, &arena, &spec, err);
     if (rc == BASE_OK)
-        rc = append(session, table, &spec, durable, err);
+        rc = append_write(session, table, &spec, durable, err);
     base_arena_fini(&arena);
     return rc;
 }
@@ -220,26 +220,26 @@ static int write_plain(struct node_session *session, const struct base_table *ta
     for (const struct nodei_backend *backend = NULL;
          rc == BASE_OK || (rc == BASE_E_CLOSED && backend != session->node->backend);) {
         backend = session->node->backend;
-        rc = backend->look_up(session, table, &durable, err);
+        rc = backend->check_table(session, table, &durable, err);
         if (rc == BASE_OK)
             break;
     }
     if (rc != BASE_OK)
         return nodei_reject_write(session, rc, err);
-    bool whole = !txn->open;
-    if (!whole && node_session_batch_unlogged(session)) {
+    bool bypasses_buffer = !txn->open;
+    if (!bypasses_buffer && node_session_is_batch_unlogged(session)) {
         size_t chunk = txn->buf.len_max < UNLOGGED_CHUNK ? txn->buf.len_max : UNLOGGED_CHUNK;
         if (txn->buf.len + spec->mutations.len > chunk)
-            rc = apply(session, err);
-        whole = spec->mutations.len > chunk;
+            rc = apply_buffer(session, err);
+        bypasses_buffer = spec->mutations.len > chunk;
     }
     if (rc != BASE_OK)
         return rc;
-    if (whole)
-        return send(session, table, spec, durable, err);
+    if (bypasses_buffer)
+        return send_write(session, table, spec, durable, err);
     rc = BASE_UNLIKELY(may_be_transactional(session, table, spec))
              ? append_stamped(session, table, *spec, durable, err)
-             : append(session, table, spec, durable, err);
+             : append_write(session, table, spec, durable, err);
     return rc == BASE_OK ? rc : nodei_reject_write(session, rc, err);
 }
 
@@ -257,7 +257,7 @@ int node_write(struct node_session *session, const struct base_table *table,
             BASE_SLICE_ARG(table->keyspace), BASE_SLICE_ARG(table->name));
     bool is_checked = false;
     if (rc == BASE_OK && BASE_UNLIKELY(table->options.transactional))
-        rc = nodei_prepare_access(session, table, true, &is_checked, err);
+        rc = nodei_prepare_transactional_access(session, table, true, &is_checked, err);
     if (rc != BASE_OK)
         return rc;
     if (!spec->condition.len)
@@ -270,7 +270,7 @@ int node_write(struct node_session *session, const struct base_table *table,
             "a conditional write in a cluster is evaluated immediately, so it cannot be part of an "
             "SQL transaction; commit first, or use a transactional table");
     else
-        rc = write_now(session, table, spec, true, current, err);
+        rc = write_to_backend(session, table, spec, true, current, err);
     if (rc == BASE_OK || rc == BASE_E_CONDITION)
         return rc;
     return base_err_wrap(err, rc, "write to %.*s.%.*s", BASE_SLICE_ARG(table->keyspace),
@@ -284,7 +284,7 @@ int nodei_transact(struct node_session *session, struct base_transaction *spec,
         return base_err_set(err, BASE_E_INVALID,
                             "CQL BEGIN TRANSACTION is a separate transaction and cannot run after "
                             "the SQL transaction has written; commit first");
-    int rc = nodei_refuse_unchecked(session, NULL, "CQL BEGIN TRANSACTION", err);
+    int rc = nodei_reject_unvalidated_read(session, NULL, "CQL BEGIN TRANSACTION", err);
     if (rc == BASE_OK)
         rc = nodei_check_not_aborted(session, err);
     return rc == BASE_OK ? nodei_transact_now(session, spec, err) : rc;
@@ -342,33 +342,33 @@ int node_txn_savepoint(struct node_session *session, int level, struct base_err 
     node_txn_savepoint_release(session, level); /* redeclaring a level moves it here */
     if (copy_first_to_buffer(txn) != BASE_OK)
         return base_err_no_memory(err, "savepoint");
-    if (base_array_reserve((void **)&txn->marks, &txn->mark_cap, txn->mark_count + 1,
-                           sizeof *txn->marks) != BASE_OK)
+    if (base_array_reserve((void **)&txn->savepoints, &txn->savepoint_cap, txn->savepoint_count + 1,
+                           sizeof *txn->savepoints) != BASE_OK)
         return base_err_no_memory(err, "savepoint");
     struct nodei_savepoint mark = {
         .level = level, .len = txn->buf.len, .count = txn->count, .tally = txn->tally};
     if (txn->overlay && txn->overlay_upto == mark.len)
-        mark.overlay_mark = lsm_overlay_mark(txn->overlay);
-    txn->marks[txn->mark_count++] = mark;
+        mark.overlay_mark = lsm_overlay_get_savepoint(txn->overlay);
+    txn->savepoints[txn->savepoint_count++] = mark;
     return BASE_OK;
 }
 
 void node_txn_savepoint_release(struct node_session *session, int level)
 {
     struct nodei_txn *txn = &session->txn;
-    while (txn->mark_count && txn->marks[txn->mark_count - 1].level >= level)
-        txn->mark_count--;
+    while (txn->savepoint_count && txn->savepoints[txn->savepoint_count - 1].level >= level)
+        txn->savepoint_count--;
 }
 
 void node_txn_rollback_to(struct node_session *session, int level)
 {
     struct nodei_txn *txn = &session->txn;
     node_txn_savepoint_release(session, level + 1);
-    if (txn->mark_count == 0) {
-        empty(txn);
+    if (txn->savepoint_count == 0) {
+        clear_buffer(txn);
         return;
     }
-    const struct nodei_savepoint *mark = &txn->marks[txn->mark_count - 1];
+    const struct nodei_savepoint *mark = &txn->savepoints[txn->savepoint_count - 1];
     BASE_ASSERT(mark->len <= txn->buf.len);
     if (txn->overlay && txn->overlay_upto > mark->len) {
         lsm_overlay_rollback(txn->overlay, mark->overlay_mark);
@@ -384,12 +384,12 @@ void node_txn_rollback_to(struct node_session *session, int level)
 int node_txn_apply(struct node_session *session, struct base_err *err)
 {
     int rc = nodei_check_usable(session->node, err);
-    bool worth = session->txn.count > 0;
+    bool has_writes = session->txn.count > 0;
     if (rc == BASE_OK)
         rc = nodei_check_not_aborted(session, err);
     if (rc == BASE_OK)
-        rc = apply(session, err);
-    if (rc == BASE_OK && worth)
+        rc = apply_buffer(session, err);
+    if (rc == BASE_OK && has_writes)
         atomic_fetch_add_explicit(&session->node->transactions, 1, memory_order_relaxed);
     return rc == BASE_OK ? BASE_OK : base_err_wrap(err, rc, "commit");
 }
@@ -397,8 +397,8 @@ int node_txn_apply(struct node_session *session, struct base_err *err)
 void node_txn_end(struct node_session *session)
 {
     struct nodei_txn *txn = &session->txn;
-    txn->mark_count = 0;
-    empty(txn);
+    txn->savepoint_count = 0;
+    clear_buffer(txn);
     txn->open = txn->aborted = false;
     node_txn_discard_reads(session);
 }
@@ -408,7 +408,7 @@ void nodei_txn_fini(struct node_session *session)
     node_txn_end(session);
     node_read_free(session->existence_read);
     free(session->txn.guards);
-    free(session->txn.marks);
+    free(session->txn.savepoints);
     base_buf_fini(&session->txn.buf);
 }
 
@@ -422,9 +422,9 @@ int node_session_set_batch(struct node_session *session, bool unlogged, struct b
     return BASE_OK;
 }
 
-bool node_session_batch_unlogged(const struct node_session *session)
+bool node_session_is_batch_unlogged(const struct node_session *session)
 {
-    return session->unlogged && !nodei_has_checked_reads(session);
+    return session->unlogged && !nodei_has_validated_reads(session);
 }
 
 /* Reading one's own writes. */
@@ -432,15 +432,16 @@ bool node_session_batch_unlogged(const struct node_session *session)
 /* Sets the overlay mark of the savepoints at the buffer offset that the overlay has reached. */
 static void mark_overlay(struct nodei_txn *txn, size_t *next_mark)
 {
-    while (*next_mark < txn->mark_count && txn->marks[*next_mark].len == txn->overlay_upto)
-        txn->marks[(*next_mark)++].overlay_mark = lsm_overlay_mark(txn->overlay);
+    while (*next_mark < txn->savepoint_count &&
+           txn->savepoints[*next_mark].len == txn->overlay_upto)
+        txn->savepoints[(*next_mark)++].overlay_mark = lsm_overlay_get_savepoint(txn->overlay);
 }
 
 /* Applies the buffered mutations that the overlay does not have yet. */
 static int update_overlay(struct nodei_txn *txn, struct base_err *err)
 {
     size_t next_mark = 0;
-    while (next_mark < txn->mark_count && txn->marks[next_mark].len < txn->overlay_upto)
+    while (next_mark < txn->savepoint_count && txn->savepoints[next_mark].len < txn->overlay_upto)
         next_mark++;
     while (txn->overlay_upto < txn->buf.len) {
         mark_overlay(txn, &next_mark);
@@ -460,15 +461,15 @@ static int update_overlay(struct nodei_txn *txn, struct base_err *err)
     return BASE_OK;
 }
 
-int nodei_txn_source(struct node_session *session, const struct base_read *cmd,
-                     struct base_source **out, struct base_err *err)
+int nodei_txn_open_source(struct node_session *session, const struct base_read *cmd,
+                          struct base_source **out, struct base_err *err)
 {
     struct nodei_txn *txn = &session->txn;
     *out = NULL;
     if (txn->count == 0)
         return BASE_OK;
-    if (node_session_batch_unlogged(session))
-        return apply(session, err);
+    if (node_session_is_batch_unlogged(session))
+        return apply_buffer(session, err);
     if (copy_first_to_buffer(txn) != BASE_OK)
         return base_err_no_memory(err, "read the transaction's writes");
     if (!txn->overlay) {

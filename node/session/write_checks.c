@@ -25,7 +25,7 @@
 int nodei_reject_write(struct node_session *session, int rc, struct base_err *err)
 {
     const bool aborts = rc == BASE_E_LIMIT || rc == BASE_E_NOMEM || rc == BASE_E_UNAVAILABLE;
-    if (aborts && session->txn.open && !node_session_batch_unlogged(session)) {
+    if (aborts && session->txn.open && !node_session_is_batch_unlogged(session)) {
         (void)base_err_set(&session->checks.abort_cause, rc, "%s", base_err_message(err, rc));
         session->txn.aborted = true;
     }
@@ -45,7 +45,7 @@ int nodei_check_not_aborted(const struct node_session *session, struct base_err 
 
 /* Size. */
 
-static int exceed_cluster_size(uint64_t size_max, struct base_err *err)
+static int report_cluster_size_exceeded(uint64_t size_max, struct base_err *err)
 {
     return base_err_set(err, BASE_E_LIMIT,
                         "the transaction is larger than the limit for a cluster (%llu KiB): %s",
@@ -57,10 +57,10 @@ int nodei_describe_full_buffer(const struct node_session *session, int rc, struc
     const struct node *node = session->node;
     if (rc == BASE_E_NOMEM)
         return base_err_set(err, BASE_E_LIMIT, "the transaction does not fit in memory: %s",
-                            node_session_batch_unlogged(session) ? "commit more often"
-                                                                 : SIZE_REMEDY);
+                            node_session_is_batch_unlogged(session) ? "commit more often"
+                                                                    : SIZE_REMEDY);
     if (node->coordinator_only || node->foreign) /* ringlet_connect has no option for the limit */
-        return exceed_cluster_size(session->txn.buf.len_max, err);
+        return report_cluster_size_exceeded(session->txn.buf.len_max, err);
     return base_err_set(err, BASE_E_LIMIT,
                         "the transaction is larger than transaction_size_max (%zu KiB): %s",
                         session->txn.buf.len_max >> 10, SIZE_REMEDY);
@@ -96,7 +96,7 @@ static int check_partition_count(const struct node_session *session,
         nodei_count_partitions_with_reads(session, checks->partitions, tally->partition_count);
     const bool has_read = count > 0;
     if (!has_read && tally->transactional && checks->cluster_size_max &&
-        !node_session_batch_unlogged(session))
+        !node_session_is_batch_unlogged(session))
         count = tally->partition_count;
     if (count <= BASE_TRANSACTION_PARTITIONS_MAX)
         return BASE_OK;
@@ -226,9 +226,9 @@ int nodei_check_buffered_writes(struct node_session *session, const struct base_
     if (rc == BASE_OK)
         rc = check_partition_count(session, &tally, err);
     if (rc == BASE_OK && checks->cluster_size_max && len > checks->cluster_size_max)
-        rc = exceed_cluster_size(checks->cluster_size_max, err);
+        rc = report_cluster_size_exceeded(checks->cluster_size_max, err);
     /* Unlogged writes and guarded inserts (insert_if_absent.c) are not sent as one batch. */
-    if (rc == BASE_OK && backend->check_batch && !node_session_batch_unlogged(session) &&
+    if (rc == BASE_OK && backend->check_batch && !node_session_is_batch_unlogged(session) &&
         !session->txn.guard_count)
         rc = backend->check_batch(session, &tally, err);
     if (rc != BASE_OK)

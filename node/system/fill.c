@@ -61,12 +61,12 @@ static void note_failure(struct nodei_fill *fill, int rc)
         return;
     fill->rc = rc;
     if (base_err_code(fill->err) != rc) /* the failure has no message yet */
-        base_err_set(fill->err, rc, "system table: %s", base_err_words(rc));
+        base_err_set(fill->err, rc, "system table: %s", base_err_describe(rc));
 }
 
 /* Values. */
 
-static size_t column_of(const struct nodei_fill *fill, const char *name)
+static size_t find_column_index(const struct nodei_fill *fill, const char *name)
 {
     const struct base_column *column = base_table_column(fill->table, base_slice_str(name));
     BASE_ASSERT(column); /* fill functions name only columns that exist */
@@ -77,15 +77,15 @@ void nodei_fill_put(struct nodei_fill *fill, const char *column, struct base_sli
 {
     if (fill->rc != BASE_OK)
         return;
-    struct base_slice *to = &fill->values[column_of(fill, column)];
+    struct base_slice *to = &fill->values[find_column_index(fill, column)];
     note_failure(fill, base_arena_copy(&fill->arena, value, to));
     if (!to->data)
         *to = BASE_SLICE_LIT(""); /* an empty value is not null */
 }
 
-bool nodei_fill_has(const struct nodei_fill *fill, const char *column)
+bool nodei_fill_has_column(const struct nodei_fill *fill, const char *column)
 {
-    return fill->rc == BASE_OK && fill->values[column_of(fill, column)].data;
+    return fill->rc == BASE_OK && fill->values[find_column_index(fill, column)].data;
 }
 
 void nodei_fill_text(struct nodei_fill *fill, const char *column, const char *text)
@@ -151,7 +151,7 @@ void nodei_fill_inet(struct nodei_fill *fill, const char *column, const char *ho
         nodei_fill_put(fill, column, base_slice(bytes, 16));
 }
 
-void nodei_fill_element(struct nodei_fill *fill, struct base_slice value)
+void nodei_fill_add_element(struct nodei_fill *fill, struct base_slice value)
 {
     uint8_t len[4];
     base_put_be32(len, (uint32_t)value.len);
@@ -166,7 +166,7 @@ void nodei_fill_collection(struct nodei_fill *fill, const char *column)
     uint8_t count[4];
     if (fill->collection_count == 0)
         base_buf_reset(&fill->collection);
-    const struct base_type *type = fill->table->columns[column_of(fill, column)].type;
+    const struct base_type *type = fill->table->columns[find_column_index(fill, column)].type;
     base_put_be32(count, fill->collection_count / (type->kind == BASE_TYPE_MAP ? 2 : 1));
     fill->collection_count = 0;
     base_buf_reset(&fill->scratch);
@@ -213,15 +213,15 @@ static int put_cells(struct nodei_fill *fill, struct base_row_builder *builder,
 {
     if (!base_type_is_multicell(column->type))
         return base_row_put_value(builder, column->id, value);
-    struct base_explode it;
+    struct base_cell_splitter it;
     struct base_cell cell = {.column = column->id, .ts = fill->ts_us};
     bool end = false;
     BASE_ASSERT(column->type->kind != BASE_TYPE_LIST); /* list elements would need ids */
-    int rc = base_explode_begin(&it, column->type, value, fill->err);
+    int rc = base_cell_splitter_begin(&it, column->type, value, fill->err);
     while (rc == BASE_OK &&
-           (rc = base_explode_next(&it, NULL, &cell, &end, fill->err)) == BASE_OK && !end)
+           (rc = base_cell_splitter_next(&it, NULL, &cell, &end, fill->err)) == BASE_OK && !end)
         rc = base_row_put_cell(builder, &cell);
-    base_explode_fini(&it);
+    base_cell_splitter_fini(&it);
     return rc;
 }
 
@@ -251,9 +251,9 @@ void nodei_fill_discard_row(struct nodei_fill *fill)
     memset(fill->values, 0, fill->table->column_count * sizeof *fill->values);
 }
 
-/* Returns true if the read selects the current partition; wants_row() does the same for the row.
+/* Returns true if the read selects the current partition; is_row_selected() does the same for the row.
  * Rows that are not selected are never stored, so they use no memory. */
-static bool wants_partition(const struct nodei_fill *fill)
+static bool is_partition_selected(const struct nodei_fill *fill)
 {
     const struct base_read *cmd = fill->cmd;
     struct base_slice pkey = base_buf_view(&fill->pkey);
@@ -264,7 +264,7 @@ static bool wants_partition(const struct nodei_fill *fill)
            (!cmd->start_pkey.len || base_slice_compare(pkey, cmd->start_pkey) >= 0);
 }
 
-static bool wants_row(const struct nodei_fill *fill)
+static bool is_row_selected(const struct nodei_fill *fill)
 {
     const struct base_slices *slices = &fill->cmd->slices;
     struct base_slice ckey = base_buf_view(&fill->ckey);
@@ -277,16 +277,16 @@ static bool wants_row(const struct nodei_fill *fill)
     return false;
 }
 
-void nodei_fill_end(struct nodei_fill *fill)
+void nodei_fill_finish_row(struct nodei_fill *fill)
 {
     int rc = fill->rc;
     if (rc == BASE_OK)
         rc = put_pkey(fill);
-    if (rc == BASE_OK && wants_partition(fill))
+    if (rc == BASE_OK && is_partition_selected(fill))
         rc = put_ckey(fill);
     else
         base_buf_reset(&fill->ckey);
-    if (rc == BASE_OK && fill->ckey.len && wants_row(fill)) {
+    if (rc == BASE_OK && fill->ckey.len && is_row_selected(fill)) {
         rc = put_row(fill);
         base_buf_reset(&fill->mutation);
         if (rc == BASE_OK)
@@ -300,20 +300,21 @@ void nodei_fill_end(struct nodei_fill *fill)
 }
 
 /* Calls `with_stored` or, if that is NULL, `with_stats` for every user table in the local store. */
-static void each_table(struct nodei_fill *fill,
-                       void (*with_stats)(struct nodei_fill *fill, const struct base_table *table,
-                                          const struct lsm_table_stats *stats),
-                       void (*with_stored)(struct nodei_fill *fill, const struct base_table *table,
-                                           struct lsm_table *stored))
+static void
+for_each_table(struct nodei_fill *fill,
+               void (*with_stats)(struct nodei_fill *fill, const struct base_table *table,
+                                  const struct lsm_table_stats *stats),
+               void (*with_stored)(struct nodei_fill *fill, const struct base_table *table,
+                                   struct lsm_table *stored))
 {
     struct node_session *session;
     if (fill->rc != BASE_OK || fill->node->coordinator_only)
         return;
-    fill->rc = nodei_session_internal(fill->node, &session, fill->err);
+    fill->rc = nodei_session_internal_new(fill->node, &session, fill->err);
     if (fill->rc != BASE_OK)
         return;
-    /* Tables that are in the schema now stay in the store until nodei_leave(). */
-    nodei_enter(session);
+    /* Tables that are in the schema now stay in the store until nodei_leave_store(). */
+    nodei_enter_store(session);
     struct base_schema *schema = node_schema(fill->node);
     for (size_t i = 0; i < schema->table_count; i++) {
         struct lsm_table *stored = lsm_table_find(fill->node->store, schema->tables_by_id[i]->id);
@@ -328,7 +329,7 @@ static void each_table(struct nodei_fill *fill,
         with_stats(fill, schema->tables_by_id[i], &stats);
     }
     base_schema_release(schema);
-    nodei_leave(session);
+    nodei_leave_store(session);
     nodei_session_internal_free(session);
 }
 
@@ -336,7 +337,7 @@ void nodei_fill_each_table(struct nodei_fill *fill,
                            void (*each)(struct nodei_fill *fill, const struct base_table *table,
                                         const struct lsm_table_stats *stats))
 {
-    each_table(fill, each, NULL);
+    for_each_table(fill, each, NULL);
 }
 
 void nodei_fill_each_stored_table(struct nodei_fill *fill,
@@ -344,10 +345,10 @@ void nodei_fill_each_stored_table(struct nodei_fill *fill,
                                                const struct base_table *table,
                                                struct lsm_table *stored))
 {
-    each_table(fill, NULL, each);
+    for_each_table(fill, NULL, each);
 }
 
-bool nodei_fill_wants(const struct nodei_fill *fill, struct base_slice value)
+bool nodei_fill_may_select_partition(const struct nodei_fill *fill, struct base_slice value)
 {
     struct base_buf pk, pkey;
     if (!fill->cmd->pkey.len || fill->table->partition_key_count != 1)

@@ -51,7 +51,7 @@ const char *nodei_cluster_name(struct nodei_fill *fill)
 }
 
 /* Returns "127.0.0.1" for "localhost", and any other host unchanged. */
-static const char *numeric(const char *host)
+static const char *resolve_localhost(const char *host)
 {
     return strcmp(host, "localhost") == 0 ? "127.0.0.1" : host;
 }
@@ -61,10 +61,10 @@ static const char *advertised_address(const struct node *node)
 {
     const struct nodei_settings *s = &node->settings;
     if (s->broadcast_rpc_address[0])
-        return numeric(s->broadcast_rpc_address);
+        return resolve_localhost(s->broadcast_rpc_address);
     if (!net_address_is_wildcard(s->rpc_address))
-        return numeric(s->rpc_address);
-    return numeric(s->broadcast_address[0] ? s->broadcast_address : s->listen_address);
+        return resolve_localhost(s->rpc_address);
+    return resolve_localhost(s->broadcast_address[0] ? s->broadcast_address : s->listen_address);
 }
 
 void nodei_native_announce(struct node *node, struct repl *repl, uint16_t port)
@@ -90,7 +90,7 @@ static void put_tokens(struct nodei_fill *fill, const struct ring_member *member
     for (uint32_t i = 0; i < member->token_count; i++) {
         char text[24];
         snprintf(text, sizeof text, "%" PRId64, member->tokens[i]);
-        nodei_fill_element(fill, base_slice_str(text));
+        nodei_fill_add_element(fill, base_slice_str(text));
     }
     if (member->token_count)
         nodei_fill_collection(fill, "tokens");
@@ -114,8 +114,8 @@ static void put_truncations(struct nodei_fill *fill)
         if (table->truncated_us == INT64_MIN)
             continue;
         base_put_be64(blob + 12, (uint64_t)(table->truncated_us / 1000));
-        nodei_fill_element(fill, base_slice(table->id.b, sizeof table->id.b));
-        nodei_fill_element(fill, base_slice(blob, sizeof blob));
+        nodei_fill_add_element(fill, base_slice(table->id.b, sizeof table->id.b));
+        nodei_fill_add_element(fill, base_slice(blob, sizeof blob));
         any = true;
     }
     if (any)
@@ -130,17 +130,17 @@ static void put_own_addresses(struct nodei_fill *fill, int self)
     struct repl_peer_info info = {0};
     char host[64];
     uint16_t port;
-    nodei_fill_inet(fill, "listen_address", numeric(s->listen_address));
+    nodei_fill_inet(fill, "listen_address", resolve_localhost(s->listen_address));
     nodei_fill_int(fill, "listen_port", (int32_t)s->storage_port);
     if (self >= 0 &&
         nodei_split_address(base_slice_str(nodei_cluster_address(node)), host, &port)) {
-        nodei_fill_inet(fill, "broadcast_address", numeric(host));
+        nodei_fill_inet(fill, "broadcast_address", resolve_localhost(host));
         nodei_fill_int(fill, "broadcast_port", port);
         nodei_fill_int(fill, "listen_port", port);
     } else {
         nodei_fill_inet(
             fill, "broadcast_address",
-            numeric(s->broadcast_address[0] ? s->broadcast_address : s->listen_address));
+            resolve_localhost(s->broadcast_address[0] ? s->broadcast_address : s->listen_address));
         nodei_fill_int(fill, "broadcast_port", (int32_t)s->storage_port);
     }
     if (self >= 0)
@@ -177,7 +177,7 @@ static void fill_local(struct nodei_fill *fill)
     if (self >= 0)
         put_tokens(fill, &fill->ring->members[self]);
     put_truncations(fill);
-    nodei_fill_end(fill);
+    nodei_fill_finish_row(fill);
 }
 
 /* Peers. */
@@ -189,7 +189,7 @@ struct peer {
     uint16_t port;             /* internode port */
 };
 
-static void native_text(const struct repl_native *native, char text[64])
+static void format_native_address(const struct repl_native *native, char text[64])
 {
     text[0] = 0;
     if (native->address_len)
@@ -205,13 +205,13 @@ static bool get_peer(const struct nodei_fill *fill, size_t at, struct peer *peer
         !nodei_split_address(peer->member->address, peer->host, &peer->port))
         return false;
     repl_peer_get(fill->repl, at, &peer->info);
-    if (!peer->info.alive && ring_address_is_unknown(peer->member->address))
+    if (!peer->info.alive && ring_address_is_placeholder(peer->member->address))
         return false; /* its last address now belongs to another member */
     if (!peer->info.alive && !peer->info.native.address_len)
         (void)nodei_client_addresses_find(fill->node->cluster, peer->member->host_id,
                                           &peer->info.native);
-    native_text(&peer->info.native, peer->native);
-    if (!net_address_is_numeric(numeric(peer->host)))
+    format_native_address(&peer->info.native, peer->native);
+    if (!net_address_is_numeric(resolve_localhost(peer->host)))
         snprintf(peer->host, sizeof peer->host, "%s", peer->native);
     return peer->host[0] && (peer->native[0] || fill->node->coordinator_only);
 }
@@ -225,7 +225,7 @@ static void put_peer(struct nodei_fill *fill, const struct peer *peer)
      * none. */
     uint64_t epoch = fill->node->coordinator_only || !peer->info.epoch ? repl_epoch(fill->repl)
                                                                        : peer->info.epoch;
-    nodei_fill_inet(fill, "peer", numeric(peer->host));
+    nodei_fill_inet(fill, "peer", resolve_localhost(peer->host));
     nodei_fill_put(fill, "data_center", m->dc);
     nodei_fill_put(fill, "rack", m->rack);
     nodei_fill_uuid(fill, "host_id", m->host_id);
@@ -246,7 +246,7 @@ static void fill_peers_v2(struct nodei_fill *fill)
         nodei_fill_inet(fill, "native_address", peer.native);
         if (peer.native[0])
             nodei_fill_int(fill, "native_port", peer.info.native.port);
-        nodei_fill_end(fill);
+        nodei_fill_finish_row(fill);
     }
 }
 
@@ -277,7 +277,7 @@ static void fill_peers(struct nodei_fill *fill)
             continue;
         put_peer(fill, &peer);
         nodei_fill_inet(fill, "rpc_address", peer.native);
-        nodei_fill_end(fill);
+        nodei_fill_finish_row(fill);
     }
 }
 
@@ -306,7 +306,7 @@ static void put_estimate(struct nodei_fill *fill, const struct base_table *table
     nodei_fill_printf(fill, "range_end", "%" PRId64, upto);
     nodei_fill_count(fill, "mean_partition_size", e->mean_bytes);
     nodei_fill_count(fill, "partitions_count", (uint64_t)(width * e->partitions_per_token + 0.5));
-    nodei_fill_end(fill);
+    nodei_fill_finish_row(fill);
 }
 
 /* Adds a row for each of this node's primary ranges, or one for the whole ring if it is not a
@@ -316,17 +316,18 @@ static void put_estimates(struct nodei_fill *fill, const struct base_table *tabl
 {
     int self = self_index(fill);
     const struct base_keyspace *keyspace = base_schema_keyspace(fill->schema, table->keyspace);
-    double owns = 1;
-    if (!nodei_fill_wants(fill, table->keyspace))
+    double owned_fraction = 1;
+    if (!nodei_fill_may_select_partition(fill, table->keyspace))
         return;
     if (fill->repl && keyspace) {
         const struct ring_placement *placement = repl_placement(fill->repl, keyspace);
-        owns = placement ? ring_placement_owns(placement, fill->node->identity.host_id) : 0;
+        owned_fraction =
+            placement ? ring_placement_get_ownership(placement, fill->node->identity.host_id) : 0;
     }
     struct estimate e = {.type = type, .mean_bytes = stats->partition_size_mean};
-    if (owns > 0)
+    if (owned_fraction > 0)
         e.partitions_per_token =
-            (double)stats->partition_estimate / (owns * 18446744073709551616.0);
+            (double)stats->partition_estimate / (owned_fraction * 18446744073709551616.0);
     if (self < 0) {
         put_estimate(fill, table, &e, INT64_MIN, INT64_MIN);
         return;
@@ -346,14 +347,14 @@ static void put_estimates(struct nodei_fill *fill, const struct base_table *tabl
     }
 }
 
-static void size_estimate(struct nodei_fill *fill, const struct base_table *table,
-                          const struct lsm_table_stats *stats)
+static void put_size_estimates(struct nodei_fill *fill, const struct base_table *table,
+                               const struct lsm_table_stats *stats)
 {
     put_estimates(fill, table, stats, NULL);
 }
 
-static void table_estimate(struct nodei_fill *fill, const struct base_table *table,
-                           const struct lsm_table_stats *stats)
+static void put_table_estimates(struct nodei_fill *fill, const struct base_table *table,
+                                const struct lsm_table_stats *stats)
 {
     put_estimates(fill, table, stats, "primary");
     put_estimates(fill, table, stats, "local_primary");
@@ -361,18 +362,18 @@ static void table_estimate(struct nodei_fill *fill, const struct base_table *tab
 
 static void fill_size_estimates(struct nodei_fill *fill)
 {
-    nodei_fill_each_table(fill, size_estimate);
+    nodei_fill_each_table(fill, put_size_estimates);
 }
 
 static void fill_table_estimates(struct nodei_fill *fill)
 {
-    nodei_fill_each_table(fill, table_estimate);
+    nodei_fill_each_table(fill, put_table_estimates);
 }
 
 /* Adds the indexes that are built on this node. Despite its name, the column table_name holds the
  * keyspace. */
-static void index_info(struct nodei_fill *fill, const struct base_table *table,
-                       struct lsm_table *stored)
+static void put_built_indexes(struct nodei_fill *fill, const struct base_table *table,
+                              struct lsm_table *stored)
 {
     struct lsm_index_stats stats[64];
     size_t count =
@@ -383,20 +384,20 @@ static void index_info(struct nodei_fill *fill, const struct base_table *table,
                 continue;
             nodei_fill_put(fill, "table_name", table->keyspace);
             nodei_fill_put(fill, "index_name", table->indexes[k].name);
-            nodei_fill_end(fill);
+            nodei_fill_finish_row(fill);
         }
     }
 }
 
 static void fill_index_info(struct nodei_fill *fill)
 {
-    nodei_fill_each_stored_table(fill, index_info);
+    nodei_fill_each_stored_table(fill, put_built_indexes);
 }
 
 /* Adds the compactions and index builds in progress. Tasks have no ids, so one is derived from the
  * table id and the kind of task. */
-static void sstable_tasks(struct nodei_fill *fill, const struct base_table *table,
-                          struct lsm_table *stored)
+static void put_sstable_tasks(struct nodei_fill *fill, const struct base_table *table,
+                              struct lsm_table *stored)
 {
     struct lsm_task tasks[LSM_TASKS_MAX];
     size_t count = lsm_table_get_tasks(stored, tasks);
@@ -417,13 +418,13 @@ static void sstable_tasks(struct nodei_fill *fill, const struct base_table *tabl
         nodei_fill_int(fill, "sstables", (int32_t)tasks[i].sstables);
         nodei_fill_count(fill, "total", tasks[i].total);
         nodei_fill_text(fill, "unit", "bytes");
-        nodei_fill_end(fill);
+        nodei_fill_finish_row(fill);
     }
 }
 
 static void fill_sstable_tasks(struct nodei_fill *fill)
 {
-    nodei_fill_each_stored_table(fill, sstable_tasks);
+    nodei_fill_each_stored_table(fill, put_sstable_tasks);
 }
 
 /* Table definitions. */

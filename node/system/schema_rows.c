@@ -12,16 +12,16 @@
 
 /* Calls `each` for the user and system keyspaces that the read may select: only the virtual ones if
  * `virtual` is set, otherwise only the others. */
-static void each_keyspace(struct nodei_fill *fill, bool virtual,
-                          void (*each)(struct nodei_fill *fill,
-                                       const struct base_keyspace *keyspace))
+static void for_each_keyspace(struct nodei_fill *fill, bool virtual,
+                              void (*each)(struct nodei_fill *fill,
+                                           const struct base_keyspace *keyspace))
 {
     const struct base_schema *const schemas[] = {fill->schema, fill->system};
     for (size_t s = 0; s < BASE_COUNT(schemas); s++)
         for (size_t i = 0; fill->rc == BASE_OK && i < schemas[s]->keyspace_count; i++) {
             const struct base_keyspace *keyspace = &schemas[s]->keyspaces[i];
             if (nodei_is_virtual_keyspace(keyspace->name) == virtual &&
-                nodei_fill_wants(fill, keyspace->name))
+                nodei_fill_may_select_partition(fill, keyspace->name))
                 each(fill, keyspace);
         }
 }
@@ -32,7 +32,7 @@ static void put_type(struct nodei_fill *fill, const char *column, const struct b
     int rc = base_type_print_in_schema(type, &fill->row);
     if (rc != BASE_OK && fill->rc == BASE_OK)
         fill->rc = base_err_set(fill->err, rc, "system_schema: cannot format a type: %s",
-                                base_err_words(rc));
+                                base_err_describe(rc));
     nodei_fill_put(fill, column, base_buf_view(&fill->row));
 }
 
@@ -43,13 +43,13 @@ static void put_type(struct nodei_fill *fill, const char *column, const struct b
 static void add_option(struct nodei_fill *fill, const char *package, const struct base_option *o)
 {
     char full[256];
-    nodei_fill_element(fill, o->key);
+    nodei_fill_add_element(fill, o->key);
     if (package && base_slice_equal(o->key, BASE_SLICE_LIT("class")) &&
         !memchr(o->value.data, '.', o->value.len)) {
         snprintf(full, sizeof full, "%s.%.*s", package, BASE_SLICE_ARG(o->value));
-        nodei_fill_element(fill, base_slice_str(full));
+        nodei_fill_add_element(fill, base_slice_str(full));
     } else {
-        nodei_fill_element(fill, o->value);
+        nodei_fill_add_element(fill, o->value);
     }
 }
 
@@ -71,8 +71,8 @@ static void put_replication(struct nodei_fill *fill, const struct base_options *
     struct base_slice factor =
         each ? base_options_get(options, "replication_factor") : (struct base_slice){0};
     for (size_t i = 0; factor.data && i < fill->ring->member_count; i++) {
-        nodei_fill_element(fill, fill->ring->members[i].dc);
-        nodei_fill_element(fill, factor);
+        nodei_fill_add_element(fill, fill->ring->members[i].dc);
+        nodei_fill_add_element(fill, factor);
     }
     for (size_t i = 0; i < options->count; i++)
         if (!factor.data ||
@@ -86,30 +86,30 @@ static void put_keyspace(struct nodei_fill *fill, const struct base_keyspace *ke
     nodei_fill_put(fill, "keyspace_name", keyspace->name);
     nodei_fill_bool(fill, "durable_writes", keyspace->durable_writes);
     put_replication(fill, &keyspace->replication);
-    nodei_fill_end(fill);
+    nodei_fill_finish_row(fill);
 }
 
 static void fill_keyspaces(struct nodei_fill *fill)
 {
-    each_keyspace(fill, false, put_keyspace);
+    for_each_keyspace(fill, false, put_keyspace);
 }
 
 static void put_virtual_keyspace(struct nodei_fill *fill, const struct base_keyspace *keyspace)
 {
     nodei_fill_put(fill, "keyspace_name", keyspace->name);
-    nodei_fill_end(fill);
+    nodei_fill_finish_row(fill);
 }
 
 static void fill_virtual_keyspaces(struct nodei_fill *fill)
 {
-    each_keyspace(fill, true, put_virtual_keyspace);
+    for_each_keyspace(fill, true, put_virtual_keyspace);
 }
 
 /* Tables. */
 
 /* Returns true if the option has its default value. Handles only boolean and text options, which
  * suffices for BASE_OPTION_UNLESS_DEFAULT. */
-static bool is_default(const struct base_table_option *row, union base_table_option_place at)
+static bool is_default(const struct base_table_option *row, union base_table_option_ref at)
 {
     return row->kind == BASE_OPTION_BOOL ? *at.flag == (row->number != 0)
                                          : !at.text->len || base_slice_equal(*at.text, row->text);
@@ -119,7 +119,7 @@ static void put_table_options(struct nodei_fill *fill, const struct base_table_o
 {
     for (size_t i = 0; i < base_table_option_count; i++) {
         const struct base_table_option *row = &base_table_option_list[i];
-        union base_table_option_place at = base_table_option_at(o, row);
+        union base_table_option_ref at = base_table_option_get_ref(o, row);
         if (row->in_schema == BASE_OPTION_NEVER ||
             (row->in_schema == BASE_OPTION_UNLESS_DEFAULT && is_default(row, at)))
             continue;
@@ -162,20 +162,20 @@ static void put_tables(struct nodei_fill *fill, const struct base_keyspace *keys
         nodei_fill_uuid(fill, "id", table->id);
         /* Without "compound", drivers assume COMPACT STORAGE and hide columns. */
         if (!table->options.compact || table->clustering_count > 1)
-            nodei_fill_element(fill, BASE_SLICE_LIT("compound"));
+            nodei_fill_add_element(fill, BASE_SLICE_LIT("compound"));
         if (base_table_has_counters(table))
-            nodei_fill_element(fill, BASE_SLICE_LIT("counter"));
+            nodei_fill_add_element(fill, BASE_SLICE_LIT("counter"));
         if (table->options.compact && table->clustering_count)
-            nodei_fill_element(fill, BASE_SLICE_LIT("dense"));
+            nodei_fill_add_element(fill, BASE_SLICE_LIT("dense"));
         nodei_fill_collection(fill, "flags");
         put_table_options(fill, &table->options);
-        nodei_fill_end(fill);
+        nodei_fill_finish_row(fill);
     }
 }
 
 static void fill_tables(struct nodei_fill *fill)
 {
-    each_keyspace(fill, false, put_tables);
+    for_each_keyspace(fill, false, put_tables);
 }
 
 static void put_view(struct nodei_fill *fill, const struct base_table *view,
@@ -191,10 +191,10 @@ static void put_view(struct nodei_fill *fill, const struct base_table *view,
     int rc = cql_describe_view_where(view, table, &fill->row);
     if (rc != BASE_OK && fill->rc == BASE_OK)
         fill->rc = base_err_set(fill->err, rc, "system_schema: cannot format a view: %s",
-                                base_err_words(rc));
+                                base_err_describe(rc));
     nodei_fill_put(fill, "where_clause", base_buf_view(&fill->row));
     put_table_options(fill, &view->options);
-    nodei_fill_end(fill);
+    nodei_fill_finish_row(fill);
 }
 
 static void put_views(struct nodei_fill *fill, const struct base_keyspace *keyspace)
@@ -206,7 +206,7 @@ static void put_views(struct nodei_fill *fill, const struct base_keyspace *keysp
 
 static void fill_views(struct nodei_fill *fill)
 {
-    each_keyspace(fill, false, put_views);
+    for_each_keyspace(fill, false, put_views);
 }
 
 static void put_virtual_tables(struct nodei_fill *fill, const struct base_keyspace *keyspace)
@@ -215,13 +215,13 @@ static void put_virtual_tables(struct nodei_fill *fill, const struct base_keyspa
         nodei_fill_put(fill, "keyspace_name", keyspace->name);
         nodei_fill_put(fill, "table_name", keyspace->tables[i]->name);
         nodei_fill_put(fill, "comment", keyspace->tables[i]->options.comment);
-        nodei_fill_end(fill);
+        nodei_fill_finish_row(fill);
     }
 }
 
 static void fill_virtual_tables(struct nodei_fill *fill)
 {
-    each_keyspace(fill, true, put_virtual_tables);
+    for_each_keyspace(fill, true, put_virtual_tables);
 }
 
 /* Columns. */
@@ -253,7 +253,7 @@ static void put_column(struct nodei_fill *fill, const struct base_table *table,
         nodei_fill_text(fill, "type", type);
     else
         put_type(fill, "type", column->type);
-    nodei_fill_end(fill);
+    nodei_fill_finish_row(fill);
 }
 
 /* Adds the hidden columns of a COMPACT STORAGE table, which drivers expect although statements
@@ -266,7 +266,7 @@ static void put_hidden_columns(struct nodei_fill *fill, const struct base_table 
                              value = {.kind = BASE_COLUMN_REGULAR, .name = BASE_SLICE_LIT("value")};
     if (table->clustering_count == 0)
         put_column(fill, table, &name, "text");
-    if (table->clustering_count == 0 || base_table_marks_rows(table))
+    if (table->clustering_count == 0 || base_table_writes_row_markers(table))
         put_column(fill, table, &value, table->clustering_count ? "empty" : "blob");
 }
 
@@ -288,15 +288,15 @@ static void put_columns(struct nodei_fill *fill, const struct base_keyspace *key
 
 static void fill_columns(struct nodei_fill *fill)
 {
-    each_keyspace(fill, false, put_columns);
+    for_each_keyspace(fill, false, put_columns);
 }
 
 static void fill_virtual_columns(struct nodei_fill *fill)
 {
-    each_keyspace(fill, true, put_columns);
+    for_each_keyspace(fill, true, put_columns);
 }
 
-static void put_dropped(struct nodei_fill *fill, const struct base_keyspace *keyspace)
+static void put_dropped_columns(struct nodei_fill *fill, const struct base_keyspace *keyspace)
 {
     for (size_t i = 0; i < keyspace->table_count; i++) {
         const struct base_table *table = keyspace->tables[i];
@@ -315,14 +315,14 @@ static void put_dropped(struct nodei_fill *fill, const struct base_keyspace *key
             nodei_fill_bigint(fill, "dropped_time", dropped->dropped_us / 1000);
             nodei_fill_text(fill, "kind", dropped->is_static ? "static" : "regular");
             put_type(fill, "type", dropped->type);
-            nodei_fill_end(fill);
+            nodei_fill_finish_row(fill);
         }
     }
 }
 
 static void fill_dropped_columns(struct nodei_fill *fill)
 {
-    each_keyspace(fill, false, put_dropped);
+    for_each_keyspace(fill, false, put_dropped_columns);
 }
 
 /* Types and indexes. */
@@ -334,29 +334,29 @@ static void put_types(struct nodei_fill *fill, const struct base_keyspace *keysp
         nodei_fill_put(fill, "keyspace_name", keyspace->name);
         nodei_fill_put(fill, "type_name", keyspace->types[i].name);
         for (uint32_t k = 0; k < type->param_count; k++)
-            nodei_fill_element(fill, type->field_names[k]);
+            nodei_fill_add_element(fill, type->field_names[k]);
         nodei_fill_collection(fill, "field_names");
         for (uint32_t k = 0; k < type->param_count; k++) {
             base_buf_reset(&fill->row);
             int rc = base_type_print_in_schema(type->params[k], &fill->row);
             if (rc != BASE_OK && fill->rc == BASE_OK)
                 fill->rc = base_err_set(fill->err, rc, "system_schema: cannot format a type: %s",
-                                        base_err_words(rc));
-            nodei_fill_element(fill, base_buf_view(&fill->row));
+                                        base_err_describe(rc));
+            nodei_fill_add_element(fill, base_buf_view(&fill->row));
         }
         nodei_fill_collection(fill, "field_types");
-        nodei_fill_end(fill);
+        nodei_fill_finish_row(fill);
     }
 }
 
 static void fill_types(struct nodei_fill *fill)
 {
-    each_keyspace(fill, false, put_types);
+    for_each_keyspace(fill, false, put_types);
 }
 
 /* Appends the "target" option in CREATE INDEX syntax, such as "v" or "values(v)". */
-static void put_target(struct nodei_fill *fill, const struct base_table *table,
-                       const struct base_index *index)
+static void add_target_option(struct nodei_fill *fill, const struct base_table *table,
+                              const struct base_index *index)
 {
     static const char *const words[] = {
         [BASE_INDEX_VALUE] = NULL,  [BASE_INDEX_VALUES] = "values",
@@ -373,9 +373,9 @@ static void put_target(struct nodei_fill *fill, const struct base_table *table,
         rc = base_buf_put_u8(&fill->row, ')');
     if (rc != BASE_OK && fill->rc == BASE_OK)
         fill->rc = base_err_set(fill->err, rc, "system_schema: cannot format an index: %s",
-                                base_err_words(rc));
-    nodei_fill_element(fill, BASE_SLICE_LIT("target"));
-    nodei_fill_element(fill, base_buf_view(&fill->row));
+                                base_err_describe(rc));
+    nodei_fill_add_element(fill, BASE_SLICE_LIT("target"));
+    nodei_fill_add_element(fill, base_buf_view(&fill->row));
 }
 
 static void put_indexes(struct nodei_fill *fill, const struct base_keyspace *keyspace)
@@ -389,19 +389,19 @@ static void put_indexes(struct nodei_fill *fill, const struct base_keyspace *key
             nodei_fill_put(fill, "index_name", index->name);
             nodei_fill_text(fill, "kind", index->index_class.len ? "CUSTOM" : "COMPOSITES");
             if (index->index_class.len) {
-                nodei_fill_element(fill, BASE_SLICE_LIT("class_name"));
-                nodei_fill_element(fill, index->index_class);
+                nodei_fill_add_element(fill, BASE_SLICE_LIT("class_name"));
+                nodei_fill_add_element(fill, index->index_class);
             }
-            put_target(fill, table, index);
+            add_target_option(fill, table, index);
             nodei_fill_collection(fill, "options");
-            nodei_fill_end(fill);
+            nodei_fill_finish_row(fill);
         }
     }
 }
 
 static void fill_indexes(struct nodei_fill *fill)
 {
-    each_keyspace(fill, false, put_indexes);
+    for_each_keyspace(fill, false, put_indexes);
 }
 
 /* Table definitions. */

@@ -23,9 +23,9 @@
 
 /* The schema. */
 
-static const struct nodei_system_table *const lists[] = {nodei_local_tables, nodei_schema_tables,
-                                                         nodei_view_tables, nodei_build_tables,
-                                                         nodei_empty_tables};
+static const struct nodei_system_table *const definition_lists[] = {
+    nodei_local_tables, nodei_schema_tables, nodei_system_view_tables, nodei_view_build_tables,
+    nodei_empty_tables};
 static const char *const keyspaces[] = {"system", "system_schema", "system_views",
                                         "system_virtual_schema"};
 
@@ -36,7 +36,7 @@ bool nodei_is_virtual_keyspace(struct base_slice name)
 }
 
 /* Returns a name-based (version 3) UUID of the bytes. */
-static struct base_uuid uuid_of(const void *bytes, size_t len)
+static struct base_uuid make_name_uuid(const void *bytes, size_t len)
 {
     struct base_uuid id;
     base_digest(bytes, len, id.b);
@@ -46,8 +46,8 @@ static struct base_uuid uuid_of(const void *bytes, size_t len)
 }
 
 /* Replaces *schema with the snapshot that results from `change`. Leaves it unchanged on failure. */
-static int advance(struct base_schema **schema, const struct base_change *change,
-                   struct base_err *err)
+static int apply_change(struct base_schema **schema, const struct base_change *change,
+                        struct base_err *err)
 {
     struct base_schema *next;
     int rc = base_schema_apply(*schema, change, &next, err);
@@ -69,7 +69,7 @@ static int add_keyspace(struct base_schema **schema, const char *name, struct ba
         .keyspace = keyspace.name,
         .keyspace_new = &keyspace,
     };
-    return advance(schema, &change, err);
+    return apply_change(schema, &change, err);
 }
 
 static int add_table(struct base_schema **schema, const struct nodei_system_table *def,
@@ -90,13 +90,13 @@ static int add_table(struct base_schema **schema, const struct nodei_system_tabl
             virtual ? 0 : 3600000);
     if (rc == BASE_OK) {
         const struct cql_context context = {
-            .schema = *schema, .new_id = uuid_of(name.data, name.len), .internal = true};
+            .schema = *schema, .new_id = make_name_uuid(name.data, name.len), .internal = true};
         rc = cql_analyze_table(&arena, base_slice_str(def->keyspace), base_slice_str(def->name),
                                base_slice_str(def->columns), base_buf_view(&with), &context, &ddl,
                                err);
     }
     if (rc == BASE_OK)
-        rc = advance(schema, &ddl.change, err);
+        rc = apply_change(schema, &ddl.change, err);
     base_buf_fini(&name);
     base_buf_fini(&with);
     base_arena_fini(&arena);
@@ -110,8 +110,9 @@ static struct base_schema *make_schema(void)
     int rc = schema ? BASE_OK : BASE_E_NOMEM;
     for (size_t i = 0; rc == BASE_OK && i < BASE_COUNT(keyspaces); i++)
         rc = add_keyspace(&schema, keyspaces[i], &err);
-    for (size_t i = 0; i < BASE_COUNT(lists); i++)
-        for (const struct nodei_system_table *t = lists[i]; rc == BASE_OK && t->name; t++)
+    for (size_t i = 0; i < BASE_COUNT(definition_lists); i++)
+        for (const struct nodei_system_table *t = definition_lists[i]; rc == BASE_OK && t->name;
+             t++)
             rc = add_table(&schema, t, &err);
     BASE_ASSERT(rc == BASE_OK || rc == BASE_E_NOMEM); /* the built-in definitions are valid */
     if (rc == BASE_OK)
@@ -139,8 +140,8 @@ static const struct nodei_system_table *find_definition(const struct base_table 
     if (table->keyspace.len < system.len ||
         memcmp(table->keyspace.data, system.data, system.len) != 0)
         return NULL;
-    for (size_t i = 0; i < BASE_COUNT(lists); i++)
-        for (const struct nodei_system_table *t = lists[i]; t->name; t++)
+    for (size_t i = 0; i < BASE_COUNT(definition_lists); i++)
+        for (const struct nodei_system_table *t = definition_lists[i]; t->name; t++)
             if (base_slice_equal(table->name, base_slice_str(t->name)) &&
                 base_slice_equal(table->keyspace, base_slice_str(t->keyspace)))
                 return t;
@@ -161,7 +162,7 @@ struct base_uuid nodei_schema_version(const char *cluster_name, uint64_t epoch)
     size_t len = strnlen(cluster_name, sizeof from.name);
     base_put_be64(from.epoch, epoch);
     memcpy(from.name, cluster_name, len);
-    return uuid_of(&from, sizeof from.epoch + len);
+    return make_name_uuid(&from, sizeof from.epoch + len);
 }
 
 /* Reading. */

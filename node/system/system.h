@@ -1,7 +1,7 @@
 /* Virtual system tables, whose rows are computed from the node's state when they are read.
  *
  * To add a table, append an entry to the list at the end of the appropriate file and write its fill
- * function. That function may produce every row, because nodei_fill_end() discards the rows that
+ * function. That function may produce every row, because nodei_fill_finish_row() discards the rows that
  * the read does not select. */
 #ifndef NODE_SYSTEM_SYSTEM_H
 #define NODE_SYSTEM_SYSTEM_H
@@ -37,7 +37,7 @@ struct nodei_system_table {
 };
 /* The table definitions, one list per source file. An entry with a NULL name ends a list. */
 extern const struct nodei_system_table nodei_local_tables[], nodei_schema_tables[],
-    nodei_view_tables[], nodei_build_tables[], nodei_empty_tables[];
+    nodei_system_view_tables[], nodei_view_build_tables[], nodei_empty_tables[];
 /* Returns true for keyspaces that are described in system_virtual_schema, not in system_schema. */
 bool nodei_is_virtual_keyspace(struct base_slice name);
 
@@ -86,15 +86,15 @@ void nodei_fill_uuid(struct nodei_fill *fill, const char *column, struct base_uu
 void nodei_fill_inet(struct nodei_fill *fill, const char *column, const char *host);
 /* Appends an element to a pending list, set or map; for a map, keys and values alternate. Sets and
  * maps need not be in order. nodei_fill_collection() then stores the collection in a column. */
-void nodei_fill_element(struct nodei_fill *fill, struct base_slice value);
+void nodei_fill_add_element(struct nodei_fill *fill, struct base_slice value);
 void nodei_fill_collection(struct nodei_fill *fill, const char *column);
 /* Finishes the current row, keeps it if the read selects it, and starts a new one. */
-void nodei_fill_end(struct nodei_fill *fill);
+void nodei_fill_finish_row(struct nodei_fill *fill);
 /* Discards the current row and starts a new one. */
 void nodei_fill_discard_row(struct nodei_fill *fill);
 /* Returns false if the read cannot select the partition whose first key column (of type text) is
  * `value`. Fill functions use this to skip expensive rows. */
-bool nodei_fill_wants(const struct nodei_fill *fill, struct base_slice value);
+bool nodei_fill_may_select_partition(const struct nodei_fill *fill, struct base_slice value);
 /* Calls `each` with the statistics of every table of the user schema that is in the local store. */
 void nodei_fill_each_table(struct nodei_fill *fill,
                            void (*each)(struct nodei_fill *fill, const struct base_table *table,
@@ -103,9 +103,9 @@ void nodei_fill_each_table(struct nodei_fill *fill,
 void nodei_fill_each_stored_table(struct nodei_fill *fill,
                                   void (*each)(struct nodei_fill *fill,
                                                const struct base_table *table,
-                                               struct lsm_table *place));
+                                               struct lsm_table *stored));
 /* Returns true if `column` is set in the current row and no error has occurred. */
-bool nodei_fill_has(const struct nodei_fill *fill, const char *column);
+bool nodei_fill_has_column(const struct nodei_fill *fill, const char *column);
 
 /* Cluster members (local_rows.c). */
 

@@ -20,7 +20,7 @@ static int put_setting(void *ctx, const char *name, const char *value)
     struct nodei_fill *fill = ctx;
     nodei_fill_text(fill, "name", name);
     nodei_fill_text(fill, "value", value);
-    nodei_fill_end(fill);
+    nodei_fill_finish_row(fill);
     return fill->rc;
 }
 
@@ -46,7 +46,7 @@ static void fill_caches(struct nodei_fill *fill)
     nodei_fill_double(fill, "hit_ratio", requests ? (double)s.cache_hits / (double)requests : 0);
     nodei_fill_count(fill, "request_count", requests);
     nodei_fill_count(fill, "size_bytes", s.cache_bytes);
-    nodei_fill_end(fill);
+    nodei_fill_finish_row(fill);
 }
 
 /* Thread pools. */
@@ -61,7 +61,7 @@ static void put_pool(struct nodei_fill *fill, const char *name, uint64_t active,
     nodei_fill_count(fill, "blocked_tasks", 0);
     nodei_fill_count(fill, "blocked_tasks_all_time", 0);
     nodei_fill_count(fill, "completed_tasks", completed);
-    nodei_fill_end(fill);
+    nodei_fill_finish_row(fill);
 }
 
 static void fill_thread_pools(struct nodei_fill *fill)
@@ -113,7 +113,7 @@ static void fill_pending_hints(struct nodei_fill *fill)
         nodei_fill_text(fill, "status", info.alive ? "UP" : "DOWN");
         nodei_fill_count(fill, "total_size", info.hints_bytes);
         nodei_fill_int(fill, "corrupted_files", 0);
-        nodei_fill_end(fill);
+        nodei_fill_finish_row(fill);
     }
 }
 
@@ -143,7 +143,8 @@ static void put_gossip(struct nodei_fill *fill, const struct ring_member *m,
                                                            : "shutdown";
     char text[64], id[37];
     put_address(fill, m->address);
-    if (!nodei_fill_has(fill, "address")) { /* the key must be an IP address, not a host name */
+    if (!nodei_fill_has_column(fill,
+                               "address")) { /* the key must be an IP address, not a host name */
         nodei_fill_discard_row(fill);
         return;
     }
@@ -165,14 +166,14 @@ static void put_gossip(struct nodei_fill *fill, const struct ring_member *m,
         put_text_state(fill, "release_version", info->version, info->native.release);
     if (info->native.address_len && inet_ntop(info->native.address_len == 4 ? AF_INET : AF_INET6,
                                               info->native.address, text, sizeof text)) {
-        char whole[80];
+        char endpoint[80];
         put_text_state(fill, "rpc_address", info->version, text);
-        snprintf(whole, sizeof whole, info->native.address_len == 4 ? "%s:%u" : "[%s]:%u", text,
-                 info->native.port);
-        put_text_state(fill, "native_address_and_port", info->version, whole);
+        snprintf(endpoint, sizeof endpoint, info->native.address_len == 4 ? "%s:%u" : "[%s]:%u",
+                 text, info->native.port);
+        put_text_state(fill, "native_address_and_port", info->version, endpoint);
     }
     nodei_fill_int(fill, "tokens_version", (int32_t)info->version);
-    nodei_fill_end(fill);
+    nodei_fill_finish_row(fill);
 }
 
 static void fill_gossip_info(struct nodei_fill *fill)
@@ -197,7 +198,7 @@ static int put_outbound(void *ctx, const struct net_internode_peer_stats *peer)
         dropped += peer->lane_dropped[i];
     }
     put_address(fill, base_slice_str(peer->address));
-    if (member < 0 || !nodei_fill_has(fill, "address")) {
+    if (member < 0 || !nodei_fill_has_column(fill, "address")) {
         nodei_fill_discard_row(fill);
         return fill->rc;
     }
@@ -207,7 +208,7 @@ static int put_outbound(void *ctx, const struct net_internode_peer_stats *peer)
     nodei_fill_count(fill, "sent_count", completed);
     nodei_fill_count(fill, "error_count", dropped);
     nodei_fill_count(fill, "active_connections", peer->connected);
-    nodei_fill_end(fill);
+    nodei_fill_finish_row(fill);
     return fill->rc;
 }
 
@@ -220,7 +221,7 @@ static void fill_internode_outbound(struct nodei_fill *fill)
 /* Clients. */
 
 /* Returns the node's cluster state if it can report its CQL clients, and NULL otherwise. */
-static struct nodei_cluster *cluster_of(const struct nodei_fill *fill)
+static struct nodei_cluster *get_serving_cluster(const struct nodei_fill *fill)
 {
     return fill->repl && fill->node->cluster->view ? fill->node->cluster : NULL;
 }
@@ -229,7 +230,7 @@ static void put_client(void *ctx, const struct nodei_native_client *client)
 {
     struct nodei_fill *fill = ctx;
     nodei_fill_inet(fill, "address", client->address);
-    if (!nodei_fill_has(fill, "address")) {
+    if (!nodei_fill_has_column(fill, "address")) {
         nodei_fill_discard_row(fill);
         return;
     }
@@ -246,12 +247,12 @@ static void put_client(void *ctx, const struct nodei_native_client *client)
         nodei_fill_text(fill, "keyspace_name", client->keyspace);
     nodei_fill_count(fill, "request_count", client->request_count);
     nodei_fill_bool(fill, "ssl_enabled", client->tls);
-    nodei_fill_end(fill);
+    nodei_fill_finish_row(fill);
 }
 
 static void fill_clients(struct nodei_fill *fill)
 {
-    struct nodei_cluster *cluster = cluster_of(fill);
+    struct nodei_cluster *cluster = get_serving_cluster(fill);
     if (cluster)
         cluster->view->clients(cluster, put_client, fill);
 }
@@ -268,12 +269,12 @@ static void put_prepared(void *ctx, struct base_slice id, struct base_slice keys
     if (keyspace.len)
         nodei_fill_put(fill, "logged_keyspace", keyspace);
     nodei_fill_put(fill, "query_string", text);
-    nodei_fill_end(fill);
+    nodei_fill_finish_row(fill);
 }
 
 static void fill_prepared_statements(struct nodei_fill *fill)
 {
-    struct nodei_cluster *cluster = cluster_of(fill);
+    struct nodei_cluster *cluster = get_serving_cluster(fill);
     uint64_t count, evicted;
     if (cluster)
         cluster->view->prepared(cluster, &count, &evicted, put_prepared, fill);
@@ -283,12 +284,12 @@ static void put_metric(struct nodei_fill *fill, const char *name, uint64_t value
 {
     nodei_fill_text(fill, "name", name);
     nodei_fill_double(fill, "value", (double)value);
-    nodei_fill_end(fill);
+    nodei_fill_finish_row(fill);
 }
 
 static void fill_cql_metrics(struct nodei_fill *fill)
 {
-    struct nodei_cluster *cluster = cluster_of(fill);
+    struct nodei_cluster *cluster = get_serving_cluster(fill);
     uint64_t count, evicted;
     if (!cluster)
         return;
@@ -299,7 +300,7 @@ static void fill_cql_metrics(struct nodei_fill *fill)
 
 /* Per-table statistics. */
 
-static void put_table(struct nodei_fill *fill, const struct base_table *table)
+static void put_table_name(struct nodei_fill *fill, const struct base_table *table)
 {
     nodei_fill_put(fill, "keyspace_name", table->keyspace);
     nodei_fill_put(fill, "table_name", table->name);
@@ -308,62 +309,62 @@ static void put_table(struct nodei_fill *fill, const struct base_table *table)
 /* Adds a row with the table's name and `bytes` in MiB, rounded up. */
 static void put_mebibytes(struct nodei_fill *fill, const struct base_table *table, uint64_t bytes)
 {
-    put_table(fill, table);
+    put_table_name(fill, table);
     nodei_fill_count(fill, "mebibytes", (bytes + (1u << 20) - 1) >> 20);
-    nodei_fill_end(fill);
+    nodei_fill_finish_row(fill);
 }
 
-static void disk_usage(struct nodei_fill *fill, const struct base_table *table,
-                       const struct lsm_table_stats *stats)
+static void put_disk_usage(struct nodei_fill *fill, const struct base_table *table,
+                           const struct lsm_table_stats *stats)
 {
     put_mebibytes(fill, table, stats->disk_bytes);
 }
 
-static void max_partition_size(struct nodei_fill *fill, const struct base_table *table,
-                               const struct lsm_table_stats *stats)
+static void put_max_partition_size(struct nodei_fill *fill, const struct base_table *table,
+                                   const struct lsm_table_stats *stats)
 {
     put_mebibytes(fill, table, stats->partition_size_max);
 }
 
-static void read_count(struct nodei_fill *fill, const struct base_table *table,
-                       const struct lsm_table_stats *stats)
+static void put_read_count(struct nodei_fill *fill, const struct base_table *table,
+                           const struct lsm_table_stats *stats)
 {
-    put_table(fill, table);
+    put_table_name(fill, table);
     nodei_fill_count(fill, "count", stats->reads);
-    nodei_fill_end(fill);
+    nodei_fill_finish_row(fill);
 }
 
-static void write_count(struct nodei_fill *fill, const struct base_table *table,
-                        const struct lsm_table_stats *stats)
+static void put_write_count(struct nodei_fill *fill, const struct base_table *table,
+                            const struct lsm_table_stats *stats)
 {
-    put_table(fill, table);
+    put_table_name(fill, table);
     nodei_fill_count(fill, "count", stats->writes);
-    nodei_fill_end(fill);
+    nodei_fill_finish_row(fill);
 }
 
 static void fill_disk_usage(struct nodei_fill *fill)
 {
-    nodei_fill_each_table(fill, disk_usage);
+    nodei_fill_each_table(fill, put_disk_usage);
 }
 
 static void fill_max_partition_size(struct nodei_fill *fill)
 {
-    nodei_fill_each_table(fill, max_partition_size);
+    nodei_fill_each_table(fill, put_max_partition_size);
 }
 
 static void fill_local_read_latency(struct nodei_fill *fill)
 {
-    nodei_fill_each_table(fill, read_count);
+    nodei_fill_each_table(fill, put_read_count);
 }
 
 static void fill_local_write_latency(struct nodei_fill *fill)
 {
-    nodei_fill_each_table(fill, write_count);
+    nodei_fill_each_table(fill, put_write_count);
 }
 
 /* Table definitions. */
 
-const struct nodei_system_table nodei_view_tables[] = {
+const struct nodei_system_table nodei_system_view_tables[] = {
     {"system", "prepared_statements",
      "prepared_id blob PRIMARY KEY, logged_keyspace text, query_string text", "prepared statements",
      fill_prepared_statements},

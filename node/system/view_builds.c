@@ -21,7 +21,7 @@ static void put_built(void *ctx, struct base_uuid view_id, const struct repl_vie
         return;
     put_name(fill, view);
     nodei_fill_bool(fill, "status_replicated", true);
-    nodei_fill_end(fill);
+    nodei_fill_finish_row(fill);
 }
 
 /* A standalone node builds a view before its CREATE statement returns, so all its views are
@@ -49,7 +49,7 @@ static void put_in_progress(void *ctx, struct base_uuid view_id, const struct re
     nodei_fill_count(fill, "keys_built", p->rows);
     if (p->count)
         nodei_fill_printf(fill, "last_token", "%" PRId64, p->bounds[2 * p->count - 1]);
-    nodei_fill_end(fill);
+    nodei_fill_finish_row(fill);
 }
 
 static void fill_in_progress(struct nodei_fill *fill)
@@ -58,7 +58,7 @@ static void fill_in_progress(struct nodei_fill *fill)
         repl_views_each(fill->repl, put_in_progress, fill);
 }
 
-const struct nodei_system_table nodei_build_tables[] = {
+const struct nodei_system_table nodei_view_build_tables[] = {
     {"system", "built_views",
      "keyspace_name text, view_name text, status_replicated boolean, PRIMARY KEY (keyspace_name, "
      "view_name)",

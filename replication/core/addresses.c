@@ -47,7 +47,7 @@ void repli_routes_prune(struct repl *repl)
         int at = ring_member_find(repl->ring, repl->routes[i].host_id);
         const struct ring_member *member = at < 0 ? NULL : &repl->ring->members[at];
         if (!member || (hash_address(member) != repl->routes[i].logged_address &&
-                        !ring_address_is_unknown(member->address)))
+                        !ring_address_is_placeholder(member->address)))
             repl->routes[i] = repl->routes[--repl->route_count];
     }
 }

@@ -5,7 +5,7 @@
 #include "replication/replication.h"
 #include "ring/members.h"
 
-void repli_enter(struct repl *repl, size_t bytes)
+void repli_admit_unconditionally(struct repl *repl, size_t bytes)
 {
     repl->stats.requests_in_flight++;
     repl->stats.requests_in_flight_bytes += bytes;
@@ -20,11 +20,11 @@ bool repli_admit(struct repl *repl, size_t bytes)
         repl->stats.overloaded++;
         return false;
     }
-    repli_enter(repl, bytes);
+    repli_admit_unconditionally(repl, bytes);
     return true;
 }
 
-void repli_leave(struct repl *repl, size_t bytes)
+void repli_release_admission(struct repl *repl, size_t bytes)
 {
     BASE_ASSERT(repl->stats.requests_in_flight > 0 &&
                 repl->stats.requests_in_flight_bytes >= bytes);
@@ -32,7 +32,7 @@ void repli_leave(struct repl *repl, size_t bytes)
     repl->stats.requests_in_flight_bytes -= bytes;
 }
 
-static const char *store_name(const struct repl_store_op *op)
+static const char *get_trace_name(const struct repl_store_op *op)
 {
     return op->kind == REPL_STORE_WRITE ? "WRITE" : op->kind == REPL_STORE_READ ? "READ" : "STORE";
 }
@@ -42,13 +42,13 @@ static const char *store_name(const struct repl_store_op *op)
 static void finish_store_op(struct repl *repl, struct repl_store_op *op)
 {
     if (BASE_UNLIKELY(op->observer))
-        repli_trace_response(repl, op->observer, store_name(op), repl->config.host_id, op->rc);
+        repli_trace_response(repl, op->observer, get_trace_name(op), repl->config.host_id, op->rc);
     BASE_ASSERT(repl->store_ops > 0 && (op->kind != REPL_STORE_WRITE || repl->store_writes > 0));
     repl->store_ops--;
     repl->store_writes -= op->kind == REPL_STORE_WRITE;
-    repl->older_writes -= op->kind == REPL_STORE_WRITE && op->epoch < repl->ring->fence;
-    repl->before_views -= op->kind == REPL_STORE_WRITE && op->epoch < repl->views_epoch;
-    op->done = op->inner;
+    repl->writes_before_move -= op->kind == REPL_STORE_WRITE && op->epoch < repl->ring->fence;
+    repl->writes_before_views -= op->kind == REPL_STORE_WRITE && op->epoch < repl->views_epoch;
+    op->done = op->submitter_done;
     if (BASE_UNLIKELY(repl->undecided) && op->kind == REPL_STORE_WRITE && op->rc == BASE_OK)
         repl->decisions->written(repl, op->group);
 }
@@ -91,11 +91,11 @@ enum repl_progress repli_store_submit(struct repl *repl, struct repl_store_op *o
     op->epoch = repl_epoch(repl);
     if (op->kind == REPL_STORE_WRITE && !op->accepted_epoch)
         op->accepted_epoch = op->epoch;
-    op->inner = op->done;
+    op->submitter_done = op->done;
     op->done = store_op_done;
     op->observer = repl->observer;
     if (BASE_UNLIKELY(op->observer))
-        repli_trace_request(repl, op->observer, store_name(op), repl->config.host_id);
+        repli_trace_request(repl, op->observer, get_trace_name(op), repl->config.host_id);
     if (BASE_UNLIKELY(repl->is_too_old) && touches_user_table(repl, op)) {
         op->rc = base_err_set(&op->err, BASE_E_UNAVAILABLE,
                               "this replica's data is too old and has not been rebuilt yet");

@@ -29,19 +29,20 @@ static unsigned each_quorum_of(const struct ring_placement *placement)
     return n;
 }
 
-int repli_need_of(const struct repl *repl, const struct ring_placement *placement, int consistency,
-                  bool is_write, struct repli_need *out, struct base_err *err)
+int repli_get_requirement(const struct repl *repl, const struct ring_placement *placement,
+                          int consistency, bool is_write, struct repli_requirement *out,
+                          struct base_err *err)
 {
-    *out = (struct repli_need){.consistency = consistency, .required = 1};
+    *out = (struct repli_requirement){.consistency = consistency, .required = 1};
     if (consistency < BASE_CL_ANY || consistency > BASE_CL_LOCAL_ONE) {
-        *out = (struct repli_need){0};
+        *out = (struct repli_requirement){0};
         return base_err_set(err, BASE_E_INVALID, "invalid consistency level %d", consistency);
     }
     switch ((enum base_consistency)consistency) {
     case BASE_CL_ANY:
         if (is_write)
             return BASE_OK;
-        *out = (struct repli_need){0};
+        *out = (struct repli_requirement){0};
         return base_err_set(err, BASE_E_INVALID,
                             "ANY ConsistencyLevel is only supported for writes");
     case BASE_CL_ONE:
@@ -81,21 +82,22 @@ int repli_need_of(const struct repl *repl, const struct ring_placement *placemen
                                                   : placement->rf_total);
         return BASE_OK;
     }
-    *out = (struct repli_need){0};
+    *out = (struct repli_requirement){0};
     return base_err_set(err, BASE_E_INVALID,
                         "You must use conditional updates for serializable writes: %s is not a "
                         "valid consistency level for an unconditional write",
                         base_consistency_name(consistency));
 }
 
-struct repl_read_need repl_read_need(const struct repl *repl,
-                                     const struct ring_placement *placement, int consistency)
+struct repl_read_requirement repl_read_requirement(const struct repl *repl,
+                                                   const struct ring_placement *placement,
+                                                   int consistency)
 {
-    struct repli_need need;
-    if (repli_need_of(repl, placement, consistency, false, &need, NULL) != BASE_OK)
-        return (struct repl_read_need){0};
-    return (struct repl_read_need){need.required,
-                                   need.local_only ? repl->config.dc : (struct base_slice){0}};
+    struct repli_requirement need;
+    if (repli_get_requirement(repl, placement, consistency, false, &need, NULL) != BASE_OK)
+        return (struct repl_read_requirement){0};
+    return (struct repl_read_requirement){need.required, need.local_only ? repl->config.dc
+                                                                         : (struct base_slice){0}};
 }
 
 /* Counts the members of `set`. If `dc` is not NULL, only those in that data centre count. If
@@ -113,9 +115,11 @@ static unsigned count(const struct repl *repl, const struct ring_placement *plac
 
 /* Returns the data centre in which the level must be met, or NULL if all replicas count (invariant
  * 2). */
-static const struct base_slice *scope_of(const struct repl *repl, const struct repli_need *need,
-                                         const struct ring_placement *placement,
-                                         const struct ring_range *range, const struct ring_set *set)
+static const struct base_slice *get_required_dc(const struct repl *repl,
+                                                const struct repli_requirement *need,
+                                                const struct ring_placement *placement,
+                                                const struct ring_range *range,
+                                                const struct ring_set *set)
 {
     const struct base_slice *own = need->local_only ? &repl->config.dc : NULL;
     return own && range->move && set != &range->read && !count(repl, placement, set, own, false)
@@ -123,22 +127,24 @@ static const struct base_slice *scope_of(const struct repl *repl, const struct r
                : own;
 }
 
-bool repli_counts(const struct repl *repl, const struct repli_need *need,
-                  const struct ring_placement *placement, const struct ring_range *range,
-                  const struct ring_set *set, uint16_t member)
+bool repli_counts_toward_level(const struct repl *repl, const struct repli_requirement *need,
+                               const struct ring_placement *placement,
+                               const struct ring_range *range, const struct ring_set *set,
+                               uint16_t member)
 {
-    const struct base_slice *dc = scope_of(repl, need, placement, range, set);
+    const struct base_slice *dc = get_required_dc(repl, need, placement, range, set);
     return !dc || base_slice_equal(placement->state->members[member].dc, *dc);
 }
 
-unsigned repli_required(const struct repl *repl, const struct repli_need *need,
-                        const struct ring_placement *placement, const struct ring_range *range,
-                        const struct ring_set *set, const struct base_slice *dc)
+unsigned repli_count_required(const struct repl *repl, const struct repli_requirement *need,
+                              const struct ring_placement *placement,
+                              const struct ring_range *range, const struct ring_set *set,
+                              const struct base_slice *dc)
 {
     if (!range->move)
         return dc ? quorum_of(ring_placement_rf(placement, *dc)) : need->required;
-    unsigned n =
-        count(repl, placement, set, dc ? dc : scope_of(repl, need, placement, range, set), false);
+    unsigned n = count(repl, placement, set,
+                       dc ? dc : get_required_dc(repl, need, placement, range, set), false);
     switch ((enum base_consistency)need->consistency) {
     case BASE_CL_TWO:
     case BASE_CL_THREE:
@@ -159,32 +165,37 @@ unsigned repli_required(const struct repl *repl, const struct repli_need *need,
     return 1;
 }
 
-unsigned repli_read_required(const struct repl *repl, const struct repli_need *need,
-                             const struct ring_placement *placement, const struct ring_range *range)
+unsigned repli_count_required_for_read(const struct repl *repl,
+                                       const struct repli_requirement *need,
+                                       const struct ring_placement *placement,
+                                       const struct ring_range *range)
 {
     unsigned n = 0;
     if (!range->move || !need->each_dc)
-        return repli_required(repl, need, placement, range, &range->read, NULL);
+        return repli_count_required(repl, need, placement, range, &range->read, NULL);
     for (size_t i = 0; i < placement->dc_count; i++)
-        n += repli_required(repl, need, placement, range, &range->read, &placement->dcs[i].dc);
+        n +=
+            repli_count_required(repl, need, placement, range, &range->read, &placement->dcs[i].dc);
     return n ? n : 1;
 }
 
 /* Returns UNAVAILABLE if too few members of `set` are alive. Sets `required` and `alive` in
  * `outcome`. */
-static int check_set(const struct repl *repl, const struct repli_need *need,
-                     const struct ring_placement *placement, const struct ring_range *range,
-                     const struct ring_set *set, struct repl_outcome *outcome)
+static int check_set_alive(const struct repl *repl, const struct repli_requirement *need,
+                           const struct ring_placement *placement, const struct ring_range *range,
+                           const struct ring_set *set, struct repl_outcome *outcome)
 {
     const char *name = base_consistency_name(need->consistency);
-    outcome->required =
-        need->each_dc ? need->required : repli_required(repl, need, placement, range, set, NULL);
-    outcome->alive = count(repl, placement, set, scope_of(repl, need, placement, range, set), true);
+    outcome->required = need->each_dc
+                            ? need->required
+                            : repli_count_required(repl, need, placement, range, set, NULL);
+    outcome->alive =
+        count(repl, placement, set, get_required_dc(repl, need, placement, range, set), true);
     if (need->consistency == BASE_CL_ANY)
         return BASE_OK; /* a hint is sufficient */
     for (size_t i = 0; need->each_dc && i < placement->dc_count; i++) {
         struct base_slice dc = placement->dcs[i].dc;
-        unsigned required = repli_required(repl, need, placement, range, set, &dc),
+        unsigned required = repli_count_required(repl, need, placement, range, set, &dc),
                  alive = count(repl, placement, set, &dc, true);
         if (alive >= required)
             continue;
@@ -201,15 +212,16 @@ static int check_set(const struct repl *repl, const struct repli_need *need,
                         outcome->required, outcome->alive);
 }
 
-int repli_check_alive(const struct repl *repl, const struct repli_need *need,
+int repli_check_alive(const struct repl *repl, const struct repli_requirement *need,
                       const struct ring_placement *placement, const struct ring_range *range,
                       bool is_write, struct repl_outcome *outcome)
 {
     BASE_ASSERT(need->required > 0);
     outcome->consistency = need->consistency;
     if (!is_write || !range->move)
-        return check_set(repl, need, placement, range, is_write ? &range->write : &range->read,
-                         outcome);
-    int rc = check_set(repl, need, placement, range, &range->move->from, outcome);
-    return rc == BASE_OK ? check_set(repl, need, placement, range, &range->move->to, outcome) : rc;
+        return check_set_alive(repl, need, placement, range,
+                               is_write ? &range->write : &range->read, outcome);
+    int rc = check_set_alive(repl, need, placement, range, &range->move->from, outcome);
+    return rc == BASE_OK ? check_set_alive(repl, need, placement, range, &range->move->to, outcome)
+                         : rc;
 }

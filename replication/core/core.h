@@ -98,7 +98,7 @@ struct repli_call {
     struct repli_timer timer;     /* the timeout; fires at once if sending failed */
     struct base_hash_entry by_id; /* in repl->calls */
     uint64_t observer;            /* trace observer id, or 0 */
-    int early_rc;                 /* the error from sending, which `timer` reports; else 0 */
+    int send_rc;                  /* the error from sending, which `timer` reports; else 0 */
     uint8_t verb;
     bool pending, unanswered;
 };
@@ -159,9 +159,9 @@ const char *repli_verb_name(unsigned verb);
  * with OVERLOADED. */
 bool repli_admit(struct repl *repl, size_t bytes);
 /* Accounts for a request that can no longer be rejected, regardless of the limit. */
-void repli_enter(struct repl *repl, size_t bytes);
-/* Releases what repli_admit() or repli_enter() accounted for. */
-void repli_leave(struct repl *repl, size_t bytes);
+void repli_admit_unconditionally(struct repl *repl, size_t bytes);
+/* Releases what repli_admit() or repli_admit_unconditionally() accounted for. */
+void repli_release_admission(struct repl *repl, size_t bytes);
 
 /* Rows of the internal tables (internal_tables.c). */
 
@@ -177,20 +177,21 @@ bool repli_internal_row_get(struct base_slice row, int64_t now_s, struct base_sl
 /* Hooks through which reads and writes call into Paxos (replication/paxos/, a higher layer). */
 
 /* A read that waits for the outcome of a pending Paxos write. */
-struct repli_wait {
+struct repli_paxos_waiter {
     /* Resumes the read from a later event. Also called during close, when the read must not
      * continue. */
-    void (*resume)(struct repl *repl, struct repli_wait *wait);
-    struct repli_wait *next;
+    void (*resume)(struct repl *repl, struct repli_paxos_waiter *wait);
+    struct repli_paxos_waiter *next;
     bool is_late; /* the read must restart on all replicas */
 };
-struct repli_decisions {
+struct repli_paxos_hooks {
     /* Returns whether a proposal accepted here before the last ownership change is still
      * unresolved. Streaming waits until there is none. */
-    bool (*is_older_open)(const struct repl *repl);
+    bool (*has_unresolved_before_move)(const struct repl *repl);
     /* Returns whether the read must wait, and queues `wait` if so. Called only while
      * `repl->undecided` is nonzero. */
-    bool (*read_waits)(struct repl *repl, const struct base_read *cmd, struct repli_wait *wait);
+    bool (*defer_read)(struct repl *repl, const struct base_read *cmd,
+                       struct repli_paxos_waiter *wait);
     /* Returns false if the read might overlook a chosen value because this node has lost Paxos
      * state. Called only while repl->is_abstaining. */
     bool (*may_read)(struct repl *repl, const struct base_read *cmd);
@@ -208,13 +209,13 @@ struct repli_decisions {
 };
 
 /* A measurement of another node's wall clock (replication/gossip/clock_skew.c). */
-struct repli_clock {
-    bool known;       /* a sample has been taken */
-    int64_t wall_us;  /* its wall clock minus the local monotonic clock */
-    uint64_t trip_us; /* round-trip time of the sample, which arrived at `at_ns` */
+struct repli_clock_sample {
+    bool known;             /* a sample has been taken */
+    int64_t wall_us;        /* its wall clock minus the local monotonic clock */
+    uint64_t round_trip_us; /* round-trip time of the sample, which arrived at `at_ns` */
     uint64_t at_ns;
     uint64_t checked_ns; /* when the latest request that confirmed it was sent */
-    uint64_t told_ns;    /* when its skew was last logged; 0 if it is not skewed */
+    uint64_t warned_ns;  /* when its skew was last logged; 0 if it is not skewed */
 };
 
 /* The state of the module. */
@@ -237,7 +238,7 @@ struct repl {
     /* Current snapshots, always of the same epoch. */
     struct base_schema *schema;
     struct ring_state *ring;
-    unsigned version; /* ring_version() of `ring` */
+    unsigned version; /* ring_cluster_version() of `ring` */
     /* The cluster time minus the local monotonic clock, and how far the local wall clock is ahead
      * of the cluster time (replication/gossip/clock_skew.c). A coordinator-only node gets the
      * cluster time from its contact and keeps the sample in `own_clock`. A member uses `own_clock`
@@ -250,7 +251,7 @@ struct repl {
     /* When the local clock or the cluster time began to contradict `reference_us`, or 0. On a
      * coordinator-only node, when the reference was last contradicted. */
     uint64_t disputed_ns;
-    struct repli_clock own_clock;
+    struct repli_clock_sample own_clock;
     struct repli_placement_entry placements[REPLI_PLACEMENTS_MAX];
     size_t placement_count;
     /* Addresses that are neither in the configuration nor in the ring (addresses.h). */
@@ -265,15 +266,15 @@ struct repl {
     uint64_t next_id;             /* id of the next outgoing message */
     /* FIFO of peers' requests that wait until this node has caught up, for example with a later
      * epoch */
-    struct repl_inbound *behind, **behind_end;
-    struct repli_timer behind_timer;
+    struct repl_inbound *deferred, **deferred_tail;
+    struct repli_timer deferred_timer;
     size_t client_requests; /* writes, reads and metadata changes in flight */
     /* Pending store operations: all of them, the writes, and the writes submitted before range
      * ownership last changed (`ring->fence`). */
-    size_t store_ops, store_writes, older_writes;
+    size_t store_ops, store_writes, writes_before_move;
     /* Pending writes submitted before the current schema, which may have a view that they do not
      * update. */
-    size_t before_views;
+    size_t writes_before_views;
     uint64_t views_epoch; /* epoch of the latest schema that has materialized views */
     /* Votes and log entries being written to disk, plus peers' requests that wait for the metadata
      * log. */
@@ -298,7 +299,7 @@ struct repl {
     /* Replaces the store's `submit` for writes while materialized views exist
      * (replication/view/update.c). */
     enum repl_progress (*views_submit)(struct repl *repl, struct repl_store_op *op);
-    const struct repli_decisions *decisions;
+    const struct repli_paxos_hooks *decisions;
     size_t undecided;   /* partitions with a possibly chosen write that is not applied here yet */
     bool is_abstaining; /* this node has lost Paxos state (replication/paxos/recovery.c) */
     struct repli_fence *fences; /* ranges where the store may have lost data (fences.h) */
@@ -350,22 +351,24 @@ static inline bool repli_is_coordinator_only(const struct repl *repl)
 }
 bool repli_is_self(const struct repl *repl, struct base_uuid host_id);
 /* Returns this node's index in the ring, or -1 if it is not a member. */
-int repli_self(const struct repl *repl);
+int repli_self_index(const struct repl *repl);
 /* Returns whether a request planned at `epoch` must be planned again, because owners have changed
  * or a table was truncated since. */
 bool repli_is_outdated(const struct repl *repl, uint64_t epoch);
 /* Returns STALE if a peer's request at `epoch` is from before the purge horizon last moved. */
-BASE_MUST int repli_check_horizon(const struct repl *repl, uint64_t epoch, struct base_err *err);
+BASE_MUST int repli_check_purge_horizon(const struct repl *repl, uint64_t epoch,
+                                        struct base_err *err);
 /* Returns whether this node is being decommissioned. */
 bool repli_is_leaving(const struct repl *repl);
 /* Returns a member's address for log messages, borrowed from the ring, or "?" if the host is not a
  * member. */
-struct base_slice repli_name(const struct repl *repl, struct base_uuid host_id);
+struct base_slice repli_member_address(const struct repl *repl, struct base_uuid host_id);
 
 /* Installs new snapshots and takes over both references. Clears the placement cache, resumes the
  * requests that waited for the epoch, and calls every subsystem's `on_epoch`. Only
  * replication/metadata/metadata.c and replication/metadata/coordinator_only.c call it. */
-void repli_publish(struct repl *repl, struct base_schema *schema, struct ring_state *ring);
+void repli_publish_snapshots(struct repl *repl, struct base_schema *schema,
+                             struct ring_state *ring);
 /* Clears the placement cache. */
 void repli_placements_clear(struct repl *repl);
 /* Notifies the subsystems that the node `peer_id` has reached `epoch`. */
@@ -377,19 +380,20 @@ void repli_liveness_changed(struct repl *repl, size_t member, bool alive);
 /* Protocol versions (features.c). */
 
 /* Returns INVALID if the change needs a feature that some member does not support. */
-BASE_MUST int repli_may_propose(const struct repl *repl, const struct base_change *change,
-                                struct base_err *err);
+BASE_MUST int repli_check_change_supported(const struct repl *repl,
+                                           const struct base_change *change, struct base_err *err);
 /* Returns VERSION if the cluster uses a later version than this program supports. */
 BASE_MUST int repli_check_cluster_version(const struct repl *repl, struct base_err *err);
 
 /* Appends `mutations` for later application, stamped with `epoch`, under which they were accepted
- * (base_mutations_put_stamped). Every writer that stores or retries mutations must do this, so that
+ * (base_mutations_put_with_epoch). Every writer that stores or retries mutations must do this, so that
  * the store can discard them after a TRUNCATE. They are appended unchanged until all members
  * support stamps. Returns CORRUPT, NOMEM or LIMIT. */
-BASE_MUST int repli_put_stamped(const struct repl *repl, struct base_buf *out,
-                                struct base_slice mutations, uint64_t epoch);
+BASE_MUST int repli_put_with_epoch(const struct repl *repl, struct base_buf *out,
+                                   struct base_slice mutations, uint64_t epoch);
 /* Does the same in place. After a failure the contents of the buffer are undefined. */
-BASE_MUST int repli_stamp(const struct repl *repl, struct base_buf *mutations, uint64_t epoch);
+BASE_MUST int repli_stamp_epoch(const struct repl *repl, struct base_buf *mutations,
+                                uint64_t epoch);
 
 /* Submits an operation to the store port and counts it until it completes, which closing depends
  * on. Wraps the operation's `done` so that it runs inside an event. */
@@ -420,7 +424,7 @@ int64_t repli_gc_before(struct repl *repl, const struct base_table *table, int64
 /* Consistency levels (consistency.c). */
 
 /* The acknowledgments that a consistency level requires for a range. */
-struct repli_need {
+struct repli_requirement {
     int consistency;
     unsigned required; /* total, derived from the replication factor */
     bool local_only;   /* only replicas in the local data centre count */
@@ -428,28 +432,31 @@ struct repli_need {
 };
 /* Computes the requirement of a consistency level. Returns INVALID if the level does not apply to
  * the operation, such as ANY for a read or SERIAL for a plain write. */
-BASE_MUST int repli_need_of(const struct repl *repl, const struct ring_placement *placement,
-                            int consistency, bool is_write, struct repli_need *out,
-                            struct base_err *err);
+BASE_MUST int repli_get_requirement(const struct repl *repl, const struct ring_placement *placement,
+                                    int consistency, bool is_write, struct repli_requirement *out,
+                                    struct base_err *err);
 /* Returns how many members of `set` must respond. `set` holds the range's owners or, for a pending
  * range, either its previous or its future owners. If `dc` is not NULL, returns the number for that
  * data centre (EACH_QUORUM). */
-unsigned repli_required(const struct repl *repl, const struct repli_need *need,
-                        const struct ring_placement *placement, const struct ring_range *range,
-                        const struct ring_set *set, const struct base_slice *dc);
+unsigned repli_count_required(const struct repl *repl, const struct repli_requirement *need,
+                              const struct ring_placement *placement,
+                              const struct ring_range *range, const struct ring_set *set,
+                              const struct base_slice *dc);
 /* Returns whether a response from this member of `set` counts towards the consistency level. */
-bool repli_counts(const struct repl *repl, const struct repli_need *need,
-                  const struct ring_placement *placement, const struct ring_range *range,
-                  const struct ring_set *set, uint16_t member);
+bool repli_counts_toward_level(const struct repl *repl, const struct repli_requirement *need,
+                               const struct ring_placement *placement,
+                               const struct ring_range *range, const struct ring_set *set,
+                               uint16_t member);
 /* Returns how many responses a read of the range waits for. */
-unsigned repli_read_required(const struct repl *repl, const struct repli_need *need,
-                             const struct ring_placement *placement,
-                             const struct ring_range *range);
+unsigned repli_count_required_for_read(const struct repl *repl,
+                                       const struct repli_requirement *need,
+                                       const struct ring_placement *placement,
+                                       const struct ring_range *range);
 /* Returns UNAVAILABLE if too few of the range's replicas are alive, with Cassandra's message:
  * "Cannot achieve consistency level QUORUM: 2 required, 1 alive". Always sets `consistency`,
  * `required` and `alive` in `outcome`. If EACH_QUORUM fails, the counts are those of the data
  * centre that has too few. */
-BASE_MUST int repli_check_alive(const struct repl *repl, const struct repli_need *need,
+BASE_MUST int repli_check_alive(const struct repl *repl, const struct repli_requirement *need,
                                 const struct ring_placement *placement,
                                 const struct ring_range *range, bool is_write,
                                 struct repl_outcome *outcome);

@@ -4,13 +4,13 @@
  * Invariants:
  *  1. Nothing that needs a feature is proposed, sent or written until all members support it, so an
  *     older program never meets data that it cannot interpret.
- *  2. The cluster version (ring_version()) never decreases, so an enabled feature stays enabled. A
+ *  2. The cluster version (ring_cluster_version()) never decreases, so an enabled feature stays enabled. A
  *     program that supports only earlier versions refuses to start. Any member may be downgraded
  *     until the last one has been upgraded.
  *
  * To add a feature, add a name to enum repl_feature and a row below with the version that
  * introduces it. BASE_VERSION_GREATEST is incremented once per release that adds features. Call
- * repl_has() or repl_need() wherever use of the feature begins. If a metadata log change needs the
+ * repl_has_feature() or repl_require_feature() wherever use of the feature begins. If a metadata log change needs the
  * feature, add it to required_feature(). */
 #include "base/row/mutation.h"
 #include "replication/core/core.h"
@@ -20,7 +20,7 @@
 #include <stdio.h>
 
 const struct repl_feature_info repl_features[REPL_FEATURE_COUNT] = {
-    [REPL_FEATURE_LEAVE_OUT] = {"repairs without a member", 2},
+    [REPL_FEATURE_REPAIR_EXCLUSION] = {"repairs without a member", 2},
     [REPL_FEATURE_TRANSACTIONS] = {"transactions", 2},
     [REPL_FEATURE_COUNTERS] = {"counters", 2},
     [REPL_FEATURE_VIEWS] = {"materialized views", 2},
@@ -43,29 +43,30 @@ unsigned repl_version(const struct repl *repl)
     return repl->version;
 }
 
-bool repl_has(const struct repl *repl, enum repl_feature feature)
+bool repl_has_feature(const struct repl *repl, enum repl_feature feature)
 {
     return repl->version >= repl_features[feature].version;
 }
 
 void repl_change_set_features(struct base_change *change, const struct ring_state *ring)
 {
-    change->records_epoch = ring_version(ring) >= repl_features[REPL_FEATURE_WRITE_EPOCHS].version;
+    change->records_epoch =
+        ring_cluster_version(ring) >= repl_features[REPL_FEATURE_WRITE_EPOCHS].version;
 }
 
-int repli_put_stamped(const struct repl *repl, struct base_buf *out, struct base_slice mutations,
-                      uint64_t epoch)
+int repli_put_with_epoch(const struct repl *repl, struct base_buf *out, struct base_slice mutations,
+                         uint64_t epoch)
 {
-    return repl_has(repl, REPL_FEATURE_WRITE_EPOCHS)
-               ? base_mutations_put_stamped(out, mutations, epoch)
+    return repl_has_feature(repl, REPL_FEATURE_WRITE_EPOCHS)
+               ? base_mutations_put_with_epoch(out, mutations, epoch)
                : base_buf_put_slice(out, mutations);
 }
 
-int repli_stamp(const struct repl *repl, struct base_buf *mutations, uint64_t epoch)
+int repli_stamp_epoch(const struct repl *repl, struct base_buf *mutations, uint64_t epoch)
 {
     struct base_buf stamped;
     base_buf_init(&stamped, SIZE_MAX);
-    int rc = repli_put_stamped(repl, &stamped, base_buf_view(mutations), epoch);
+    int rc = repli_put_with_epoch(repl, &stamped, base_buf_view(mutations), epoch);
     if (rc == BASE_OK) {
         base_buf_reset(mutations);
         rc = base_buf_put_slice(mutations, base_buf_view(&stamped));
@@ -74,8 +75,8 @@ int repli_stamp(const struct repl *repl, struct base_buf *mutations, uint64_t ep
     return rc;
 }
 
-size_t repl_version_lacking(const struct ring_state *ring, unsigned version, char *text,
-                            size_t size)
+size_t repl_list_members_below_version(const struct ring_state *ring, unsigned version, char *text,
+                                       size_t size)
 {
     size_t count = 0, len = 0;
     BASE_ASSERT(size);
@@ -93,13 +94,14 @@ size_t repl_version_lacking(const struct ring_state *ring, unsigned version, cha
     return count;
 }
 
-int repl_need(const struct repl *repl, enum repl_feature feature, struct base_err *err)
+int repl_require_feature(const struct repl *repl, enum repl_feature feature, struct base_err *err)
 {
     const struct repl_feature_info *info = &repl_features[feature];
     char lacking[512];
-    if (repl_has(repl, feature))
+    if (repl_has_feature(repl, feature))
         return BASE_OK;
-    size_t count = repl_version_lacking(repl->ring, info->version, lacking, sizeof lacking);
+    size_t count =
+        repl_list_members_below_version(repl->ring, info->version, lacking, sizeof lacking);
     return base_err_set(err, BASE_E_INVALID,
                         "%s require message version %u on all members, but %zu of %zu do not "
                         "support it yet; upgrade %s",
@@ -110,8 +112,8 @@ int repl_need(const struct repl *repl, enum repl_feature feature, struct base_er
 static enum repl_feature required_feature(const struct base_change *change)
 {
     if (change->kind == BASE_CHANGE_TOPOLOGY &&
-        ring_change_kind(change->topology) == RING_CHANGE_LEAVE_OUT)
-        return REPL_FEATURE_LEAVE_OUT;
+        ring_change_kind(change->topology) == RING_CHANGE_EXCLUDE)
+        return REPL_FEATURE_REPAIR_EXCLUSION;
     if (change->kind == BASE_CHANGE_TOPOLOGY &&
         ring_change_kind(change->topology) == RING_CHANGE_REBUILD)
         return REPL_FEATURE_REBUILD;
@@ -131,15 +133,15 @@ static enum repl_feature required_feature(const struct base_change *change)
     return REPL_FEATURE_COUNT;
 }
 
-int repli_may_propose(const struct repl *repl, const struct base_change *change,
-                      struct base_err *err)
+int repli_check_change_supported(const struct repl *repl, const struct base_change *change,
+                                 struct base_err *err)
 {
     enum repl_feature feature = required_feature(change);
     /* Ignore features of versions later than this program's. */
     if (feature == REPL_FEATURE_COUNT ||
         repl_features[feature].version > repl->config.versions.greatest)
         return BASE_OK;
-    return repl_need(repl, feature, err);
+    return repl_require_feature(repl, feature, err);
 }
 
 int repli_check_cluster_version(const struct repl *repl, struct base_err *err)

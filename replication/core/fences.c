@@ -40,7 +40,7 @@ void repli_fences_notify(struct repl *repl)
         repl->fences[i].is_new = false;
 }
 
-static void retry_listing(struct repl *repl, struct repli_timer *timer)
+static void reload_timer_fired(struct repl *repl, struct repli_timer *timer)
 {
     (void)timer;
     repl_on_fences(repl);
@@ -48,14 +48,14 @@ static void retry_listing(struct repl *repl, struct repli_timer *timer)
 
 void repli_fences_notify_later(struct repl *repl)
 {
-    repl->fences_timer.fired = retry_listing;
+    repl->fences_timer.fired = reload_timer_fired;
     repli_timer_arm_after(repl, &repl->fences_timer, RETRY_NS);
 }
 
 /* Reloads the store's list of fences and returns whether it has changed. A known fence keeps its
  * progress, and a new one starts at its first key. On failure, keeps the old list and schedules a
  * retry. */
-static bool read_list(struct repl *repl)
+static bool reload_fences(struct repl *repl)
 {
     struct repl_fence *listed = NULL;
     size_t count = 0;
@@ -74,7 +74,7 @@ static bool read_list(struct repl *repl)
         const struct repli_fence *known = repli_fence_find(repl, listed[i].id);
         fences[i] = known ? *known
                           : (struct repli_fence){.range = listed[i],
-                                                 .clearing = listed[i].keys,
+                                                 .keys_to_clear = listed[i].keys,
                                                  .next = listed[i].keys.first};
         fences[i].is_new = !known;
         changed |= !known;
@@ -88,7 +88,7 @@ static bool read_list(struct repl *repl)
 
 void repli_fences_refresh(struct repl *repl)
 {
-    if (read_list(repl))
+    if (reload_fences(repl))
         repli_fences_notify(repl);
 }
 
@@ -97,7 +97,7 @@ void repl_on_fences(struct repl *repl)
     repli_event_begin(repl);
     /* Notify the subsystems even if the list is unchanged: `scrub` may have added a fence and
      * removed it again since the last call. */
-    (void)read_list(repl);
+    (void)reload_fences(repl);
     repli_fences_notify(repl);
     repli_event_end(repl);
 }
@@ -119,7 +119,7 @@ bool repli_fences_are_healing(struct repl *repl, struct base_uuid table_id)
 /* Streaming passes the source's fences on to the new replicas only if no other replica could supply
  * the data: the range has a single previous owner, that owner remains a replica, and some new
  * replica has yet to stream the range. */
-bool repli_move_copies_fences(const struct ring_move *move)
+bool repli_can_move_inherit_fences(const struct ring_move *move)
 {
     return move && move->from.count == 1 && move->lacking.count > 0 &&
            ring_set_has(&move->to, move->from.members[0]);

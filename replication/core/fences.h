@@ -16,12 +16,12 @@ struct ring_move;
 struct repli_fence {
     struct repl_fence range;
     bool is_new;      /* it was not in the previous list; meaningful during `on_fences` */
-    bool is_released; /* the lost data is restored, so `clearing` may be cleared */
+    bool is_released; /* the lost data is restored, so `keys_to_clear` may be cleared */
     bool is_blocked;  /* healing waits for a replica or for the operator */
     /* The keys to take out of quarantine: all of the fence, unless every replica has lost some.
      * Those before `next` have been refetched. This progress survives failed attempts, but not a
      * restart. */
-    struct base_key_range clearing;
+    struct base_key_range keys_to_clear;
     struct base_key_bound next;
     unsigned failures; /* consecutive failed attempts */
     uint64_t retry_ns; /* monotonic time of the next attempt */
@@ -43,7 +43,7 @@ bool repli_fences_are_healing(struct repl *repl, struct base_uuid table_id);
 /* Returns whether the new replicas of a pending range (`move`, which may be NULL) inherit the
  * source's blocked fences instead of waiting for them to heal. That depends only on the replica
  * sets: it requires a single source that remains a replica. */
-bool repli_move_copies_fences(const struct ring_move *move);
+bool repli_can_move_inherit_fences(const struct ring_move *move);
 void repli_fences_close(struct repl *repl);
 
 #endif

@@ -107,7 +107,7 @@ enum repl_blocks_step {
     REPL_BLOCKS_READ,   /* number, place, size_max → piece, next */
     REPL_BLOCKS_EXPORT_CLOSE,
     REPL_BLOCKS_IMPORT, /* table_id, spans → number */
-    REPL_BLOCKS_TAKE,   /* number, piece */
+    REPL_BLOCKS_APPEND, /* number, piece */
     REPL_BLOCKS_COMMIT, /* adds the imported data to the table */
     REPL_BLOCKS_IMPORT_CLOSE,
 };
@@ -169,7 +169,7 @@ struct repl_store_op {
     /* REPAIR_BEGIN and REPAIR_END, which may take seconds. */
     struct repl_store_repair *repair;
     struct repl_blocks *blocks; /* BLOCKS: the submitter keeps it valid until `done` */
-    /* RAISE_FENCE: lsm_fence_raise with its tokens. CLEAR_FENCE: lsm_fence_clear with its id and
+    /* RAISE_FENCE: lsm_fence_add with its tokens. CLEAR_FENCE: lsm_fence_clear with its id and
      * its keys. */
     const struct repl_fence *fence;
     /* The result. Errors are NOTFOUND (the table does not exist here), OVERLOADED, NOSPACE,
@@ -179,7 +179,7 @@ struct repl_store_op {
     void *ctx;                  /* for the submitter */
     struct repl_store_op *next; /* for the implementation, while pending */
     /* Set by repli_store_submit(): the submitter's `done`, saved while the operation is pending. */
-    void (*inner)(struct repl_store_op *op);
+    void (*submitter_done)(struct repl_store_op *op);
     struct repl *owner;
     uint64_t epoch;    /* epoch at submission */
     uint64_t observer; /* trace observer id, or 0 */
@@ -245,7 +245,7 @@ struct repl_meta_ops {
 /* Features added after the first release. Each may be used only once all members support it
  * (features.c). */
 enum repl_feature {
-    REPL_FEATURE_LEAVE_OUT, /* repairs that exclude a member */
+    REPL_FEATURE_REPAIR_EXCLUSION, /* repairs that exclude a member */
     REPL_FEATURE_TRANSACTIONS,
     REPL_FEATURE_COUNTERS,
     REPL_FEATURE_VIEWS,
@@ -285,7 +285,7 @@ struct repl_trace_observer {
 struct repl_config {
     struct base_uuid host_id;
     uint32_t generation; /* counts starts; a higher one supersedes in gossip */
-    /* The result of repl_counter_host() at the last shutdown, provided that the store has
+    /* The result of repl_get_counter_id() at the last shutdown, provided that the store has
      * everything written until then. Zero if unknown or uncertain. */
     struct base_uuid counter_host;
     struct base_versions versions; /* versions that this program supports */
@@ -294,7 +294,7 @@ struct repl_config {
     /* HOST:PORT of each seed. A node whose own address is listed may form the cluster. */
     const struct base_slice *seeds;
     size_t seed_count;
-    /* The dead member that this node replaces when it joins, in the syntax of ring_member_named().
+    /* The dead member that this node replaces when it joins, in the syntax of ring_member_find_by_name().
      * Empty if none. */
     struct base_slice replace;
     /* The node stores no data. `seeds` are its contacts, and `address` is empty. */
@@ -462,7 +462,7 @@ enum repl_write_type { /* the native protocol's write types */
 };
 /* An outcome lists at most this many of the replicas that returned an error, earliest first. */
 #define REPL_FAILED_MAX 8
-struct repl_failed {
+struct repl_replica_failure {
     struct base_uuid host_id;
     int rc;
 };
@@ -481,7 +481,8 @@ struct repl_outcome {
     int rc;
     int consistency;
     unsigned required, received, alive, failures; /* numbers of replicas */
-    struct repl_failed failed[REPL_FAILED_MAX];   /* the first min(failures, REPL_FAILED_MAX) */
+    struct repl_replica_failure
+        failed[REPL_FAILED_MAX]; /* the first min(failures, REPL_FAILED_MAX) */
     enum repl_write_type write_type;
     bool data_present; /* reads: a replica returned data, not just a digest */
     uint64_t repaired; /* reads: mutations that read repair wrote to replicas */
@@ -659,7 +660,7 @@ struct repl_stats {
 /* The number of replicas that must respond to a read, and their data centre. `dc` points into the
  * configuration, and is empty if any data centre counts. `count` is 0 if the consistency level is
  * not valid for reads. */
-struct repl_read_need {
+struct repl_read_requirement {
     unsigned count;
     struct base_slice dc;
 };

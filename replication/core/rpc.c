@@ -47,13 +47,13 @@ void repli_call_end_undelivered(struct repl *repl, struct repli_call *call)
 }
 
 /* Ends a call whose deadline has passed, or whose request could not be sent. */
-static void call_timed_out(struct repl *repl, struct repli_timer *timer)
+static void call_timer_fired(struct repl *repl, struct repli_timer *timer)
 {
     struct repli_call *call = BASE_CONTAINER(timer, struct repli_call, timer);
-    if (call->early_rc == BASE_E_UNAVAILABLE)
+    if (call->send_rc == BASE_E_UNAVAILABLE)
         repli_call_end_undelivered(repl, call);
     else
-        repli_call_end(repl, call, call->early_rc ? call->early_rc : BASE_E_TIMEOUT, NULL);
+        repli_call_end(repl, call, call->send_rc ? call->send_rc : BASE_E_TIMEOUT, NULL);
 }
 
 static struct base_message new_message(struct repl *repl, enum repl_verb verb, uint64_t id,
@@ -65,7 +65,7 @@ static struct base_message new_message(struct repl *repl, enum repl_verb verb, u
         .sender = repl->config.host_id,
         .generation = repl->config.generation,
         .epoch = repl_epoch(repl),
-        .entry_hash = ring_entry_hash(repl->ring, repl_epoch(repl)),
+        .entry_hash = ring_history_get_hash(repl->ring, repl_epoch(repl)),
         .body = body,
     };
 }
@@ -82,7 +82,7 @@ static int send_message(struct repl *repl, struct repli_peer to, enum repl_lane 
 {
     const struct repli_route *route = repl->route_count ? repli_route_find(repl, to.host_id) : NULL;
     struct base_slice address = route ? base_slice_str(route->address) : to.address;
-    if (ring_address_is_unknown(address))
+    if (ring_address_is_placeholder(address))
         return BASE_E_UNAVAILABLE;
     return repl->ports.transport->ops->send(repl->ports.transport, address, to.host_id, lane,
                                             message);
@@ -97,7 +97,7 @@ void repli_call_start(struct repl *repl, struct repli_call *call, struct repli_p
     call->to = to.host_id;
     call->id = repl->next_id++;
     call->sent_ns = repl->now_ns;
-    call->early_rc = 0;
+    call->send_rc = 0;
     call->unanswered = false;
     call->pending = true;
     call->verb = (uint8_t)verb;
@@ -111,8 +111,8 @@ void repli_call_start(struct repl *repl, struct repli_call *call, struct repli_p
     message.timeout_ms = timeout_ms(timeout_ns);
     int rc = send_message(repl, to, lane, &message);
     repl->stats.messages_sent++;
-    call->timer.fired = call_timed_out;
-    call->early_rc = rc;
+    call->timer.fired = call_timer_fired;
+    call->send_rc = rc;
     repli_timer_arm_after(repl, &call->timer, rc ? 0 : timeout_ns);
 }
 

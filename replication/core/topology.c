@@ -32,13 +32,13 @@ bool repli_is_self(const struct repl *repl, struct base_uuid host_id)
     return base_uuid_equal(repl->config.host_id, host_id);
 }
 
-struct base_slice repli_name(const struct repl *repl, struct base_uuid host_id)
+struct base_slice repli_member_address(const struct repl *repl, struct base_uuid host_id)
 {
     int member = ring_member_find(repl->ring, host_id);
     return member < 0 ? BASE_SLICE_LIT("?") : repl->ring->members[member].address;
 }
 
-int repli_self(const struct repl *repl)
+int repli_self_index(const struct repl *repl)
 {
     return repli_is_coordinator_only(repl) ? -1
                                            : ring_member_find(repl->ring, repl->config.host_id);
@@ -49,7 +49,7 @@ bool repli_is_outdated(const struct repl *repl, uint64_t epoch)
     return epoch < repl->ring->fence || base_schema_truncated_since(repl->schema, epoch);
 }
 
-int repli_check_horizon(const struct repl *repl, uint64_t epoch, struct base_err *err)
+int repli_check_purge_horizon(const struct repl *repl, uint64_t epoch, struct base_err *err)
 {
     if (BASE_LIKELY(epoch >= repl->horizon_epoch))
         return BASE_OK;
@@ -59,7 +59,7 @@ int repli_check_horizon(const struct repl *repl, uint64_t epoch, struct base_err
 
 bool repli_is_leaving(const struct repl *repl)
 {
-    int self = repli_self(repl);
+    int self = repli_self_index(repl);
     return self >= 0 && repl->ring->members[self].state == RING_MEMBER_LEAVING;
 }
 
@@ -75,7 +75,7 @@ const struct ring_placement *repl_placement(struct repl *repl, const struct base
     const struct base_keyspace *own = base_schema_keyspace(repl->schema, keyspace->name);
     if (!own)
         return NULL;
-    const struct ring_moves *moves = ring_moves_of(repl->ring, own->name);
+    const struct ring_moves *moves = ring_find_keyspace_moves(repl->ring, own->name);
     for (size_t i = 0; i < repl->placement_count; i++)
         if (repl->placements[i].moves == moves &&
             (repl->placements[i].replication.items == own->replication.items ||
@@ -96,27 +96,28 @@ int64_t repli_gc_before(struct repl *repl, const struct base_table *table, int64
 {
     const struct base_keyspace *keyspace = base_schema_keyspace(repl->schema, table->keyspace);
     const struct ring_placement *placement = keyspace ? repl_placement(repl, keyspace) : NULL;
-    return ring_gc_before(base_gc_repaired(&table->options, placement ? placement->repaired_s : 0),
-                          base_gc_grace(&table->options), now_s);
+    return ring_gc_before(
+        base_gc_get_repair_limit_s(&table->options, placement ? placement->repaired_s : 0),
+        base_gc_get_grace_s(&table->options), now_s);
 }
 
-void repli_publish(struct repl *repl, struct base_schema *schema, struct ring_state *ring)
+void repli_publish_snapshots(struct repl *repl, struct base_schema *schema, struct ring_state *ring)
 {
     BASE_ASSERT(schema->epoch == ring->epoch && ring->epoch >= repl->ring->epoch);
     struct base_schema *old_schema = repl->schema;
     struct ring_state *old_ring = repl->ring;
     repli_placements_clear(repl);
     if (ring->fence > old_ring->fence)
-        repl->older_writes = repl->store_writes;
+        repl->writes_before_move = repl->store_writes;
     if (ring_repaired_s(ring) != ring_repaired_s(old_ring))
         repl->horizon_epoch = ring->epoch;
     if (schema->view_count) {
-        repl->before_views = repl->store_writes;
+        repl->writes_before_views = repl->store_writes;
         repl->views_epoch = schema->epoch;
     }
     repl->schema = schema;
     repl->ring = ring;
-    repl->version = ring_version(ring);
+    repl->version = ring_cluster_version(ring);
     repli_routes_prune(repl);
     base_schema_release(old_schema);
     ring_state_release(old_ring);

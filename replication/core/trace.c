@@ -31,7 +31,7 @@ uint64_t repl_trace_observer_set(struct repl *repl, uint64_t id)
     return before;
 }
 
-static struct repl_trace_observer *find(const struct repl *repl, uint64_t id)
+static struct repl_trace_observer *find_observer(const struct repl *repl, uint64_t id)
 {
     struct repl_trace_observer *observer = repl->observers;
     while (observer && observer->id != id)
@@ -39,19 +39,20 @@ static struct repl_trace_observer *find(const struct repl *repl, uint64_t id)
     return observer;
 }
 
-void repli_trace_request(struct repl *repl, uint64_t id, const char *what, struct base_uuid host_id)
+void repli_trace_request(struct repl *repl, uint64_t id, const char *verb_name,
+                         struct base_uuid host_id)
 {
-    struct repl_trace_observer *observer = find(repl, id);
+    struct repl_trace_observer *observer = find_observer(repl, id);
     if (observer)
-        observer->on_request(observer, what, repli_name(repl, host_id));
+        observer->on_request(observer, verb_name, repli_member_address(repl, host_id));
 }
 
-void repli_trace_response(struct repl *repl, uint64_t id, const char *what,
+void repli_trace_response(struct repl *repl, uint64_t id, const char *verb_name,
                           struct base_uuid host_id, int rc)
 {
-    struct repl_trace_observer *observer = find(repl, id);
+    struct repl_trace_observer *observer = find_observer(repl, id);
     if (observer)
-        observer->on_response(observer, what, repli_name(repl, host_id), rc);
+        observer->on_response(observer, verb_name, repli_member_address(repl, host_id), rc);
 }
 
 /* Only the verbs that client requests can cause have names. */

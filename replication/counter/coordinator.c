@@ -25,7 +25,7 @@
 #include "ring/members.h"
 
 #define TASKS_MAX 64u /* concurrent mutations per request */
-#define OP_COST 1024u
+#define REQUEST_OVERHEAD_BYTES 1024u
 #define RETRY_NS (UINT64_C(5) * 1000000u)
 #define PEERS_MAX 256u
 #define CLOCK_DRIFT_US 1000u /* allowed drift between two clocks during a request */
@@ -85,13 +85,13 @@ static struct peer_generation *peer_slot(const struct repl *repl, struct base_uu
 }
 
 /* Returns the host's cached generation, or 0 if it is unknown. */
-static uint32_t generation_of(const struct repl *repl, struct base_uuid host_id)
+static uint32_t get_cached_generation(const struct repl *repl, struct base_uuid host_id)
 {
     const struct peer_generation *known = peer_slot(repl, host_id);
     return base_uuid_equal(known->host_id, host_id) ? known->generation : 0;
 }
 
-static int refuse(struct repl_outcome *outcome, int rc, const char *text)
+static int set_error(struct repl_outcome *outcome, int rc, const char *text)
 {
     return base_err_set(&outcome->err, rc, "%s", text);
 }
@@ -120,7 +120,7 @@ static bool add_failed(struct repli_failed_leaders *failed, struct base_uuid hos
 /* Returns the member index of the preferred leader, or -1 if there is none. If only failed leaders
  * remain, returns the one that failed longest ago. */
 static int choose_leader(struct repl *repl, const struct ring_placement *placement,
-                         const struct ring_range *range, const struct repli_need *need,
+                         const struct ring_range *range, const struct repli_requirement *need,
                          const struct repli_failed_leaders *failed)
 {
     uint16_t candidates[CANDIDATES_MAX];
@@ -133,8 +133,9 @@ static int choose_leader(struct repl *repl, const struct ring_placement *placeme
         const bool self = repli_is_self(repl, host_id);
         if (self && position < 0)
             return member;
-        if (!self && (!repl_is_alive(repl, host_id) ||
-                      !repli_counts(repl, need, placement, range, &range->read, member)))
+        if (!self &&
+            (!repl_is_alive(repl, host_id) ||
+             !repli_counts_toward_level(repl, need, placement, range, &range->read, member)))
             continue;
         if (position < 0) {
             candidates[count++] = member;
@@ -152,16 +153,16 @@ int repli_counter_find_leader(struct repl *repl, struct base_slice mutation, int
                               int *leader, struct repl_outcome *outcome)
 {
     struct base_reader in = base_reader(mutation);
-    struct repli_need need;
+    struct repli_requirement need;
     *leader = -1;
     if (!base_mutation_decode(&in, m) || !base_mutation_check(m))
-        return refuse(outcome, BASE_E_INVALID, "write: malformed mutations");
+        return set_error(outcome, BASE_E_INVALID, "write: malformed mutations");
     const struct base_table *table = base_schema_table_by_id(repl->schema, m->table_id);
     if (!table)
-        return refuse(outcome, BASE_E_NOTFOUND, "the table was dropped");
+        return set_error(outcome, BASE_E_NOTFOUND, "the table was dropped");
     if (!base_table_has_counters(table))
-        return refuse(outcome, BASE_E_INVALID,
-                      "Counter and non-counter mutations cannot exist in the same batch");
+        return set_error(outcome, BASE_E_INVALID,
+                         "Counter and non-counter mutations cannot exist in the same batch");
     if (consistency == BASE_CL_ANY)
         return base_err_set(&outcome->err, BASE_E_INVALID,
                             "Consistency level ANY is not yet supported for counter table %.*s",
@@ -171,7 +172,7 @@ int repli_counter_find_leader(struct repl *repl, struct base_slice mutation, int
     if (!placement)
         return base_err_no_memory(&outcome->err, "write");
     const struct ring_range *range = ring_placement_find(placement, base_token_get(m->pkey.data));
-    int rc = repli_need_of(repl, placement, consistency, true, &need, &outcome->err);
+    int rc = repli_get_requirement(repl, placement, consistency, true, &need, &outcome->err);
     if (rc == BASE_OK)
         rc = repli_check_alive(repl, &need, placement, range, true, outcome);
     if (rc != BASE_OK)
@@ -181,9 +182,9 @@ int repli_counter_find_leader(struct repl *repl, struct base_slice mutation, int
         return BASE_OK;
     outcome->required = 1;
     outcome->alive = 0;
-    return refuse(outcome, BASE_E_UNAVAILABLE,
-                  "Cannot achieve consistency level ONE: no replica that can lead the counter "
-                  "update is alive");
+    return set_error(outcome, BASE_E_UNAVAILABLE,
+                     "Cannot achieve consistency level ONE: no replica that can lead the counter "
+                     "update is alive");
 }
 
 /* Request completion. */
@@ -195,7 +196,7 @@ static void free_request(struct repl *repl, struct counter_request *c)
     if (c->next)
         c->next->prev = c->prev;
     base_shared_release(c->bytes);
-    repli_leave(repl, c->admitted);
+    repli_release_admission(repl, c->admitted);
     free(c);
 }
 
@@ -232,7 +233,7 @@ static void note_failure(struct counter_request *c, const struct repli_counter_r
     if (result->rc ==
         BASE_E_NOTFOUND) { /* keeps the cause visible if the outcome becomes UNKNOWN */
         outcome->failures = 1;
-        outcome->failed[0] = (struct repl_failed){.rc = result->rc};
+        outcome->failed[0] = (struct repl_replica_failure){.rc = result->rc};
     }
     (void)base_err_set(&outcome->err, result->rc, "%.*s", BASE_SLICE_ARG(result->text));
 }
@@ -247,16 +248,16 @@ static void set_final_error(const struct counter_request *c)
         if (cause.text[0] == 0)
             (void)base_err_set(&outcome->err, outcome->rc,
                                "counter write: %s; no counter was updated",
-                               base_err_words(outcome->rc));
+                               base_err_describe(outcome->rc));
         return;
     }
-    const bool late = outcome->rc == BASE_E_TIMEOUT || outcome->rc == BASE_E_UNAVAILABLE ||
-                      outcome->rc == BASE_E_STALE;
-    outcome->rc = late ? BASE_E_TIMEOUT : BASE_E_UNKNOWN;
+    const bool timed_out = outcome->rc == BASE_E_TIMEOUT || outcome->rc == BASE_E_UNAVAILABLE ||
+                           outcome->rc == BASE_E_STALE;
+    outcome->rc = timed_out ? BASE_E_TIMEOUT : BASE_E_UNKNOWN;
     (void)base_err_set(&outcome->err, outcome->rc,
                        "counter write %s: %u of %u replicas acknowledged it for %s%s%s; it may "
                        "have been applied, and retrying may apply it twice",
-                       late ? "timed out" : "failed", outcome->received, outcome->required,
+                       timed_out ? "timed out" : "failed", outcome->received, outcome->required,
                        base_consistency_name(c->consistency), cause.text[0] ? ": " : "",
                        cause.text);
 }
@@ -306,7 +307,7 @@ void repli_counter_end_task(struct repl *repl, struct repli_counter_task *task,
 
 /* Decodes the details of a leader's failure response. If they are missing or malformed, assumes
  * that the update may have been applied. */
-static void read_failure(const struct base_message *reply, struct repli_counter_result *result)
+static void decode_failure(const struct base_message *reply, struct repli_counter_result *result)
 {
     struct base_slice detail;
     uint64_t n[5] = {0};
@@ -333,11 +334,11 @@ static void call_done(struct repl *repl, struct repli_call *call, int rc,
     struct peer_generation *known = peer_slot(repl, task->leader);
     struct repli_counter_result result = {
         .rc = rc, .required = 1, .alive = 1, .received = rc == BASE_OK};
-    const uint32_t before = generation_of(repl, task->leader);
+    const uint32_t before = get_cached_generation(repl, task->leader);
     const uint64_t elapsed_us = (repli_now(repl) - call->sent_ns) / 1000;
     *known = (struct peer_generation){task->leader, reply ? reply->generation : 0};
     if (reply && rc != BASE_OK)
-        read_failure(reply, &result);
+        decode_failure(reply, &result);
     else if (rc != BASE_OK)
         result.maybe_applied = rc != BASE_E_UNAVAILABLE && rc != BASE_E_OVERLOADED;
     if (result.uptime_us > elapsed_us + CLOCK_DRIFT_US) /* the previous process never received it */
@@ -353,7 +354,7 @@ static void send_to_leader(struct repl *repl, struct repli_counter_task *task, i
 {
     struct base_buf body;
     base_buf_init(&body, SIZE_MAX / 2);
-    int rc = base_buf_put_varint(&body, generation_of(repl, task->leader));
+    int rc = base_buf_put_varint(&body, get_cached_generation(repl, task->leader));
     if (rc == BASE_OK)
         rc = base_buf_put_u8(&body, (uint8_t)task->request->consistency);
     if (rc == BASE_OK)
@@ -420,14 +421,14 @@ static void start_task(struct repl *repl, struct repli_counter_task *task)
 static void task_timer_fired(struct repl *repl, struct repli_timer *timer)
 {
     struct repli_counter_task *task = BASE_CONTAINER(timer, struct repli_counter_task, timer);
-    const struct repli_counter_result late = {
+    const struct repli_counter_result timed_out = {
         .rc = BASE_E_TIMEOUT, .maybe_applied = true, .required = 1};
     if (!task->local_update) {
         start_task(repl, task);
         return;
     }
     task->local_update->task = NULL; /* the update continues, but its result is discarded */
-    repli_counter_end_task(repl, task, &late);
+    repli_counter_end_task(repl, task, &timed_out);
 }
 
 /* Requests. */
@@ -495,20 +496,20 @@ static int validate_request(struct repl *repl, struct repl_write *write)
     size_t n = 0;
     int rc = repli_write_check_allowed(repl, true, &write->outcome.err);
     if (rc == BASE_OK && write->spec.condition.len)
-        rc = refuse(&write->outcome, BASE_E_INVALID,
-                    "Conditional updates are not supported on counter tables");
+        rc = set_error(&write->outcome, BASE_E_INVALID,
+                       "Conditional updates are not supported on counter tables");
     for (; rc == BASE_OK && base_reader_left(&in) > 0; n++) {
         const uint8_t *start = in.p;
         struct base_mutation m;
         int leader;
         if (!base_mutation_decode(&in, &m))
-            return refuse(&write->outcome, BASE_E_INVALID, "write: malformed mutations");
+            return set_error(&write->outcome, BASE_E_INVALID, "write: malformed mutations");
         rc = repli_counter_find_leader(repl, base_slice(start, (size_t)(in.p - start)),
                                        write->spec.consistency, NULL, &m, &leader, &write->outcome);
     }
     if (rc == BASE_OK && n != write->spec.mutation_count)
-        rc = refuse(&write->outcome, BASE_E_INVALID,
-                    "write: the number of mutations does not match the declared count");
+        rc = set_error(&write->outcome, BASE_E_INVALID,
+                       "write: the number of mutations does not match the declared count");
     return rc;
 }
 
@@ -556,23 +557,24 @@ static struct counter_request *new_request(struct repl *repl, struct repl_write 
 
 void repli_counter_start(struct repl *repl, struct repl_write *write)
 {
-    const size_t cost = write->spec.mutations.len + OP_COST;
+    const size_t cost = write->spec.mutations.len + REQUEST_OVERHEAD_BYTES;
     struct counter_request *c = NULL;
     repli_write_reset_outcome(write);
     write->outcome.write_type = REPL_WRITE_COUNTER;
     int rc = validate_request(repl, write);
     bool admitted = rc == BASE_OK && repli_admit(repl, cost);
     if (rc == BASE_OK && !admitted)
-        rc = refuse(&write->outcome, BASE_E_OVERLOADED,
-                    "write: too many requests are in flight on this node; no counter was updated; "
-                    "retry later");
+        rc = set_error(
+            &write->outcome, BASE_E_OVERLOADED,
+            "write: too many requests are in flight on this node; no counter was updated; "
+            "retry later");
     if (rc == BASE_OK) {
         c = new_request(repl, write);
         rc = c ? BASE_OK : BASE_E_NOMEM;
     }
     if (rc != BASE_OK) {
         if (admitted)
-            repli_leave(repl, cost);
+            repli_release_admission(repl, cost);
         repli_write_refuse(repl, write, rc);
         return;
     }

@@ -32,10 +32,10 @@
 #include "replication/write/write.h"
 #include "ring/members.h"
 
-#define QUEUES 256u
-#define UPDATES_MAX 16384u /* queued or in progress */
-#define ROUND_MAX 256u     /* maximum updates in one round */
-#define OP_COST 2048u
+#define QUEUE_COUNT 256u
+#define UPDATES_MAX 16384u     /* queued or in progress */
+#define ROUND_UPDATES_MAX 256u /* maximum updates in one round */
+#define UPDATE_OVERHEAD_BYTES 2048u
 #define SEEN_MAX 4096u
 
 enum stage { STAGE_BEGIN, STAGE_READING, STAGE_WRITING };
@@ -79,7 +79,7 @@ struct seen {
 
 struct repli_counter_leader {
     struct seen seen[SEEN_MAX]; /* recent messages, hashed by sender and message id */
-    struct queue queues[QUEUES];
+    struct queue queues[QUEUE_COUNT];
     struct round *rounds; /* all rounds, including those being replicated */
     size_t count;         /* updates queued or in progress */
     struct base_uuid counter_id;
@@ -95,7 +95,7 @@ static void free_update(struct repl *repl, struct repli_counter_update *update)
 {
     base_shared_release(update->bytes);
     if (update->admitted)
-        repli_leave(repl, update->admitted);
+        repli_release_admission(repl, update->admitted);
     free(update);
 }
 
@@ -225,7 +225,7 @@ static void replicate(struct repl *repl, struct round *r)
     };
     r->bytes = base_buf_share(&r->shards);
     r->write.spec.bytes = r->bytes;
-    repli_write_lead(repl, &r->write);
+    repli_write_replicate_counter(repl, &r->write);
 }
 
 /* The read-modify-write cycle. */
@@ -281,7 +281,7 @@ static enum repl_progress submit_write(struct repl *repl, struct round *r)
 {
     store_op_init(r, REPL_STORE_WRITE);
     r->stage = STAGE_WRITING;
-    r->store_op.rc = repli_stamp(repl, &r->shards, r->epoch);
+    r->store_op.rc = repli_stamp_epoch(repl, &r->shards, r->epoch);
     if (r->store_op.rc != BASE_OK) {
         (void)base_err_no_memory(&r->store_op.err, "update a counter");
         return REPL_DONE;
@@ -327,7 +327,7 @@ static bool is_outdated(const struct repl *repl, const struct round *r)
 
 /* Advances a queue's round by one stage. After DONE, the round is at another stage or has left the
  * queue. */
-static enum repl_progress step(struct repl *repl, struct round *r)
+static enum repl_progress advance_round(struct repl *repl, struct round *r)
 {
     struct repl_outcome outcome = {0};
     int rc = r->store_op.rc;
@@ -373,7 +373,7 @@ static struct repli_counter_update *dequeue_update(struct queue *queue,
 }
 
 /* Fails an update whose deadline passed before it started. */
-static void expire(struct repl *repl, struct repli_counter_update *update)
+static void expire_update(struct repl *repl, struct repli_counter_update *update)
 {
     const struct repli_counter_result result = {.rc = BASE_E_TIMEOUT, .required = 1};
     repl->counter_leader->count--;
@@ -391,36 +391,37 @@ static bool can_merge(const struct repli_counter_update *update,
 
 static int merge_updates(struct round *r)
 {
-    struct base_mutation *all = base_arena_alloc(&r->arena, r->count * sizeof *all);
+    struct base_mutation *mutations_to_merge =
+        base_arena_alloc(&r->arena, r->count * sizeof *mutations_to_merge);
     struct base_buf merged;
     size_t n = 0;
-    if (!all)
+    if (!mutations_to_merge)
         return BASE_E_NOMEM;
     for (const struct repli_counter_update *update = r->updates; update; update = update->next) {
         struct base_reader in = base_reader(update->mutation);
-        if (!base_mutation_decode(&in, &all[n++]))
+        if (!base_mutation_decode(&in, &mutations_to_merge[n++]))
             return BASE_E_CORRUPT;
     }
-    r->mutation = all[0];
+    r->mutation = mutations_to_merge[0];
     if (n == 1)
         return BASE_OK;
     base_buf_init_in_arena(&merged, &r->arena, SIZE_MAX / 4);
-    int rc = base_mutation_put_merged(&merged, all, n, &r->scratch);
+    int rc = base_mutation_put_merged(&merged, mutations_to_merge, n, &r->scratch);
     struct base_reader in = base_reader(base_buf_view(&merged));
     return rc != BASE_OK || base_mutation_decode(&in, &r->mutation) ? rc : BASE_E_CORRUPT;
 }
 
 /* Merges the round's updates into one mutation, and builds the command that reads the counters that
  * it affects. */
-static int fill_round(struct round *r, struct base_err *err)
+static int prepare_round_read(struct round *r, struct base_err *err)
 {
     int rc = merge_updates(r);
     if (rc != BASE_OK)
-        return base_err_set(err, rc, "counters: %s", base_err_words(rc));
+        return base_err_set(err, rc, "counters: %s", base_err_describe(rc));
     r->cmd = BASE_READ_INIT;
     r->cmd.table_id = r->updates->table_id;
     r->cmd.pkey = r->updates->pkey;
-    return base_counters_slices(&r->arena, &r->mutation, &r->cmd.slices, err);
+    return base_counters_compute_slices(&r->arena, &r->mutation, &r->cmd.slices, err);
 }
 
 /* Builds a round from the head of the queue and the updates that can be merged with it. No update
@@ -429,7 +430,7 @@ static int fill_round(struct round *r, struct base_err *err)
 static struct round *next_round(struct repl *repl, struct queue *queue)
 {
     while (queue->head && repli_now(repl) >= queue->head->deadline_ns)
-        expire(repl, dequeue_update(queue, &queue->head));
+        expire_update(repl, dequeue_update(queue, &queue->head));
     if (!queue->head)
         return NULL;
     struct repli_counter_leader *leader = repl->counter_leader;
@@ -454,7 +455,7 @@ static struct round *next_round(struct repl *repl, struct queue *queue)
     r->updates = dequeue_update(queue, &queue->head);
     r->count = 1;
     struct repli_counter_update **end = &r->updates->next;
-    for (struct repli_counter_update **at = &queue->head; *at && r->count < ROUND_MAX;) {
+    for (struct repli_counter_update **at = &queue->head; *at && r->count < ROUND_UPDATES_MAX;) {
         if (can_merge(*at, r->updates)) {
             *end = dequeue_update(queue, at);
             end = &(*end)->next;
@@ -478,10 +479,10 @@ static void run_queue(struct repl *repl, struct queue *queue)
         if (!queue->round) {
             struct base_err err = {0};
             struct round *r = queue->round = next_round(repl, queue);
-            int rc = r ? fill_round(r, &err) : BASE_OK;
+            int rc = r ? prepare_round_read(r, &err) : BASE_OK;
             if (rc != BASE_OK)
                 fail_round(repl, r, rc, false, &err);
-        } else if (step(repl, queue->round) == REPL_PENDING) {
+        } else if (advance_round(repl, queue->round) == REPL_PENDING) {
             break;
         }
     }
@@ -500,7 +501,7 @@ void repli_counter_lead(struct repl *repl, struct repli_counter_update *update)
 {
     struct repli_counter_leader *leader = repl->counter_leader;
     struct base_reader in = base_reader(update->mutation);
-    const size_t cost = update->mutation.len + OP_COST;
+    const size_t cost = update->mutation.len + UPDATE_OVERHEAD_BYTES;
     struct base_mutation m;
     struct repli_counter_result result = {.required = 1};
     if (!base_mutation_decode(&in, &m) || base_reader_left(&in) > 0 || !base_mutation_check(&m)) {
@@ -518,9 +519,9 @@ void repli_counter_lead(struct repl *repl, struct repli_counter_update *update)
     }
     update->table_id = m.table_id;
     update->pkey = m.pkey;
-    update->only_adds = base_counters_only_add(&m);
+    update->only_adds = base_counters_has_only_increments(&m);
     update->next = NULL;
-    struct queue *queue = &leader->queues[base_checksum(m.pkey.data, m.pkey.len) % QUEUES];
+    struct queue *queue = &leader->queues[base_checksum(m.pkey.data, m.pkey.len) % QUEUE_COUNT];
     bool idle = !queue->head && !queue->round && !queue->running;
     *queue->end = update;
     queue->end = &update->next;
@@ -530,7 +531,7 @@ void repli_counter_lead(struct repl *repl, struct repli_counter_update *update)
 }
 
 /* Returns true if the message is a duplicate. Otherwise records it as seen. */
-static bool was_seen(struct repli_counter_leader *leader, const struct base_message *message)
+static bool check_duplicate(struct repli_counter_leader *leader, const struct base_message *message)
 {
     struct seen *seen = &leader->seen[(base_get_le64(message->sender.b) ^ message->id) % SEEN_MAX];
     if (seen->id == message->id && seen->generation == message->generation &&
@@ -555,7 +556,7 @@ static void handle_counter(struct repl *repl, struct repl_inbound *in)
         !base_consistency_name(level)) {
         result.rc = BASE_E_CORRUPT;
     } else if (generation == repl->config.generation) {
-        if (was_seen(repl->counter_leader, &in->message)) {
+        if (check_duplicate(repl->counter_leader, &in->message)) {
             repli_drop(repl, in); /* the original gets the reply */
             return;
         }
@@ -579,7 +580,7 @@ static void handle_counter(struct repl *repl, struct repl_inbound *in)
 
 /* The counter id. */
 
-struct base_uuid repl_counter_host(const struct repl *repl)
+struct base_uuid repl_get_counter_id(const struct repl *repl)
 {
     const struct repli_counter_leader *leader = repl->counter_leader;
     return leader && leader->has_counter_id ? leader->counter_id : (struct base_uuid){{0}};
@@ -594,7 +595,7 @@ static bool is_acquiring(const struct ring_move *move, int member)
 static bool was_acquiring(const struct ring_state *before, struct base_uuid host_id,
                           struct base_slice keyspace, const struct ring_move *move)
 {
-    const struct ring_moves *moves = before ? ring_moves_of(before, keyspace) : NULL;
+    const struct ring_moves *moves = before ? ring_find_keyspace_moves(before, keyspace) : NULL;
     const int self = before ? ring_member_find(before, host_id) : -1;
     for (size_t i = 0; moves && i < moves->count; i++)
         if (moves->moves[i].after <= move->after && move->upto <= moves->moves[i].upto &&
@@ -605,7 +606,7 @@ static bool was_acquiring(const struct ring_state *before, struct base_uuid host
 
 static bool is_acquiring_new_range(const struct repl *repl, const struct ring_state *before)
 {
-    const int self = repli_self(repl);
+    const int self = repli_self_index(repl);
     for (size_t i = 0; self >= 0 && i < repl->ring->moves_count; i++) {
         const struct ring_moves *moves = &repl->ring->moves[i];
         for (size_t k = 0; k < moves->count; k++)
@@ -649,7 +650,7 @@ static int leader_open(struct repl *repl, struct base_err *err)
     struct repli_counter_leader *leader = repl->counter_leader = calloc(1, sizeof *leader);
     if (!leader)
         return base_err_no_memory(err, "cluster: counters");
-    for (size_t i = 0; i < QUEUES; i++)
+    for (size_t i = 0; i < QUEUE_COUNT; i++)
         leader->queues[i].end = &leader->queues[i].head;
     leader->started_ns = repli_now(repl);
     leader->counter_id = repl->config.counter_host;

@@ -33,24 +33,25 @@
 
 #define HELD_US_MAX INT64_C(60000000) /* ignore samples that the peer held for longer */
 #define TIME_US_MAX (INT64_C(1) << 60)
-#define AGE_PER_TRIP 1000 /* each second of age adds 1 ms to a sample's round trip */
+#define AGE_PENALTY_DIVISOR 1000 /* each second of age adds 1 ms to a sample's round trip */
 #define WARN_INTERVAL_NS UINT64_C(3600000000000)
 /* How long a coordinator-only node rejects writes after its time has jumped. */
-#define MOVED_NS UINT64_C(1000000000)
-#define OFTEN_MEMBERS 64 /* Larger clusters compute the median only in every eighth round. */
+#define JUMP_BACKOFF_NS UINT64_C(1000000000)
+#define MEDIAN_EVERY_ROUND_MEMBERS_MAX                                                             \
+    64 /* Larger clusters compute the median only in every eighth round. */
 
 /* Returns the local wall clock minus the local monotonic clock. */
-static int64_t own_us(const struct repl *repl)
+static int64_t get_own_offset_us(const struct repl *repl)
 {
     return base_clock_wall(repl->ports.clock).us - (int64_t)(repli_now(repl) / 1000);
 }
 
-static uint64_t absolute(int64_t us)
+static uint64_t magnitude(int64_t us)
 {
     return us < 0 ? -(uint64_t)us : (uint64_t)us;
 }
 
-void repli_clock_record_sample(const struct repl *repl, struct repli_clock *clock,
+void repli_clock_record_sample(const struct repl *repl, struct repli_clock_sample *clock,
                                uint64_t requested_ns, const struct base_message *reply)
 {
     uint64_t now_ns = repli_now(repl);
@@ -58,45 +59,47 @@ void repli_clock_record_sample(const struct repl *repl, struct repli_clock *cloc
     if (reply->received_us <= 0 || reply->sent_us < reply->received_us ||
         reply->sent_us > TIME_US_MAX || reply->sent_us - reply->received_us > HELD_US_MAX)
         return;
-    int64_t trip_us = now_us - requested_us - (reply->sent_us - reply->received_us);
-    if (trip_us < 0) /* the peer's clock was stepped during the request */
+    int64_t round_trip_us = now_us - requested_us - (reply->sent_us - reply->received_us);
+    if (round_trip_us < 0) /* the peer's clock was stepped during the request */
         return;
     uint64_t age_us = (now_ns - clock->at_ns) / 1000;
     const int64_t wall_us = ((reply->received_us - requested_us) + (reply->sent_us - now_us)) / 2;
     clock->checked_ns = requested_ns;
     /* A slower reply replaces the sample only if it proves that the clock was stepped. */
-    if (clock->known && (uint64_t)trip_us > clock->trip_us + age_us / AGE_PER_TRIP &&
-        !base_times_disagree(wall_us, clock->wall_us, (uint64_t)trip_us))
+    if (clock->known &&
+        (uint64_t)round_trip_us > clock->round_trip_us + age_us / AGE_PENALTY_DIVISOR &&
+        !base_times_disagree(wall_us, clock->wall_us, (uint64_t)round_trip_us))
         return;
-    *clock = (struct repli_clock){
+    *clock = (struct repli_clock_sample){
         .known = true,
         .at_ns = now_ns,
-        .trip_us = (uint64_t)trip_us,
+        .round_trip_us = (uint64_t)round_trip_us,
         .wall_us = wall_us,
         .checked_ns = requested_ns,
-        .told_ns = clock->told_ns,
+        .warned_ns = clock->warned_ns,
     };
 }
 
 /* Logs a warning at most once an hour while the clock is skewed, and a notice when it is correct
  * again. */
 
-static void log_skew(struct repl *repl, struct repli_clock *clock, struct base_slice peer_name,
-                     int64_t ahead_us)
+static void log_skew(struct repl *repl, struct repli_clock_sample *clock,
+                     struct base_slice peer_name, int64_t ahead_us)
 {
-    uint64_t off_us = absolute(ahead_us), warn_us = repl->config.clock_warn_ns / 1000,
+    uint64_t skew_us = magnitude(ahead_us), warn_us = repl->config.clock_warn_ns / 1000,
              now = repli_now(repl);
     if (warn_us == 0)
         return;
-    if (off_us >= warn_us && (clock->told_ns == 0 || now - clock->told_ns > WARN_INTERVAL_NS)) {
-        clock->told_ns = now ? now : 1;
+    if (skew_us >= warn_us &&
+        (clock->warned_ns == 0 || now - clock->warned_ns > WARN_INTERVAL_NS)) {
+        clock->warned_ns = now ? now : 1;
         base_logf(
             repl->ports.log, BASE_LOG_WARN,
             "clock skew: the clock of %.*s is %.3f s %s the cluster's; conflicting writes are "
             "resolved by timestamp, so check its time service (chronyc tracking, timedatectl)",
-            BASE_SLICE_ARG(peer_name), (double)off_us / 1e6, ahead_us > 0 ? "ahead of" : "behind");
-    } else if (off_us < warn_us / 2 && clock->told_ns) {
-        clock->told_ns = 0;
+            BASE_SLICE_ARG(peer_name), (double)skew_us / 1e6, ahead_us > 0 ? "ahead of" : "behind");
+    } else if (skew_us < warn_us / 2 && clock->warned_ns) {
+        clock->warned_ns = 0;
         base_logf(repl->ports.log, BASE_LOG_INFO,
                   "clock skew: the clock of %.*s is synchronized again", BASE_SLICE_ARG(peer_name));
     }
@@ -104,7 +107,7 @@ static void log_skew(struct repl *repl, struct repli_clock *clock, struct base_s
 
 /* Computing the cluster time. */
 
-static int compare(const void *a, const void *b)
+static int compare_offsets(const void *a, const void *b)
 {
     int64_t x = *(const int64_t *)a, y = *(const int64_t *)b;
     return (x > y) - (x < y);
@@ -112,7 +115,7 @@ static int compare(const void *a, const void *b)
 
 /* Returns whether two offsets differ by more than `clock_fail_ns`, or false if that limit is
  * disabled. */
-static bool disagree(const struct repl *repl, int64_t a_us, int64_t b_us)
+static bool do_offsets_disagree(const struct repl *repl, int64_t a_us, int64_t b_us)
 {
     const uint64_t fail_us = repl->config.clock_fail_ns / 1000;
     return fail_us && base_times_disagree(a_us, b_us, fail_us);
@@ -121,7 +124,7 @@ static bool disagree(const struct repl *repl, int64_t a_us, int64_t b_us)
 static bool contradicts_reference(const struct repl *repl, int64_t offset_us)
 {
     return base_reference_is_known(repl->reference_us) &&
-           disagree(repl, offset_us, repl->reference_us);
+           do_offsets_disagree(repl, offset_us, repl->reference_us);
 }
 
 static void set_reference(struct repl *repl, int64_t reference_us)
@@ -134,7 +137,7 @@ static void set_reference(struct repl *repl, int64_t reference_us)
 static void update_own_skew(struct repl *repl, int64_t cluster_us)
 {
     repl->cluster_wall_us = cluster_us;
-    repl->clock_ahead_us = own_us(repl) - cluster_us;
+    repl->clock_ahead_us = get_own_offset_us(repl) - cluster_us;
     log_skew(repl, &repl->own_clock, BASE_SLICE_LIT("this node"), repl->clock_ahead_us);
 }
 
@@ -144,14 +147,14 @@ struct median {
 };
 
 /* Returns the median of our clock `own` and those of the live peers (invariants 2 and 4). */
-static struct median take_median(const struct repl *repl, int64_t own)
+static struct median compute_median(const struct repl *repl, int64_t own)
 {
     const struct repli_gossip *gossip = repl->gossip;
     int64_t offsets[RING_MEMBERS_MAX + 1];
     size_t count = 0;
     offsets[count++] = own;
     for (size_t i = 0; i < gossip->count; i++) {
-        const struct repli_clock *clock = &gossip->peers[i]->clock;
+        const struct repli_clock_sample *clock = &gossip->peers[i]->clock;
         if (gossip->peers[i]->alive && clock->known)
             offsets[count++] =
                 clock->checked_ns < repl->disputed_ns ? repl->reference_us : clock->wall_us;
@@ -160,11 +163,13 @@ static struct median take_median(const struct repl *repl, int64_t own)
     const bool prefers_reference = repl->disputed_ns && gossip->count > 2 && count <= 2;
     if (prefers_reference && count == 1)
         return (struct median){repl->reference_us, true};
-    qsort(offsets, count, sizeof offsets[0], compare);
+    qsort(offsets, count, sizeof offsets[0], compare_offsets);
     const int64_t low = offsets[(count - 1) / 2], high = offsets[count / 2];
-    const int64_t near = prefers_reference ? repl->reference_us : own;
-    const int64_t median = absolute(low - near) < absolute(high - near) ? low : high;
-    const bool is_split = disagree(repl, low, high) && !disagree(repl, own, median);
+    const int64_t tie_breaker = prefers_reference ? repl->reference_us : own;
+    const int64_t median =
+        magnitude(low - tie_breaker) < magnitude(high - tie_breaker) ? low : high;
+    const bool is_split =
+        do_offsets_disagree(repl, low, high) && !do_offsets_disagree(repl, own, median);
     return (struct median){median, prefers_reference || (count > 1 && !is_split)};
 }
 
@@ -176,7 +181,8 @@ static bool has_enough_clocks(const struct repl *repl, int64_t median_us)
     for (size_t i = 0; i < gossip->count; i++) {
         const struct repli_gossip_peer *peer = gossip->peers[i];
         if (peer->self || (peer->alive && peer->clock.known))
-            agreeing += !disagree(repl, peer->self ? own_us(repl) : peer->clock.wall_us, median_us);
+            agreeing += !do_offsets_disagree(
+                repl, peer->self ? get_own_offset_us(repl) : peer->clock.wall_us, median_us);
         else
             missing += repl_is_alive(repl, peer->host_id);
     }
@@ -187,13 +193,13 @@ static bool has_enough_clocks(const struct repl *repl, int64_t median_us)
  * 4). */
 static void update_reference(struct repl *repl)
 {
-    const int64_t own = own_us(repl);
+    const int64_t own = get_own_offset_us(repl);
     const uint64_t disputed_ns = repl->disputed_ns ? repl->disputed_ns : repli_now(repl);
     repl->disputed_ns = 0;
-    struct median median = take_median(repl, own);
+    struct median median = compute_median(repl, own);
     if (contradicts_reference(repl, own) || contradicts_reference(repl, median.us)) {
         repl->disputed_ns = disputed_ns;
-        median = take_median(repl, own);
+        median = compute_median(repl, own);
     }
     /* A clock that was confirmed earlier and has not stepped needs no new confirmation. */
     const bool is_trusted =
@@ -223,7 +229,8 @@ void repli_clocks_on_response(struct repl *repl)
 void repli_clocks_evaluate_skew(struct repl *repl)
 {
     struct repli_gossip *gossip = repl->gossip;
-    if (gossip->count <= 1 || (gossip->count > OFTEN_MEMBERS && gossip->own.version % 8))
+    if (gossip->count <= 1 ||
+        (gossip->count > MEDIAN_EVERY_ROUND_MEMBERS_MAX && gossip->own.version % 8))
         return;
     update_reference(repl);
     for (size_t i = 0; i < gossip->count; i++) {
@@ -236,7 +243,8 @@ void repli_clocks_evaluate_skew(struct repl *repl)
     }
 }
 
-void repli_clocks_follow(struct repl *repl, uint64_t requested_ns, const struct base_message *reply)
+void repli_clocks_adopt_cluster_time(struct repl *repl, uint64_t requested_ns,
+                                     const struct base_message *reply)
 {
     repli_clock_record_sample(repl, &repl->own_clock, requested_ns, reply);
     if (!repl->own_clock.known)
@@ -254,20 +262,20 @@ int repli_clocks_check_writable(const struct repl *repl, struct base_err *err)
     /* A coordinator-only node measures the time only when it is used, so this write's timestamp may
      * predate the jump. */
     if (repli_is_coordinator_only(repl) && repl->disputed_ns &&
-        repli_now(repl) - repl->disputed_ns < MOVED_NS)
+        repli_now(repl) - repl->disputed_ns < JUMP_BACKOFF_NS)
         return base_err_set(err, BASE_E_UNAVAILABLE,
                             "write: the cluster's clocks were just adjusted, or this machine was "
                             "suspended; nothing was written; retry in a second");
     const uint64_t fail_us = repl->config.clock_fail_ns / 1000;
-    const int64_t ahead_us = own_us(repl) - repl->reference_us;
-    if (absolute(ahead_us) <= fail_us)
+    const int64_t ahead_us = get_own_offset_us(repl) - repl->reference_us;
+    if (magnitude(ahead_us) <= fail_us)
         return BASE_OK;
     return base_err_set(
         err, BASE_E_UNAVAILABLE,
         "write: this node's clock is %.3f s %s the cluster's (clock_offset_fail_threshold is %.3f "
         "s); nothing was written because conflicts are resolved by timestamp; correct the clock or "
         "use another node",
-        (double)absolute(ahead_us) / 1e6, ahead_us > 0 ? "ahead of" : "behind",
+        (double)magnitude(ahead_us) / 1e6, ahead_us > 0 ? "ahead of" : "behind",
         (double)fail_us / 1e6);
 }
 

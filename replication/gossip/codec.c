@@ -36,33 +36,34 @@ const struct repli_gossip_state *repli_gossip_state_at(const struct repli_gossip
     return gossip->peers[at]->self ? &gossip->own : &gossip->peers[at]->state;
 }
 
-int repli_gossip_put_head(struct repli_gossip *gossip, struct base_buf *body,
-                          enum repli_gossip_form form, struct repli_gossip_cursor *cursor)
+int repli_gossip_put_header(struct repli_gossip *gossip, struct base_buf *body,
+                            enum repli_gossip_format form, struct repli_gossip_cursor *cursor)
 {
     *cursor = (struct repli_gossip_cursor){.form = form};
     int rc = base_buf_put_u8(body, (uint8_t)form);
     return rc ? rc : base_buf_put_le64(body, gossip->list_hash);
 }
 
-bool repli_gossip_get_head(const struct repli_gossip *gossip, struct base_reader *in,
-                           struct repli_gossip_cursor *cursor, bool *fits)
+bool repli_gossip_get_header(const struct repli_gossip *gossip, struct base_reader *in,
+                             struct repli_gossip_cursor *cursor, bool *is_decodable)
 {
     uint8_t form;
     uint64_t hash;
-    *fits = false;
+    *is_decodable = false;
     *cursor = (struct repli_gossip_cursor){0};
     if (!base_get_u8(in, &form) || !base_get_u64le(in, &hash) || form > REPLI_GOSSIP_MISMATCH)
         return false;
-    cursor->form = (enum repli_gossip_form)form;
+    cursor->form = (enum repli_gossip_format)form;
     cursor->same_list = hash == gossip->list_hash;
-    *fits = form == REPLI_GOSSIP_BY_ID || (form == REPLI_GOSSIP_BY_INDEX && cursor->same_list);
+    *is_decodable =
+        form == REPLI_GOSSIP_BY_ID || (form == REPLI_GOSSIP_BY_INDEX && cursor->same_list);
     return true;
 }
 
 /* Appends the identity of peers[at]: its host ID, or the number of members skipped since the
  * previous entry. */
-static int put_reference(struct repli_gossip *gossip, struct base_buf *body,
-                         struct repli_gossip_cursor *cursor, size_t at)
+static int put_member_ref(struct repli_gossip *gossip, struct base_buf *body,
+                          struct repli_gossip_cursor *cursor, size_t at)
 {
     BASE_ASSERT(at >= cursor->next && at < gossip->count);
     size_t gap = at - cursor->next;
@@ -74,8 +75,8 @@ static int put_reference(struct repli_gossip *gossip, struct base_buf *body,
 
 /* Decodes a member's identity into its index *at, which is `gossip->count` for an unknown host ID.
  * Returns false if it is malformed. */
-static bool get_reference(const struct repli_gossip *gossip, struct base_reader *in,
-                          struct repli_gossip_cursor *cursor, size_t *at)
+static bool get_member_ref(const struct repli_gossip *gossip, struct base_reader *in,
+                           struct repli_gossip_cursor *cursor, size_t *at)
 {
     *at = gossip->count;
     if (cursor->form == REPLI_GOSSIP_BY_ID) {
@@ -149,7 +150,7 @@ int repli_gossip_put_state(struct repli_gossip *gossip, struct base_buf *body,
                      (detail && native ? REPLI_GOSSIP_NATIVE : 0u) |
                      (detail && state->degraded ? REPLI_GOSSIP_DEGRADED : 0u) |
                      (state->shutdown ? REPLI_GOSSIP_SHUTDOWN : 0u);
-    int rc = put_reference(gossip, body, cursor, at);
+    int rc = put_member_ref(gossip, body, cursor, at);
     if (rc == BASE_OK)
         rc = base_buf_put_u8(body, (uint8_t)flags);
     if (rc == BASE_OK)
@@ -165,10 +166,10 @@ int repli_gossip_put_state(struct repli_gossip *gossip, struct base_buf *body,
     return rc == BASE_OK && detail && native ? put_native(body, &state->native) : rc;
 }
 
-int repli_gossip_put_wanted(struct repli_gossip *gossip, struct base_buf *body,
-                            struct repli_gossip_cursor *cursor, size_t at)
+int repli_gossip_put_request(struct repli_gossip *gossip, struct base_buf *body,
+                             struct repli_gossip_cursor *cursor, size_t at)
 {
-    int rc = put_reference(gossip, body, cursor, at);
+    int rc = put_member_ref(gossip, body, cursor, at);
     if (rc == BASE_OK)
         rc = base_buf_put_u8(body, REPLI_GOSSIP_WANTED);
     return rc ? rc : put_version(body, repli_gossip_state_at(gossip, at));
@@ -180,7 +181,7 @@ bool repli_gossip_get_entry(struct repli_gossip *gossip, struct base_reader *in,
     uint8_t flags;
     size_t at;
     *out = (struct repli_gossip_entry){0};
-    if (!get_reference(gossip, in, cursor, &at) || !base_get_u8(in, &flags) ||
+    if (!get_member_ref(gossip, in, cursor, &at) || !base_get_u8(in, &flags) ||
         !get_version(in, &out->state) ||
         (flags & ~(REPLI_GOSSIP_DETAIL | REPLI_GOSSIP_SHUTDOWN | REPLI_GOSSIP_WANTED |
                    REPLI_GOSSIP_NATIVE | REPLI_GOSSIP_DEGRADED)) ||
@@ -228,7 +229,7 @@ bool repli_gossip_get_digest(const struct repli_gossip *gossip, struct base_read
 {
     *out = (struct repli_gossip_state){0};
     if (cursor->form == REPLI_GOSSIP_BY_ID)
-        return get_reference(gossip, in, cursor, at) && get_version(in, out);
+        return get_member_ref(gossip, in, cursor, at) && get_version(in, out);
     *at = cursor->next;
     return cursor->next++ < gossip->count && get_version(in, out);
 }

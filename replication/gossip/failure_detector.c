@@ -13,16 +13,16 @@
 #define PHI_FACTOR 0.4342944819032518 /* 1 / ln 10 */
 #define CAP_MIN 16
 
-void repli_phi_init(struct repli_phi *phi, uint64_t guess_ns)
+void repli_phi_init(struct repli_phi *phi, uint64_t initial_interval_ns)
 {
-    BASE_ASSERT(guess_ns >= UINT16_MAX);
-    *phi = (struct repli_phi){.guess_ns = guess_ns};
+    BASE_ASSERT(initial_interval_ns >= UINT16_MAX);
+    *phi = (struct repli_phi){.initial_interval_ns = initial_interval_ns};
 }
 
 void repli_phi_fini(struct repli_phi *phi)
 {
     free(phi->intervals);
-    *phi = (struct repli_phi){.guess_ns = phi->guess_ns};
+    *phi = (struct repli_phi){.initial_interval_ns = phi->initial_interval_ns};
 }
 
 void repli_phi_reset(struct repli_phi *phi)
@@ -48,7 +48,7 @@ static void grow_window(struct repli_phi *phi)
 
 static void add_interval(struct repli_phi *phi, uint64_t interval_ns)
 {
-    double unit_ns = (double)phi->guess_ns / UINT16_MAX;
+    double unit_ns = (double)phi->initial_interval_ns / UINT16_MAX;
     uint16_t interval = (uint16_t)((double)interval_ns / unit_ns + 0.5);
     if (interval == 0)
         interval = 1;
@@ -66,11 +66,11 @@ static void add_interval(struct repli_phi *phi, uint64_t interval_ns)
     BASE_ASSERT(phi->sum > 0 && phi->count <= phi->cap);
 }
 
-void repli_phi_arrived(struct repli_phi *phi, uint64_t now_ns)
+void repli_phi_record_heartbeat(struct repli_phi *phi, uint64_t now_ns)
 {
     BASE_ASSERT(now_ns > 0 && now_ns >= phi->last_ns);
-    uint64_t interval_ns = phi->last_ns ? now_ns - phi->last_ns : phi->guess_ns;
-    if (interval_ns <= phi->guess_ns)
+    uint64_t interval_ns = phi->last_ns ? now_ns - phi->last_ns : phi->initial_interval_ns;
+    if (interval_ns <= phi->initial_interval_ns)
         add_interval(phi, interval_ns);
     phi->last_ns = now_ns;
 }
@@ -83,10 +83,11 @@ void repli_phi_touch(struct repli_phi *phi, uint64_t now_ns)
 
 double repli_phi_mean_ns(const struct repli_phi *phi)
 {
-    double least_ns = (double)phi->guess_ns / 2;
+    double least_ns = (double)phi->initial_interval_ns / 2;
     if (phi->count == 0)
-        return (double)phi->guess_ns;
-    double mean_ns = (double)phi->sum / phi->count * ((double)phi->guess_ns / UINT16_MAX);
+        return (double)phi->initial_interval_ns;
+    double mean_ns =
+        (double)phi->sum / phi->count * ((double)phi->initial_interval_ns / UINT16_MAX);
     return mean_ns > least_ns ? mean_ns : least_ns;
 }
 

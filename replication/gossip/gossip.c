@@ -35,7 +35,7 @@
 /* A gap of more intervals between rounds means that this node was paused (Cassandra:
  * max_local_pause, 5 s). */
 #define PAUSE_INTERVALS 5
-#define TRIES_MAX 3 /* doublings of the wait for an ECHO, up to 4 intervals */
+#define ECHO_BACKOFF_MAX 3 /* doublings of the wait for an ECHO, up to 4 intervals */
 /* Number of fast rounds in a small cluster after startup or a membership change. */
 #define FAST_ROUNDS 10
 #define FAST_ROUNDS_PER_INTERVAL 4 /* fast rounds per gossip interval */
@@ -44,7 +44,7 @@
     3 /* how long a peer that has not responded yet is presumed alive */
 
 /* Starts an exchange by sending a syn, unless a recent call to the peer still awaits its reply. */
-static void syn_start(struct repl *repl, struct repli_gossip_peer *peer);
+static void send_syn(struct repl *repl, struct repli_gossip_peer *peer);
 static void call_done(struct repl *repl, struct repli_call *call, int rc,
                       const struct base_message *reply);
 
@@ -56,8 +56,8 @@ static bool is_member(const struct repli_gossip *gossip, const struct repli_goss
 static struct repli_peer peer_address(const struct repl *repl, const struct repli_gossip_peer *peer)
 {
     int member = ring_member_find(repl->ring, peer->host_id);
-    static const struct repli_peer nobody;
-    return member < 0 ? nobody : repli_member_peer(repl, (size_t)member);
+    static const struct repli_peer no_peer;
+    return member < 0 ? no_peer : repli_member_peer(repl, (size_t)member);
 }
 
 /* Marking peers UP and DOWN. */
@@ -84,7 +84,7 @@ static void set_liveness(struct repl *repl, struct repli_gossip_peer *peer, bool
 static void note_reply(struct repl *repl, struct repli_gossip_peer *peer, uint32_t generation)
 {
     peer->suspect = false;
-    peer->tries = 0;
+    peer->echo_attempts = 0;
     if (peer->alive || peer->state.generation == 0 || peer->state.shutdown)
         return;
     repli_phi_touch(&peer->phi, repli_now(repl));
@@ -96,9 +96,9 @@ static void note_reply(struct repl *repl, struct repli_gossip_peer *peer, uint32
  * suspect, and another one at least half a gossip interval later marks it DOWN. */
 static void note_undelivered(struct repl *repl, struct repli_gossip_peer *peer)
 {
-    peer->is_introduced = true;
+    peer->is_startup_wait_over = true;
     /* During the startup period the peer may be starting too, so it stays presumed alive. */
-    if (repli_now(repl) >= repl->gossip->starts_until_ns)
+    if (repli_now(repl) >= repl->gossip->startup_end_ns)
         peer->presumed_alive_until_ns = 0;
     if (!peer->alive)
         return;
@@ -144,7 +144,7 @@ static void cancel_peer_call(struct repl *repl, struct repli_gossip_peer *peer)
     repli_call_cancel(repl, &peer->call);
 }
 
-static void echo_start(struct repl *repl, struct repli_gossip_peer *peer)
+static void send_echo(struct repl *repl, struct repli_gossip_peer *peer)
 {
     call_start(repl, peer, REPL_VERB_ECHO, (struct base_slice){0});
 }
@@ -157,14 +157,17 @@ static void request_echo(struct repl *repl, struct repli_gossip_peer *peer, bool
     struct repli_gossip *gossip = repl->gossip;
     if (peer->alive || peer->state.shutdown || peer->queued || peer == gossip->ack_sender)
         return;
-    uint64_t wait_limit_ns = (repl->config.gossip_interval_ns / 2) << peer->tries;
+    uint64_t wait_limit_ns = (repl->config.gossip_interval_ns / 2) << peer->echo_attempts;
     bool old = repli_now(repl) - peer->call.sent_ns >= wait_limit_ns;
     if (!old && !restarted && peer->call.sent_ns >= peer->down_since_ns)
         return;
     cancel_peer_call(repl, peer);
-    peer->tries = restarted ? 0 : peer->tries < TRIES_MAX ? (uint8_t)(peer->tries + 1) : TRIES_MAX;
+    peer->echo_attempts = restarted ? 0
+                          : peer->echo_attempts < ECHO_BACKOFF_MAX
+                              ? (uint8_t)(peer->echo_attempts + 1)
+                              : ECHO_BACKOFF_MAX;
     if (gossip->echo_count < ECHOES_MAX) {
-        echo_start(repl, peer);
+        send_echo(repl, peer);
         return;
     }
     peer->queued = true;
@@ -174,7 +177,7 @@ static void request_echo(struct repl *repl, struct repli_gossip_peer *peer, bool
 }
 
 /* Sends queued ECHOs while fewer than ECHOES_MAX are in flight. */
-static void echo_next(struct repl *repl)
+static void send_queued_echoes(struct repl *repl)
 {
     struct repli_gossip *gossip = repl->gossip;
     while (gossip->queue && gossip->echo_count < ECHOES_MAX) {
@@ -184,11 +187,11 @@ static void echo_next(struct repl *repl)
             gossip->queue_end = &gossip->queue;
         peer->queued = false;
         if (!peer->alive && !peer->state.shutdown && !peer->call.pending)
-            echo_start(repl, peer);
+            send_echo(repl, peer);
     }
 }
 
-static void queue_leave(struct repli_gossip *gossip, struct repli_gossip_peer *peer)
+static void remove_from_echo_queue(struct repli_gossip *gossip, struct repli_gossip_peer *peer)
 {
     struct repli_gossip_peer **at = &gossip->queue;
     while (peer->queued && *at != peer)
@@ -209,7 +212,7 @@ static void queue_leave(struct repli_gossip *gossip, struct repli_gossip_peer *p
 static void adopt_newer_own_state(struct repl *repl, const struct repli_gossip_state *state)
 {
     struct repli_gossip_state *own = &repl->gossip->own;
-    if (!repli_gossip_newer(state, own) || state->generation == UINT32_MAX)
+    if (!repli_gossip_is_newer(state, own) || state->generation == UINT32_MAX)
         return;
     base_logf(repl->ports.log, BASE_LOG_WARN,
               "gossip: peers report generation %u, version %u for this node, which is at %u, %u; "
@@ -219,10 +222,10 @@ static void adopt_newer_own_state(struct repl *repl, const struct repli_gossip_s
     bool version_fits = state->version < UINT32_MAX / 2; /* the version must never wrap */
     own->generation = state->generation + !version_fits;
     own->version = version_fits ? state->version : 0;
-    repli_gossip_own_changed(repl);
+    repli_gossip_bump_own_version(repl);
 }
 
-static bool serves_elsewhere(const struct repl_native *a, const struct repl_native *b)
+static bool is_different_endpoint(const struct repl_native *a, const struct repl_native *b)
 {
     return a->port != b->port || a->address_len != b->address_len ||
            memcmp(a->address, b->address, sizeof a->address) != 0;
@@ -233,34 +236,34 @@ static bool serves_elsewhere(const struct repl_native *a, const struct repl_nati
 static void apply_state(struct repl *repl, struct repli_gossip_peer *peer,
                         const struct repli_gossip_entry *entry)
 {
-    struct repli_gossip_state *have = &peer->state;
+    struct repli_gossip_state *stored = &peer->state;
     if (peer->self)
         adopt_newer_own_state(repl, &entry->state);
-    if (peer->self || !repli_gossip_newer(&entry->state, have))
+    if (peer->self || !repli_gossip_is_newer(&entry->state, stored))
         return;
-    bool restarted = have->generation != entry->state.generation;
+    bool restarted = stored->generation != entry->state.generation;
     if (restarted && !entry->has_detail)
         return; /* the sender assumed that this node has the details */
-    have->generation = entry->state.generation;
-    have->version = entry->state.version;
-    have->shutdown = entry->state.shutdown;
+    stored->generation = entry->state.generation;
+    stored->version = entry->state.version;
+    stored->shutdown = entry->state.shutdown;
     base_trace(repl->ports.log, "%.*s: generation %u, heartbeat %llu%s",
-               BASE_SLICE_ARG(peer_address(repl, peer).address), (unsigned)have->generation,
-               (unsigned long long)have->version, have->shutdown ? ", shut down" : "");
-    bool moved = entry->has_detail && serves_elsewhere(&have->native, &entry->state.native);
+               BASE_SLICE_ARG(peer_address(repl, peer).address), (unsigned)stored->generation,
+               (unsigned long long)stored->version, stored->shutdown ? ", shut down" : "");
+    bool moved = entry->has_detail && is_different_endpoint(&stored->native, &entry->state.native);
     if (entry->has_detail) {
-        have->detail_version = entry->state.detail_version;
-        have->epoch = entry->state.epoch;
-        have->load_bytes = entry->state.load_bytes;
-        have->degraded = entry->state.degraded;
-        have->native = entry->state.native;
+        stored->detail_version = entry->state.detail_version;
+        stored->epoch = entry->state.epoch;
+        stored->load_bytes = entry->state.load_bytes;
+        stored->degraded = entry->state.degraded;
+        stored->native = entry->state.native;
     }
     if (restarted)
         repli_phi_reset(&peer->phi);
-    repli_phi_arrived(&peer->phi, repli_now(repl));
-    if (peer->alive && have->shutdown)
+    repli_phi_record_heartbeat(&peer->phi, repli_now(repl));
+    if (peer->alive && stored->shutdown)
         set_liveness(repl, peer, false, "it shut down");
-    else if (peer->alive && restarted && have->generation != peer->alive_generation)
+    else if (peer->alive && restarted && stored->generation != peer->alive_generation)
         set_liveness(repl, peer, false, "it restarted");
     request_echo(repl, peer, restarted);
     if (moved && repl->ports.changed) /* so that clients are notified */
@@ -269,7 +272,7 @@ static void apply_state(struct repl *repl, struct repli_gossip_peer *peer,
 
 /* Reports the highest epoch gossiped by a live member, so that missed log entries are fetched from
  * that member. */
-static void catch_up(struct repl *repl)
+static void report_highest_epoch(struct repl *repl)
 {
     const struct repli_gossip *gossip = repl->gossip;
     const struct repli_gossip_peer *first = NULL;
@@ -283,9 +286,9 @@ static void catch_up(struct repl *repl)
 
 /* Decodes the remaining entries of a message. Applies the states, and appends the requested ones to
  * `response`, which may be NULL. Returns false if the message is malformed. */
-static bool take_entries(struct repl *repl, struct base_reader *in,
-                         struct repli_gossip_cursor *cursor, struct base_buf *response,
-                         struct repli_gossip_cursor *response_cursor)
+static bool process_entries(struct repl *repl, struct base_reader *in,
+                            struct repli_gossip_cursor *cursor, struct base_buf *response,
+                            struct repli_gossip_cursor *response_cursor)
 {
     struct repli_gossip *gossip = repl->gossip;
     while (base_reader_left(in)) {
@@ -298,7 +301,7 @@ static bool take_entries(struct repl *repl, struct base_reader *in,
         if (!entry.wanted) {
             apply_state(repl, entry.peer, &entry);
         } else if (response && at >= response_cursor->next &&
-                   repli_gossip_newer(repli_gossip_state_at(gossip, at), &entry.state)) {
+                   repli_gossip_is_newer(repli_gossip_state_at(gossip, at), &entry.state)) {
             if (repli_gossip_put_state(gossip, response, response_cursor, at, &entry.state) !=
                 BASE_OK)
                 return true; /* out of memory; a later round sends it */
@@ -309,25 +312,25 @@ static bool take_entries(struct repl *repl, struct base_reader *in,
 
 /* The syn, ack and ack2 exchange. */
 
-static void syn_start(struct repl *repl, struct repli_gossip_peer *peer)
+static void send_syn(struct repl *repl, struct repli_gossip_peer *peer)
 {
     struct repli_gossip *gossip = repl->gossip;
     struct repli_gossip_cursor cursor;
-    static const struct repli_gossip_state nothing;
+    static const struct repli_gossip_state no_state;
     size_t self = repli_gossip_find(gossip, repl->config.host_id);
-    if (repli_gossip_is_awaited(repl, peer))
+    if (repli_gossip_is_reply_awaited(repl, peer))
         return;
     base_trace(repl->ports.log, "starting exchange with %.*s",
                BASE_SLICE_ARG(peer_address(repl, peer).address));
     cancel_peer_call(repl, peer);
     peer->syn_ns = repli_now(repl);
     base_buf_reset(&gossip->body);
-    int rc = repli_gossip_put_head(
+    int rc = repli_gossip_put_header(
         gossip, &gossip->body, peer->by_id ? REPLI_GOSSIP_BY_ID : REPLI_GOSSIP_BY_INDEX, &cursor);
     if (rc == BASE_OK)
         rc = base_buf_put_u8(&gossip->body, self < gossip->count);
     if (rc == BASE_OK && self < gossip->count)
-        rc = repli_gossip_put_state(gossip, &gossip->body, &cursor, self, &nothing);
+        rc = repli_gossip_put_state(gossip, &gossip->body, &cursor, self, &no_state);
     if (rc == BASE_OK)
         rc = repli_gossip_put_digests(gossip, &gossip->body, &cursor);
     if (rc == BASE_OK)
@@ -342,23 +345,24 @@ static void on_ack(struct repl *repl, struct repli_gossip_peer *peer,
     struct repli_gossip *gossip = repl->gossip;
     struct base_reader in = base_reader(reply->body);
     struct repli_gossip_cursor cursor, response_cursor;
-    bool fits;
-    if (!repli_gossip_get_head(gossip, &in, &cursor, &fits))
+    bool is_decodable;
+    if (!repli_gossip_get_header(gossip, &in, &cursor, &is_decodable))
         return;
     if (cursor.form == REPLI_GOSSIP_MISMATCH && !peer->by_id) {
         peer->by_id = true;
         note_reply(repl, peer, reply->generation);
-        syn_start(repl, peer);
+        send_syn(repl, peer);
         return;
     }
     if (cursor.form == REPLI_GOSSIP_BY_INDEX)
         peer->by_id = false;
     base_buf_reset(&gossip->body);
-    if (repli_gossip_put_head(gossip, &gossip->body, cursor.form, &response_cursor) != BASE_OK)
+    if (repli_gossip_put_header(gossip, &gossip->body, cursor.form, &response_cursor) != BASE_OK)
         return;
     size_t head_len = gossip->body.len;
     gossip->ack_sender = peer;
-    bool readable = !fits || take_entries(repl, &in, &cursor, &gossip->body, &response_cursor);
+    bool readable =
+        !is_decodable || process_entries(repl, &in, &cursor, &gossip->body, &response_cursor);
     gossip->ack_sender = NULL;
     note_reply(repl, peer, reply->generation);
     if (!readable)
@@ -374,10 +378,10 @@ static void on_ack(struct repl *repl, struct repli_gossip_peer *peer,
  * call_done() sends it afterwards. */
 static void push_state(struct repl *repl, struct repli_gossip_peer *peer)
 {
-    if (!peer->alive || repli_gossip_is_awaited(repl, peer))
+    if (!peer->alive || repli_gossip_is_reply_awaited(repl, peer))
         return;
     peer->push_state = false;
-    syn_start(repl, peer);
+    send_syn(repl, peer);
 }
 
 void repli_gossip_probe(struct repl *repl, struct base_uuid host_id)
@@ -386,7 +390,7 @@ void repli_gossip_probe(struct repl *repl, struct base_uuid host_id)
     if (at == repl->gossip->count)
         return;
     cancel_peer_call(repl, repl->gossip->peers[at]);
-    syn_start(repl, repl->gossip->peers[at]);
+    send_syn(repl, repl->gossip->peers[at]);
 }
 
 void repli_gossip_announce(struct repl *repl)
@@ -418,7 +422,7 @@ static void call_done(struct repl *repl, struct repli_call *call, int rc,
         repli_clocks_on_response(repl);
     if (peer->push_state)
         push_state(repl, peer);
-    echo_next(repl);
+    send_queued_echoes(repl);
 }
 
 /* Compares the digests of a syn with the local states. Appends to the ack each state that is newer
@@ -441,10 +445,10 @@ static int compare_digests(struct repl *repl, struct base_reader *in,
         const struct repli_gossip_state *local = repli_gossip_state_at(gossip, at);
         if (gossip->peers[at]->self)
             adopt_newer_own_state(repl, &remote);
-        if (repli_gossip_newer(local, &remote))
+        if (repli_gossip_is_newer(local, &remote))
             rc = repli_gossip_put_state(gossip, ack, ack_cursor, at, &remote);
-        else if (repli_gossip_newer(&remote, local))
-            rc = repli_gossip_put_wanted(gossip, ack, ack_cursor, at);
+        else if (repli_gossip_is_newer(&remote, local))
+            rc = repli_gossip_put_request(gossip, ack, ack_cursor, at);
     }
     return rc;
 }
@@ -455,15 +459,15 @@ static void handle_syn(struct repl *repl, struct repl_inbound *in)
     struct base_reader reader = base_reader(in->message.body);
     struct repli_gossip_cursor cursor, ack_cursor;
     struct repli_gossip_entry entry;
-    bool fits, malformed = true;
+    bool is_decodable, malformed = true;
     uint8_t has_self;
     int rc = BASE_OK;
     base_buf_reset(&gossip->body);
-    if (!repli_gossip_get_head(gossip, &reader, &cursor, &fits))
+    if (!repli_gossip_get_header(gossip, &reader, &cursor, &is_decodable))
         goto out;
     malformed = false;
-    if (!fits) {
-        rc = repli_gossip_put_head(gossip, &gossip->body, REPLI_GOSSIP_MISMATCH, &ack_cursor);
+    if (!is_decodable) {
+        rc = repli_gossip_put_header(gossip, &gossip->body, REPLI_GOSSIP_MISMATCH, &ack_cursor);
         goto out;
     }
     struct repli_gossip_cursor digests = cursor;
@@ -472,9 +476,9 @@ static void handle_syn(struct repl *repl, struct repl_inbound *in)
     if (!malformed && has_self && entry.peer && !entry.wanted)
         apply_state(repl, entry.peer, &entry);
     if (!malformed)
-        rc = repli_gossip_put_head(gossip, &gossip->body,
-                                   cursor.same_list ? REPLI_GOSSIP_BY_INDEX : REPLI_GOSSIP_BY_ID,
-                                   &ack_cursor);
+        rc = repli_gossip_put_header(gossip, &gossip->body,
+                                     cursor.same_list ? REPLI_GOSSIP_BY_INDEX : REPLI_GOSSIP_BY_ID,
+                                     &ack_cursor);
     if (!malformed && rc == BASE_OK)
         rc = compare_digests(repl, &reader, &digests, &gossip->body, &ack_cursor, &malformed);
 out:
@@ -482,7 +486,7 @@ out:
         repli_reply_failure(repl, in, BASE_E_CORRUPT, (struct base_slice){0},
                             "gossip: malformed digests");
     else if (rc != BASE_OK)
-        repli_reply_failure(repl, in, rc, (struct base_slice){0}, base_err_words(rc));
+        repli_reply_failure(repl, in, rc, (struct base_slice){0}, base_err_describe(rc));
     else {
         repl->stats.gossip_bytes += gossip->body.len;
         repli_reply(repl, in, base_buf_view(&gossip->body));
@@ -493,9 +497,9 @@ static void handle_ack2(struct repl *repl, struct repl_inbound *in)
 {
     struct base_reader reader = base_reader(in->message.body);
     struct repli_gossip_cursor cursor;
-    bool fits;
-    if (repli_gossip_get_head(repl->gossip, &reader, &cursor, &fits) && fits &&
-        !take_entries(repl, &reader, &cursor, NULL, NULL))
+    bool is_decodable;
+    if (repli_gossip_get_header(repl->gossip, &reader, &cursor, &is_decodable) && is_decodable &&
+        !process_entries(repl, &reader, &cursor, NULL, NULL))
         base_logf(repl->ports.log, BASE_LOG_WARN, "gossip: received a malformed message");
     repli_drop(repl, in);
 }
@@ -505,7 +509,7 @@ static void gossip_handle(struct repl *repl, struct repl_inbound *in)
     const size_t sender = repli_gossip_find(repl->gossip, in->message.sender);
     if (sender < repl->gossip->count &&
         (in->message.verb == REPL_VERB_GOSSIP || in->message.verb == REPL_VERB_ECHO))
-        repl->gossip->peers[sender]->is_introduced = true;
+        repl->gossip->peers[sender]->is_startup_wait_over = true;
     switch ((enum repl_verb)in->message.verb) {
     case REPL_VERB_GOSSIP:
         handle_syn(repl, in);
@@ -532,7 +536,7 @@ static bool with_probability(struct repl *repl, size_t of, size_t in)
 }
 
 /* Sends this round's syns: to one live peer and, at random, to a dead peer and a seed. */
-static void exchange(struct repl *repl)
+static void send_round_syns(struct repl *repl)
 {
     const struct repli_gossip *gossip = repl->gossip;
     size_t live = repli_gossip_count(gossip, REPLI_GOSSIP_LIVE),
@@ -540,18 +544,18 @@ static void exchange(struct repl *repl)
            seeds = repli_gossip_count(gossip, REPLI_GOSSIP_SEED);
     struct repli_gossip_peer *peer = repli_gossip_pick_live(repl);
     if (peer)
-        syn_start(repl, peer);
+        send_syn(repl, peer);
     bool seeded = peer && peer->seed;
     if (with_probability(repl, dead, live + 1))
-        syn_start(repl, repli_gossip_random(repl, REPLI_GOSSIP_DEAD, dead));
+        send_syn(repl, repli_gossip_pick_random(repl, REPLI_GOSSIP_DEAD, dead));
     if ((!seeded || live < seeds) &&
         (live == 0 ? seeds > 0 : with_probability(repl, seeds, live + dead)))
-        syn_start(repl, repli_gossip_random(repl, REPLI_GOSSIP_SEED, seeds));
+        send_syn(repl, repli_gossip_pick_random(repl, REPLI_GOSSIP_SEED, seeds));
 }
 
 /* Marks live peers DOWN whose phi exceeds the threshold, unless this node was paused recently.
  * Sends an ECHO to suspect peers, and to dead ones that still have a heartbeat. */
-static void convict(struct repl *repl)
+static void update_liveness(struct repl *repl)
 {
     struct repli_gossip *gossip = repl->gossip;
     uint64_t now = repli_now(repl), interval = repl->config.gossip_interval_ns;
@@ -560,15 +564,15 @@ static void convict(struct repl *repl)
             repl->ports.log, BASE_LOG_WARN,
             "gossip: this node was paused for %.1f s; not marking nodes down because of the pause",
             (double)(now - gossip->round_ns) / 1e9);
-        gossip->spare_until_ns = now + interval * PAUSE_INTERVALS;
+        gossip->no_conviction_until_ns = now + interval * PAUSE_INTERVALS;
     }
     for (size_t i = 0; i < gossip->count; i++) {
         struct repli_gossip_peer *peer = gossip->peers[i];
         bool silent = repli_phi_value(&peer->phi, now) > repl->config.phi_convict_threshold;
-        if (peer->alive && silent && now >= gossip->spare_until_ns)
+        if (peer->alive && silent && now >= gossip->no_conviction_until_ns)
             set_liveness(repl, peer, false, "no heartbeat (phi)");
         else if (peer->alive && peer->suspect && !peer->call.pending)
-            echo_start(repl, peer);
+            send_echo(repl, peer);
         else if (!peer->alive && !silent && peer->state.generation)
             request_echo(repl, peer, false); /* the previous ECHO was lost */
     }
@@ -589,7 +593,7 @@ static bool contact_new_peers(struct repl *repl)
         if (peer->self || (peer->state.generation && peer->syn_ns))
             continue;
         any = true;
-        syn_start(repl, peer);
+        send_syn(repl, peer);
     }
     return any && gossip->fast_rounds_left > 0;
 }
@@ -602,37 +606,39 @@ static void measure_clocks(struct repl *repl)
     for (size_t i = 0; i < gossip->count && gossip->echo_count < ECHOES_MAX; i++) {
         struct repli_gossip_peer *peer = gossip->peers[(first + i) % gossip->count];
         if (peer->alive && !peer->call.pending)
-            echo_start(repl, peer);
+            send_echo(repl, peer);
     }
 }
 
-static bool rebuild(struct repl *repl);
+static bool rebuild_peers(struct repl *repl);
 
 static void round_fired(struct repl *repl, struct repli_timer *timer)
 {
     struct repli_gossip *gossip = repl->gossip;
     uint64_t now = repli_now(repl), interval = repl->config.gossip_interval_ns;
     /* Fast rounds between two heartbeats do not count as rounds. */
-    bool beat = gossip->beat_ns == 0 || now - gossip->beat_ns >= interval - interval / 8;
+    bool is_heartbeat_due =
+        gossip->heartbeat_ns == 0 || now - gossip->heartbeat_ns >= interval - interval / 8;
     if (gossip->stale)
-        (void)rebuild(repl);
-    if (beat) {
+        (void)rebuild_peers(repl);
+    if (is_heartbeat_due) {
         gossip->own.version++;
         repli_gossip_refresh_degraded(repl);
-        gossip->beat_ns = now;
+        gossip->heartbeat_ns = now;
         repl->stats.gossip_rounds++;
     }
-    convict(repl);
-    bool quick = contact_new_peers(repl);
-    if (beat) {
-        exchange(repl);
-        catch_up(repl);
+    update_liveness(repl);
+    bool needs_fast_round = contact_new_peers(repl);
+    if (is_heartbeat_due) {
+        send_round_syns(repl);
+        report_highest_epoch(repl);
         repli_clocks_evaluate_skew(repl);
         if (repl->disputed_ns)
             measure_clocks(repl);
     }
     gossip->round_ns = now;
-    repli_timer_arm_after(repl, timer, quick ? interval / FAST_ROUNDS_PER_INTERVAL : interval);
+    repli_timer_arm_after(repl, timer,
+                          needs_fast_round ? interval / FAST_ROUNDS_PER_INTERVAL : interval);
 }
 
 /* Membership changes. */
@@ -646,7 +652,7 @@ static bool is_seed(const struct repl *repl, const struct ring_member *member)
 }
 
 /* Returns whether `peers` lists exactly the ring's members. */
-static bool fits_ring(const struct repl *repl)
+static bool matches_ring(const struct repl *repl)
 {
     const struct repli_gossip *gossip = repl->gossip;
     if (gossip->count != repl->ring->member_count)
@@ -660,12 +666,12 @@ static bool fits_ring(const struct repl *repl)
 static void peer_free(struct repl *repl, struct repli_gossip_peer *peer)
 {
     cancel_peer_call(repl, peer);
-    queue_leave(repl->gossip, peer);
+    remove_from_echo_queue(repl->gossip, peer);
     repli_phi_fini(&peer->phi);
     free(peer);
 }
 
-static uint64_t hash_of(const struct repli_gossip *gossip)
+static uint64_t hash_member_list(const struct repli_gossip *gossip)
 {
     uint64_t hash = gossip->count;
     for (size_t i = 0; i < gossip->count; i++)
@@ -688,7 +694,7 @@ static struct repli_gossip_peer *peer_new(const struct repl *repl, struct base_u
 
 /* Rebuilds `peers` from the ring: keeps the remaining members, adds the new ones and frees the
  * rest. If memory runs out, leaves the list unchanged, sets `stale` and returns false. */
-static bool rebuild(struct repl *repl)
+static bool rebuild_peers(struct repl *repl)
 {
     struct repli_gossip *gossip = repl->gossip;
     const struct ring_state *ring = repl->ring;
@@ -724,7 +730,7 @@ static bool rebuild(struct repl *repl)
         peers[i]->seed = is_seed(repl, &ring->members[i]);
         peers[i]->by_id = false;
     }
-    gossip->list_hash = hash_of(gossip);
+    gossip->list_hash = hash_member_list(gossip);
     repli_clocks_on_members(repl);
     return true;
 }
@@ -754,10 +760,10 @@ void repli_gossip_on_epoch(struct repl *repl)
     if (repli_is_coordinator_only(repl))
         return;
     struct repli_gossip *gossip = repl->gossip;
-    repli_gossip_own_changed(repl);
-    if (!gossip->stale && fits_ring(repl))
+    repli_gossip_bump_own_version(repl);
+    if (!gossip->stale && matches_ring(repl))
         return;
-    if (!rebuild(repl))
+    if (!rebuild_peers(repl))
         base_logf(repl->ports.log, BASE_LOG_ERROR,
                   "gossip: out of memory: new members are not known until the next round");
     gossip->fast_rounds_left = FAST_ROUNDS;
@@ -781,8 +787,8 @@ static int gossip_open(struct repl *repl, struct base_err *err)
     gossip->fast_rounds_left = FAST_ROUNDS;
     gossip->own.generation = repl->config.generation ? repl->config.generation : 1;
     base_buf_init(&gossip->body, BODY_LEN_MAX);
-    repli_gossip_own_changed(repl);
-    return rebuild(repl) ? BASE_OK : base_err_no_memory(err, "gossip");
+    repli_gossip_bump_own_version(repl);
+    return rebuild_peers(repl) ? BASE_OK : base_err_no_memory(err, "gossip");
 }
 
 /* Starts gossip. Peers are presumed alive until they respond or the startup period ends, so this
@@ -794,10 +800,10 @@ static void gossip_start(struct repl *repl)
     struct repli_gossip *gossip = repl->gossip;
     gossip->started_ns = repli_now(repl);
     gossip->is_catching_up = count_other_members(gossip) > 0;
-    gossip->starts_until_ns =
+    gossip->startup_end_ns =
         repli_now(repl) + PRESUMED_ALIVE_INTERVALS * repl->config.gossip_interval_ns;
     for (size_t i = 0; i < gossip->count; i++)
-        gossip->peers[i]->presumed_alive_until_ns = gossip->starts_until_ns;
+        gossip->peers[i]->presumed_alive_until_ns = gossip->startup_end_ns;
     schedule_rounds(repl, true);
 }
 
@@ -817,22 +823,22 @@ static void gossip_close(struct repl *repl)
 }
 
 /* Stops the rounds and announces the shutdown to at most SHUTDOWN_NOTICES_MAX live peers. */
-static void gossip_leave(struct repl *repl)
+static void announce_shutdown(struct repl *repl)
 {
     if (repli_is_coordinator_only(repl) || repl->is_refused)
         return;
     struct repli_gossip *gossip = repl->gossip;
     struct repli_gossip_cursor cursor;
-    static const struct repli_gossip_state nothing;
+    static const struct repli_gossip_state no_state;
     size_t self = repli_gossip_find(gossip, repl->config.host_id);
     if (gossip->own.shutdown || self == gossip->count)
         return;
     gossip->own.shutdown = true;
-    repli_gossip_own_changed(repl);
+    repli_gossip_bump_own_version(repl);
     repli_timer_disarm(repl, &gossip->round);
     base_buf_reset(&gossip->body);
-    if (repli_gossip_put_head(gossip, &gossip->body, REPLI_GOSSIP_BY_ID, &cursor) != BASE_OK ||
-        repli_gossip_put_state(gossip, &gossip->body, &cursor, self, &nothing) != BASE_OK)
+    if (repli_gossip_put_header(gossip, &gossip->body, REPLI_GOSSIP_BY_ID, &cursor) != BASE_OK ||
+        repli_gossip_put_state(gossip, &gossip->body, &cursor, self, &no_state) != BASE_OK)
         return; /* out of memory; the peers' failure detectors will notice */
     size_t notified = 0, first = (size_t)(base_random_u64(repl->ports.random) % gossip->count);
     for (size_t i = 0; i < gossip->count && notified < SHUTDOWN_NOTICES_MAX; i++) {
@@ -849,7 +855,7 @@ static void gossip_leave(struct repl *repl)
 const struct repli_subsystem repli_gossip_subsystem = {
     .open = gossip_open,
     .start = gossip_start,
-    .drain = gossip_leave,
+    .drain = announce_shutdown,
     .close = gossip_close,
     .handle = gossip_handle,
     .on_epoch = repli_gossip_on_epoch,

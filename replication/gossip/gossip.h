@@ -6,7 +6,7 @@
 
 struct base_message;
 struct repl;
-struct repli_clock;
+struct repli_clock_sample;
 struct repl_native;
 struct repl_peer_info;
 struct repli_liveness;
@@ -34,11 +34,11 @@ BASE_MUST bool repli_liveness_next(struct base_reader *in, struct repli_liveness
 /* Clock skew (clock_skew.c). */
 
 /* Updates `clock` from the timestamps in a reply to a request that was sent at `requested_ns`. */
-void repli_clock_record_sample(const struct repl *repl, struct repli_clock *clock,
+void repli_clock_record_sample(const struct repl *repl, struct repli_clock_sample *clock,
                                uint64_t requested_ns, const struct base_message *reply);
 /* Adopts the cluster time from a contact's reply, on a coordinator-only node. */
-void repli_clocks_follow(struct repl *repl, uint64_t requested_ns,
-                         const struct base_message *reply);
+void repli_clocks_adopt_cluster_time(struct repl *repl, uint64_t requested_ns,
+                                     const struct base_message *reply);
 /* Recomputes the cluster time and logs skewed clocks. Called once per gossip round. */
 void repli_clocks_evaluate_skew(struct repl *repl);
 /* Updates the reference of trusted time (the cluster time that the local clock is checked against,

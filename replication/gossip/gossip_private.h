@@ -27,9 +27,9 @@ struct repli_gossip_state {
 struct repli_gossip_peer {
     struct base_uuid host_id;
     struct repli_gossip_state state;
-    uint64_t reported_epoch;  /* latest epoch in its messages, which may be ahead of `state` */
-    struct repli_phi phi;     /* its failure detector */
-    struct repli_clock clock; /* the measurement of its wall clock */
+    uint64_t reported_epoch; /* latest epoch in its messages, which may be ahead of `state` */
+    struct repli_phi phi;    /* its failure detector */
+    struct repli_clock_sample clock; /* the measurement of its wall clock */
     /* The pending syn (the first message of a gossip exchange) or ECHO, at most one. A reply to
      * either proves that the peer is alive. */
     struct repli_call call;
@@ -47,12 +47,12 @@ struct repli_gossip_peer {
      * (repl_is_seen_by_peers()). This flag ends the wait for this peer. It is set when this node
      * answers a syn or ECHO from the peer, which marks this node UP on receiving the answer, or
      * when the peer proves unreachable. */
-    bool is_introduced;
-    bool by_id;      /* its member list differs, so messages to it name members by host ID */
-    bool push_state; /* send it the local state without waiting for a round */
-    bool queued;     /* in the ECHO queue */
-    uint8_t tries;   /* number of unanswered ECHOs */
-    uint64_t syn_ns; /* when the last syn was sent */
+    bool is_startup_wait_over;
+    bool by_id;            /* its member list differs, so messages to it name members by host ID */
+    bool push_state;       /* send it the local state without waiting for a round */
+    bool queued;           /* in the ECHO queue */
+    uint8_t echo_attempts; /* number of unanswered ECHOs */
+    uint64_t syn_ns;       /* when the last syn was sent */
     uint64_t suspect_ns, down_since_ns;
     struct repli_gossip_peer *queue_next; /* link in the ECHO queue */
 };
@@ -64,13 +64,13 @@ struct repli_gossip {
     size_t count;
     /* Hash of their host IDs. Nodes with the same hash refer to members by index. */
     uint64_t list_hash;
-    struct repli_gossip_state own; /* the state that this node publishes */
-    uint64_t beat_ns;              /* time of the last heartbeat */
-    struct repli_timer round;      /* starts the next gossip round */
-    uint64_t round_ns;             /* time of the last round; 0 if none */
-    uint64_t spare_until_ns;       /* after a local pause, no peer is convicted before this */
+    struct repli_gossip_state own;   /* the state that this node publishes */
+    uint64_t heartbeat_ns;           /* time of the last heartbeat */
+    struct repli_timer round;        /* starts the next gossip round */
+    uint64_t round_ns;               /* time of the last round; 0 if none */
+    uint64_t no_conviction_until_ns; /* after a local pause, no peer is convicted before this */
     uint64_t started_ns;
-    uint64_t starts_until_ns; /* end of the startup period in which peers are presumed alive */
+    uint64_t startup_end_ns; /* end of the startup period in which peers are presumed alive */
     /* Remaining fast rounds, which contact the members that have not been heard from. */
     unsigned fast_rounds_left;
     size_t echo_count;                            /* ECHOs in flight */
@@ -84,7 +84,7 @@ struct repli_gossip {
 
 /* Message encoding (codec.c). */
 
-enum repli_gossip_form {
+enum repli_gossip_format {
     REPLI_GOSSIP_BY_INDEX = 0, /* members are identified by index in the list with the given hash */
     REPLI_GOSSIP_BY_ID = 1,    /* members are identified by host ID */
     REPLI_GOSSIP_MISMATCH = 2, /* an empty ack that requests a retry by host ID */
@@ -105,28 +105,28 @@ struct repli_gossip_entry {
 };
 /* Position in the member list while a message is encoded or decoded. */
 struct repli_gossip_cursor {
-    enum repli_gossip_form form;
+    enum repli_gossip_format form;
     bool same_list; /* decoding: the sender has the same member list */
     /* An index is encoded as its distance from this one, which is the previous entry's index plus
      * 1. */
     size_t next;
 };
 /* Appends the header (the format and the hash of the member list) and initializes `cursor`. */
-BASE_MUST int repli_gossip_put_head(struct repli_gossip *gossip, struct base_buf *body,
-                                    enum repli_gossip_form form,
-                                    struct repli_gossip_cursor *cursor);
+BASE_MUST int repli_gossip_put_header(struct repli_gossip *gossip, struct base_buf *body,
+                                      enum repli_gossip_format form,
+                                      struct repli_gossip_cursor *cursor);
 /* Decodes the header. Returns false if it is malformed or has an unknown format. Sets *fits if the
  * entries can be decoded: they are by host ID, or by index into the same member list. */
-BASE_MUST bool repli_gossip_get_head(const struct repli_gossip *gossip, struct base_reader *in,
-                                     struct repli_gossip_cursor *cursor, bool *fits);
+BASE_MUST bool repli_gossip_get_header(const struct repli_gossip *gossip, struct base_reader *in,
+                                       struct repli_gossip_cursor *cursor, bool *is_decodable);
 /* Appends the state of peers[at] for a recipient that already has `known`. `at` must increase from
  * call to call. */
 BASE_MUST int repli_gossip_put_state(struct repli_gossip *gossip, struct base_buf *body,
                                      struct repli_gossip_cursor *cursor, size_t at,
                                      const struct repli_gossip_state *known);
 /* Appends a request for a newer state of peers[at]. */
-BASE_MUST int repli_gossip_put_wanted(struct repli_gossip *gossip, struct base_buf *body,
-                                      struct repli_gossip_cursor *cursor, size_t at);
+BASE_MUST int repli_gossip_put_request(struct repli_gossip *gossip, struct base_buf *body,
+                                       struct repli_gossip_cursor *cursor, size_t at);
 /* Decodes a state or a request for one. Returns false if it is malformed. */
 BASE_MUST bool repli_gossip_get_entry(struct repli_gossip *gossip, struct base_reader *in,
                                       struct repli_gossip_cursor *cursor,
@@ -144,31 +144,31 @@ size_t repli_gossip_find(const struct repli_gossip *gossip, struct base_uuid hos
 /* Returns the state of peers[at], which is `own` for this node. */
 const struct repli_gossip_state *repli_gossip_state_at(const struct repli_gossip *gossip,
                                                        size_t at);
-static inline bool repli_gossip_newer(const struct repli_gossip_state *a,
-                                      const struct repli_gossip_state *b)
+static inline bool repli_gossip_is_newer(const struct repli_gossip_state *a,
+                                         const struct repli_gossip_state *b)
 {
     return a->generation != b->generation ? a->generation > b->generation : a->version > b->version;
 }
 
 /* Increments the local version after a change of this node's state (info.c). */
-void repli_gossip_own_changed(struct repl *repl);
+void repli_gossip_bump_own_version(struct repl *repl);
 /* Copies this node's current degraded states into its gossip state (info.c). */
 void repli_gossip_refresh_degraded(struct repl *repl);
 
 /* Peer selection (pick.c). repli_gossip_count() returns the number of peers of a kind. Given that
- * number, repli_gossip_random() returns one of them, or NULL if there is none. DEAD excludes peers
+ * number, repli_gossip_pick_random() returns one of them, or NULL if there is none. DEAD excludes peers
  * that have announced their shutdown. */
 #define REPLI_SMALL_CLUSTER_MAX 16 /* up to this many members, every node contacts every other */
-enum repli_gossip_kind { REPLI_GOSSIP_LIVE, REPLI_GOSSIP_DEAD, REPLI_GOSSIP_SEED };
-size_t repli_gossip_count(const struct repli_gossip *gossip, enum repli_gossip_kind kind);
-struct repli_gossip_peer *repli_gossip_random(struct repl *repl, enum repli_gossip_kind kind,
-                                              size_t count);
+enum repli_gossip_peer_kind { REPLI_GOSSIP_LIVE, REPLI_GOSSIP_DEAD, REPLI_GOSSIP_SEED };
+size_t repli_gossip_count(const struct repli_gossip *gossip, enum repli_gossip_peer_kind kind);
+struct repli_gossip_peer *repli_gossip_pick_random(struct repl *repl,
+                                                   enum repli_gossip_peer_kind kind, size_t count);
 /* Returns a live peer from which no reply is awaited, or NULL. In a large cluster the choice is
  * random. In a small one it is the least recently contacted peer, so that one that refuses
  * connections is detected soon. */
 struct repli_gossip_peer *repli_gossip_pick_live(struct repl *repl);
 /* Returns whether a call to the peer is pending and recent enough to expect a reply (info.c). */
-bool repli_gossip_is_awaited(const struct repl *repl, const struct repli_gossip_peer *peer);
+bool repli_gossip_is_reply_awaited(const struct repl *repl, const struct repli_gossip_peer *peer);
 
 /* Sends this node's state to all live peers at once if the cluster is small (gossip.c). */
 void repli_gossip_announce(struct repl *repl);

@@ -4,7 +4,7 @@
 #include "replication/gossip/gossip_private.h"
 #include "replication/replication.h"
 
-#define INTRODUCTION_NS UINT64_C(500000000) /* the longest wait for silent peers after a start */
+#define STARTUP_WAIT_NS UINT64_C(500000000) /* the longest wait for silent peers after a start */
 #define AWAITED_INTERVALS 3 /* a pending call blocks others to the peer for this long */
 
 bool repli_gossip_is_alive(const struct repl *repl, struct base_uuid host_id)
@@ -23,9 +23,9 @@ bool repl_is_seen_by_peers(struct repl *repl)
     const struct repli_gossip *gossip = repl->gossip;
     bool is_seen = true;
     repli_event_begin(repl);
-    if (gossip && repli_now(repl) - gossip->started_ns < INTRODUCTION_NS)
+    if (gossip && repli_now(repl) - gossip->started_ns < STARTUP_WAIT_NS)
         for (size_t i = 0; i < gossip->count; i++)
-            is_seen = is_seen && (gossip->peers[i]->self || gossip->peers[i]->is_introduced);
+            is_seen = is_seen && (gossip->peers[i]->self || gossip->peers[i]->is_startup_wait_over);
     repli_event_end(repl);
     return is_seen;
 }
@@ -101,13 +101,13 @@ void repli_gossip_set_load(struct repl *repl, uint64_t bytes)
     if (!repl->gossip || repl->gossip->own.load_bytes == bytes)
         return;
     repl->gossip->own.load_bytes = bytes;
-    repli_gossip_own_changed(repl);
+    repli_gossip_bump_own_version(repl);
 }
 
 void repli_gossip_refresh_degraded(struct repl *repl)
 {
     struct base_degraded report;
-    if (!repl_has(repl, REPL_FEATURE_DEGRADED_GOSSIP))
+    if (!repl_has_feature(repl, REPL_FEATURE_DEGRADED_GOSSIP))
         return;
     repl_get_degraded(repl, &report);
     /* Omit ISOLATED, because any member that receives this state disproves it. */
@@ -115,7 +115,7 @@ void repli_gossip_refresh_degraded(struct repl *repl)
     if (states == repl->gossip->own.degraded)
         return;
     repl->gossip->own.degraded = states;
-    repli_gossip_own_changed(repl);
+    repli_gossip_bump_own_version(repl);
 }
 
 void repli_gossip_set_native(struct repl *repl, const struct repl_native *native)
@@ -125,11 +125,11 @@ void repli_gossip_set_native(struct repl *repl, const struct repl_native *native
     if (!repl->gossip)
         return;
     repl->gossip->own.native = *native;
-    repli_gossip_own_changed(repl);
+    repli_gossip_bump_own_version(repl);
     repli_gossip_announce(repl); /* clients expect any member to know the addresses of all */
 }
 
-void repli_gossip_own_changed(struct repl *repl)
+void repli_gossip_bump_own_version(struct repl *repl)
 {
     struct repli_gossip_state *own = &repl->gossip->own;
     own->version++;
@@ -145,10 +145,10 @@ void repli_liveness_handle(struct repl *repl, struct repl_inbound *in)
     if (rc == BASE_OK)
         repli_reply(repl, in, base_buf_view(body));
     else
-        repli_reply_failure(repl, in, rc, (struct base_slice){0}, base_err_words(rc));
+        repli_reply_failure(repl, in, rc, (struct base_slice){0}, base_err_describe(rc));
 }
 
-bool repli_gossip_is_awaited(const struct repl *repl, const struct repli_gossip_peer *peer)
+bool repli_gossip_is_reply_awaited(const struct repl *repl, const struct repli_gossip_peer *peer)
 {
     return peer->call.pending && repli_now(repl) - peer->call.sent_ns <
                                      repl->config.gossip_interval_ns * AWAITED_INTERVALS;

@@ -23,10 +23,10 @@
 #include "ring/members.h"
 
 #define FLOOR_NS UINT64_C(1000000)
-#define ELSEWHERE_NS UINT64_C(50000000) /* default score for a remote data centre */
+#define REMOTE_DC_SCORE_NS UINT64_C(50000000) /* default score for a remote data centre */
 #define RETRY_NS UINT64_C(30000000000)
-#define WEIGHT 4        /* a new sample has a weight of 1/4 */
-#define BY_SPEED_MAX 64 /* more replicas than this are sorted by class only */
+#define WEIGHT 4            /* a new sample has a weight of 1/4 */
+#define LATENCY_SORT_MAX 64 /* more replicas than this are sorted by class only */
 #define RECENT_COUNT_MAX 4096
 #define RECENT_NS UINT64_C(60000000000)
 #define RECENT_COUNT_MIN 20 /* samples needed for a percentile */
@@ -59,7 +59,7 @@ static uint8_t class_of(const struct repl *repl, const struct ring_member *membe
 
 /* Rebuilds the entries for the current members and keeps their averages. Returns false, and changes
  * nothing, if memory runs out. */
-static bool rebuild(struct repl *repl, struct repli_snitch *snitch)
+static bool rebuild_entries(struct repl *repl, struct repli_snitch *snitch)
 {
     const struct ring_state *ring = repl->ring;
     struct entry *entries = calloc(ring->member_count + 1, sizeof *entries);
@@ -91,7 +91,7 @@ static int snitch_open(struct repl *repl, struct base_err *err)
 {
     struct repli_snitch *snitch = calloc(1, sizeof *snitch);
     repl->snitch = snitch;
-    if (!snitch || !rebuild(repl, snitch))
+    if (!snitch || !rebuild_entries(repl, snitch))
         return base_err_no_memory(err, "snitch");
     return BASE_OK;
 }
@@ -107,7 +107,7 @@ static void snitch_close(struct repl *repl)
 }
 
 /* Returns whether the entries match the ring's members and their classes. */
-static bool fits_ring(const struct repl *repl)
+static bool matches_ring(const struct repl *repl)
 {
     const struct repli_snitch *snitch = repl->snitch;
     if (snitch->count != repl->ring->member_count)
@@ -121,7 +121,7 @@ static bool fits_ring(const struct repl *repl)
 
 void repli_snitch_on_epoch(struct repl *repl)
 {
-    if (!fits_ring(repl) && !rebuild(repl, repl->snitch))
+    if (!matches_ring(repl) && !rebuild_entries(repl, repl->snitch))
         base_logf(repl->ports.log, BASE_LOG_WARN,
                   "snitch: out of memory; replicas are not sorted until the next change");
 }
@@ -147,7 +147,7 @@ static struct entry *entry_of(const struct repl *repl, struct base_uuid host_id)
 
 /* Adds a sample to the histogram. Halves all counts first if it is full or RECENT_NS have passed,
  * so that old samples fade. */
-static void remember_recent(struct repl *repl, struct repli_snitch *snitch, uint64_t latency_ns)
+static void add_to_histogram(struct repl *repl, struct repli_snitch *snitch, uint64_t latency_ns)
 {
     struct repl_histogram *h = &snitch->recent;
     if (h->count >= RECENT_COUNT_MAX || repli_now(repl) >= snitch->halve_at_ns) {
@@ -160,7 +160,7 @@ static void remember_recent(struct repl *repl, struct repli_snitch *snitch, uint
     repl_histogram_add(h, latency_ns / 1000);
 }
 
-static void observe(struct repl *repl, struct entry *entry, uint64_t latency_ns)
+static void update_average(struct repl *repl, struct entry *entry, uint64_t latency_ns)
 {
     int64_t difference = (int64_t)latency_ns - (int64_t)entry->average_ns;
     entry->average_ns = entry->average_ns
@@ -175,9 +175,9 @@ void repli_snitch_observe(struct repl *repl, struct base_uuid host_id, uint64_t 
     struct entry *entry = entry_of(repl, host_id);
     if (!entry)
         return;
-    observe(repl, entry, latency_ns);
+    update_average(repl, entry, latency_ns);
     if (entry->class != 0)
-        remember_recent(repl, repl->snitch, latency_ns);
+        add_to_histogram(repl, repl->snitch, latency_ns);
 }
 
 /* The sample enters the histogram although it underestimates the latency. It is among the slowest,
@@ -188,9 +188,9 @@ void repli_snitch_observe_at_least(struct repl *repl, struct base_uuid host_id, 
     if (!entry)
         return;
     if (elapsed_ns > entry->average_ns)
-        observe(repl, entry, elapsed_ns);
+        update_average(repl, entry, elapsed_ns);
     if (entry->class != 0)
-        remember_recent(repl, repl->snitch, elapsed_ns);
+        add_to_histogram(repl, repl->snitch, elapsed_ns);
 }
 
 double repli_snitch_latency_ms(const struct repl *repl, struct base_uuid host_id)
@@ -212,12 +212,12 @@ uint64_t repli_snitch_percentile_ns(const struct repl *repl, double fraction)
  * capped at the default of its class, so that the member is tried again. */
 static uint64_t score_ns(const struct repl *repl, struct entry *entry)
 {
-    uint64_t usual_ns = entry->class == 3 ? ELSEWHERE_NS : FLOOR_NS;
+    uint64_t default_ns = entry->class == 3 ? REMOTE_DC_SCORE_NS : FLOOR_NS;
     if (entry->average_ns == 0)
-        return usual_ns;
+        return default_ns;
     if (repli_now(repl) >= entry->retry_at_ns) {
         entry->retry_at_ns = repli_now(repl) + RETRY_NS;
-        return entry->average_ns < usual_ns ? entry->average_ns : usual_ns;
+        return entry->average_ns < default_ns ? entry->average_ns : default_ns;
     }
     return entry->average_ns > FLOOR_NS ? entry->average_ns : FLOOR_NS;
 }
@@ -255,7 +255,7 @@ static void sort_by_score(uint64_t *scores, uint16_t *members, size_t count)
 
 void repli_snitch_sort(struct repl *repl, uint16_t *members, size_t count)
 {
-    uint64_t scores[BY_SPEED_MAX], sorted[BY_SPEED_MAX];
+    uint64_t scores[LATENCY_SORT_MAX], sorted[LATENCY_SORT_MAX];
     if (count < 2)
         return;
     BASE_ASSERT(count <= repl->ring->member_count);
@@ -263,16 +263,16 @@ void repli_snitch_sort(struct repl *repl, uint16_t *members, size_t count)
         if (!entry_at(repl, members[i]))
             return;
     sort_by_class(repl, members, count);
-    if (count > BY_SPEED_MAX)
+    if (count > LATENCY_SORT_MAX)
         return;
     for (size_t i = 0; i < count; i++)
         sorted[i] = scores[i] = score_ns(repl, &repl->snitch->entries[members[i]]);
     sort_by_score(sorted, NULL, count);
     double threshold = 1 + repl->config.dynamic_snitch_badness;
-    bool bad = false;
-    for (size_t i = 0; i < count && !bad; i++)
-        bad = (double)scores[i] > (double)sorted[i] * threshold;
-    if (bad)
+    bool exceeds_threshold = false;
+    for (size_t i = 0; i < count && !exceeds_threshold; i++)
+        exceeds_threshold = (double)scores[i] > (double)sorted[i] * threshold;
+    if (exceeds_threshold)
         sort_by_score(scores, members, count);
 }
 

@@ -72,7 +72,7 @@ static bool contains_mutation(const struct repli_evaluation *evaluation,
     if (m.static_row.len && !contains_row(partition->static_row, m.static_row))
         return false;
     while (m.row_count-- > 0)
-        if (!base_mutation_row(&m.rows, &ckey, &row) ||
+        if (!base_mutation_next_row(&m.rows, &ckey, &row) ||
             !contains_row(find_row(rows, count, ckey), row))
             return false;
     return any;
@@ -82,7 +82,8 @@ bool repli_lwt_may_conflict(const struct base_table *table, const struct base_mu
                             int64_t newest_us, int64_t *since_us)
 {
     int64_t own_newest_us;
-    (void)base_mutation_times(m, since_us, &own_newest_us); /* the mutation has been checked */
+    (void)base_mutation_get_timestamp_range(m, since_us,
+                                            &own_newest_us); /* the mutation has been checked */
     return newest_us >= *since_us || m->range_count || !base_deletion_is_none(m->deletion) ||
            base_overwrite_extends_list(table, m) ||
            base_overwrite_find_drop_time(table, 0) >= *since_us;

@@ -35,13 +35,13 @@
 #include "replication/write/write.h"
 #include "ring/members.h"
 
-#define QUEUES 256u
+#define QUEUE_COUNT 256u
 #define CONDITIONS_MAX 4096u /* queued or in progress */
-#define OP_COST 2048u
+#define REQUEST_OVERHEAD_BYTES 2048u
 #define RESULTS_MAX 1024u
 #define RETRY_NS (UINT64_C(5) * 1000000u)
 
-enum stage { STAGE_WAITING, STAGE_READING, STAGE_RAISING, STAGE_WRITING };
+enum stage { STAGE_WAITING, STAGE_READING, STAGE_RAISING_TIMESTAMPS, STAGE_WRITING };
 
 /* A conditional write at its replica. */
 struct condition {
@@ -53,8 +53,8 @@ struct condition {
     struct repl_inbound *in; /* a peer's request, or NULL */
     struct client *client;   /* a local client's request, or NULL */
     struct base_slice conditions, mutation;
-    uint64_t deadline_ns, epoch; /* epoch: on arrival; Paxos may have taken over since */
-    struct repli_wait wait;      /* waits for earlier Paxos decisions */
+    uint64_t deadline_ns, epoch;    /* epoch: on arrival; Paxos may have taken over since */
+    struct repli_paxos_waiter wait; /* waits for earlier Paxos decisions */
     /* is_read_only: the mutation is empty, so the request only evaluates its conditions */
     bool durable, is_read_only; /* `durable`: the keyspace's durable_writes */
     struct base_schema *schema; /* keeps the table definition alive */
@@ -94,21 +94,22 @@ struct past_result {         /* the result of an applied or rejected request */
 };
 struct repli_lwt {
     struct past_result results[RESULTS_MAX]; /* recent results, hashed by sender and message id */
-    struct queue queues[QUEUES];
+    struct queue queues[QUEUE_COUNT];
     size_t count; /* requests in all queues */
     struct client *clients;
 };
 
 /* The result of a conditional write. `current` holds the rows found if the conditions were
  * false. */
-struct verdict {
+struct lwt_result {
     int rc;
     bool applied, maybe_written;
     struct base_slice current, text;
 };
 /* Handles the replica's result at the coordinator. Schedules a retry after STALE if nothing was
  * written. Otherwise answers the client, unless it has timed out already, and frees `client`. */
-static void client_ended(struct repl *repl, struct client *client, const struct verdict *verdict);
+static void handle_replica_result(struct repl *repl, struct client *client,
+                                  const struct lwt_result *lwt_result);
 
 /* The replica side. */
 
@@ -120,7 +121,7 @@ static int evaluate_conditions(struct repl_store_op *op, struct base_source *sou
     return repli_lwt_evaluate(&c->evaluation, source, err);
 }
 
-static struct past_result *result_slot(struct repl *repl, const struct base_message *message)
+static struct past_result *get_result_slot(struct repl *repl, const struct base_message *message)
 {
     return &repl->lwt->results[(base_get_le64(message->sender.b) ^ message->id) % RESULTS_MAX];
 }
@@ -137,13 +138,13 @@ static void record_result(struct repl *repl, const struct condition *c, bool ref
     result.sender = c->in->message.sender;
     result.generation = c->in->message.generation;
     result.id = c->in->message.id;
-    *result_slot(repl, &c->in->message) = result;
+    *get_result_slot(repl, &c->in->message) = result;
 }
 
 /* Returns the recorded result if the message is a known duplicate, otherwise NULL. */
 static const struct past_result *find_past_result(struct repl *repl, const struct condition *c)
 {
-    const struct past_result *result = c->in ? result_slot(repl, &c->in->message) : NULL;
+    const struct past_result *result = c->in ? get_result_slot(repl, &c->in->message) : NULL;
     return result && result->id == c->in->message.id &&
                    result->generation == c->in->message.generation &&
                    base_uuid_equal(result->sender, c->in->message.sender)
@@ -153,7 +154,7 @@ static const struct past_result *find_past_result(struct repl *repl, const struc
 
 /* Handles a false condition whose mutation is already stored (invariant 4). Returns INTERNAL if the
  * writer's result has been evicted, because the writer may have been this request. */
-static int identify_writer(struct repl *repl, struct condition *c)
+static int check_writer_known(struct repl *repl, struct condition *c)
 {
     const struct past_result *all = repl->lwt->results;
     const uint64_t checksum = base_checksum(c->mutation.data, c->mutation.len);
@@ -197,21 +198,21 @@ static void reply(struct repl *repl, struct condition *c, bool applied)
 
 /* Removes the request from the head of its queue, reports its result to the local client or the
  * peer, and frees it. A peer's request that has expired gets no reply. */
-static void condition_end(struct repl *repl, struct condition *c, int rc, bool applied,
-                          bool maybe_written)
+static void finish_condition(struct repl *repl, struct condition *c, int rc, bool applied,
+                             bool maybe_written)
 {
-    const struct verdict verdict = {.rc = rc,
-                                    .applied = applied,
-                                    .maybe_written = maybe_written,
-                                    .current = base_buf_view(&c->evaluation.current),
-                                    .text = base_slice_str(c->store_op.err.text)};
+    const struct lwt_result lwt_result = {.rc = rc,
+                                          .applied = applied,
+                                          .maybe_written = maybe_written,
+                                          .current = base_buf_view(&c->evaluation.current),
+                                          .text = base_slice_str(c->store_op.err.text)};
     BASE_ASSERT(c->queue->head == c);
     c->queue->head = c->next;
     if (!c->next)
         c->queue->end = &c->queue->head;
     repl->lwt->count--;
     if (c->client) {
-        client_ended(repl, c->client, &verdict);
+        handle_replica_result(repl, c->client, &lwt_result);
     } else if (rc == BASE_OK) {
         if (!applied)
             record_result(repl, c, true);
@@ -224,7 +225,7 @@ static void condition_end(struct repl *repl, struct condition *c, int rc, bool a
         repli_reply_failure(repl, c->in, rc, base_slice(&detail, 1), c->store_op.err.text);
     }
     if (c->admitted)
-        repli_leave(repl, c->admitted);
+        repli_release_admission(repl, c->admitted);
     free_condition(c);
 }
 
@@ -242,8 +243,8 @@ static void store_op_init(struct condition *c, enum repl_store_kind kind)
 
 /* Raises the mutation's timestamps (invariant 7). May block; uses only the operation's own
  * memory. */
-static int raise_mutation(struct repl_store_op *op, struct base_source *source,
-                          struct base_err *err)
+static int raise_timestamps(struct repl_store_op *op, struct base_source *source,
+                            struct base_err *err)
 {
     struct condition *c = BASE_CONTAINER(op, struct condition, store_op);
     struct base_slice summary;
@@ -264,7 +265,7 @@ static enum repl_progress submit_read(struct repl *repl, struct condition *c, en
     if (stage == STAGE_READING) /* the write belongs to the epoch of its condition */
         c->cmd.epoch = repl_epoch(repl);
     c->store_op.cmd = &c->cmd;
-    c->store_op.consume = stage == STAGE_READING ? evaluate_conditions : raise_mutation;
+    c->store_op.consume = stage == STAGE_READING ? evaluate_conditions : raise_timestamps;
     return repli_store_submit(repl, &c->store_op);
 }
 
@@ -281,7 +282,7 @@ static enum repl_progress submit_write(struct repl *repl, struct condition *c)
     return repli_store_submit(repl, &c->store_op);
 }
 
-static void resume_after_wait(struct repl *repl, struct repli_wait *wait)
+static void resume_after_wait(struct repl *repl, struct repli_paxos_waiter *wait)
 {
     run_queue(repl, BASE_CONTAINER(wait, struct condition, wait)->queue);
 }
@@ -292,7 +293,7 @@ static enum repl_progress start_condition(struct repl *repl, struct condition *c
 {
     const struct past_result *before = find_past_result(repl, c);
     if (before && !before->refused) {
-        condition_end(repl, c, BASE_OK, true, false);
+        finish_condition(repl, c, BASE_OK, true, false);
         return REPL_DONE;
     }
     int rc = repli_now(repl) >= c->deadline_ns || before ? BASE_E_TIMEOUT : BASE_OK;
@@ -301,13 +302,13 @@ static enum repl_progress start_condition(struct repl *repl, struct condition *c
     else if (c->wait.is_late)
         rc = base_err_set(&c->store_op.err, BASE_E_STALE,
                           "this replica is missing a decided Paxos write");
-    c->wait = (struct repli_wait){.resume = resume_after_wait};
+    c->wait = (struct repli_paxos_waiter){.resume = resume_after_wait};
     if (rc == BASE_OK && BASE_UNLIKELY(repl->undecided) &&
-        repl->decisions->read_waits(repl, &c->cmd, &c->wait))
+        repl->decisions->defer_read(repl, &c->cmd, &c->wait))
         return REPL_PENDING;
     if (rc == BASE_OK)
         return submit_read(repl, c, STAGE_READING);
-    condition_end(repl, c, rc, false, false);
+    finish_condition(repl, c, rc, false, false);
     return REPL_DONE;
 }
 
@@ -320,14 +321,14 @@ static enum repl_progress write_or_end(struct repl *repl, struct condition *c, i
     if (rc == BASE_OK && c->evaluation.holds)
         return submit_write(repl, c);
     if (rc == BASE_OK && c->evaluation.is_stored)
-        rc = identify_writer(repl, c);
-    condition_end(repl, c, rc, false, rc != BASE_OK && c->evaluation.is_stored);
+        rc = check_writer_known(repl, c);
+    finish_condition(repl, c, rc, false, rc != BASE_OK && c->evaluation.is_stored);
     return REPL_DONE;
 }
 
 /* Advances the request at the head of a queue by one stage. A completed request is removed from the
  * queue and freed. */
-static enum repl_progress step(struct repl *repl, struct condition *c)
+static enum repl_progress advance_request(struct repl *repl, struct condition *c)
 {
     int rc = c->store_op.rc;
     switch (c->stage) {
@@ -335,7 +336,7 @@ static enum repl_progress step(struct repl *repl, struct condition *c)
         return start_condition(repl, c);
     case STAGE_READING:
         if (rc == BASE_OK && c->is_read_only) {
-            condition_end(repl, c, rc, c->evaluation.holds, false);
+            finish_condition(repl, c, rc, c->evaluation.holds, false);
             return REPL_DONE;
         }
         if (rc != BASE_OK || !c->evaluation.holds ||
@@ -343,15 +344,16 @@ static enum repl_progress step(struct repl *repl, struct condition *c)
                                     &c->since_us))
             return write_or_end(repl, c, rc);
         rc = base_overwrite_find_slices(&c->decoded, 1, &c->arena, &c->cmd.slices);
-        return rc == BASE_OK ? submit_read(repl, c, STAGE_RAISING) : write_or_end(repl, c, rc);
-    case STAGE_RAISING:
+        return rc == BASE_OK ? submit_read(repl, c, STAGE_RAISING_TIMESTAMPS)
+                             : write_or_end(repl, c, rc);
+    case STAGE_RAISING_TIMESTAMPS:
         return write_or_end(repl, c, rc);
     case STAGE_WRITING:
         break;
     }
     record_result(repl, c, rc != BASE_OK);
     /* Only these store errors may leave the write applied (lsm/lsm.h). */
-    condition_end(repl, c, rc, rc == BASE_OK, rc == BASE_E_IO || rc == BASE_E_INTERNAL);
+    finish_condition(repl, c, rc, rc == BASE_OK, rc == BASE_E_IO || rc == BASE_E_INTERNAL);
     return REPL_DONE;
 }
 
@@ -361,7 +363,7 @@ static void run_queue(struct repl *repl, struct queue *queue)
     /* A completion callback may enqueue a new request. The flag prevents it from being run
      * recursively. */
     queue->running = true;
-    while (queue->head && step(repl, queue->head) == REPL_DONE)
+    while (queue->head && advance_request(repl, queue->head) == REPL_DONE)
         continue;
     queue->running = false;
 }
@@ -403,7 +405,8 @@ static bool prepare_condition(struct repl *repl, struct condition *c, int *rc, s
     *rc = base_conditions_check(c->conditions, table, err);
     c->cmd = BASE_READ_INIT;
     if (*rc == BASE_OK)
-        *rc = base_conditions_slices(&c->arena, c->conditions, c->mutation, &c->cmd.slices, err);
+        *rc = base_conditions_compute_slices(&c->arena, c->conditions, c->mutation, &c->cmd.slices,
+                                             err);
     if (*rc != BASE_OK)
         return false;
     c->durable = keyspace->durable_writes;
@@ -416,7 +419,7 @@ static bool prepare_condition(struct repl *repl, struct condition *c, int *rc, s
     c->evaluation.conditions = c->conditions;
     c->evaluation.mutation = c->mutation;
     c->evaluation.table = table;
-    c->queue = &repl->lwt->queues[base_checksum(m.pkey.data, m.pkey.len) % QUEUES];
+    c->queue = &repl->lwt->queues[base_checksum(m.pkey.data, m.pkey.len) % QUEUE_COUNT];
     return true;
 }
 
@@ -449,8 +452,8 @@ static struct condition *new_condition(struct repl *repl, struct base_slice cond
 }
 
 /* Decodes a WRITE_IF message: the length-prefixed conditions, then the mutation up to the end. */
-static struct condition *read_message(struct repl *repl, struct repl_inbound *in, int *rc,
-                                      struct base_err *err)
+static struct condition *decode_request(struct repl *repl, struct repl_inbound *in, int *rc,
+                                        struct base_err *err)
 {
     struct base_reader reader = base_reader(in->message.body);
     struct base_slice conditions;
@@ -469,7 +472,7 @@ static void handle_write_if(struct repl *repl, struct repl_inbound *in)
 {
     static const uint8_t nothing_written;
     struct base_err err = {0};
-    size_t cost = in->message.body.len + OP_COST;
+    size_t cost = in->message.body.len + REQUEST_OVERHEAD_BYTES;
     struct condition *c = NULL;
     bool admitted = false;
     int rc = repli_write_check_allowed(repl, false, &err);
@@ -480,7 +483,7 @@ static void handle_write_if(struct repl *repl, struct repl_inbound *in)
                               "too many conditional writes are queued on this node");
     }
     if (rc == BASE_OK)
-        c = read_message(repl, in, &rc, &err);
+        c = decode_request(repl, in, &rc, &err);
     if (c) {
         c->in = in;
         c->admitted = cost;
@@ -491,7 +494,7 @@ static void handle_write_if(struct repl *repl, struct repl_inbound *in)
     }
     free_condition(c);
     if (admitted)
-        repli_leave(repl, cost);
+        repli_release_admission(repl, cost);
     repli_reply_failure(repl, in, rc, base_slice(&nothing_written, 1), err.text);
 }
 
@@ -505,7 +508,7 @@ static void client_free(struct repl *repl, struct client *client)
     *client->prev = client->next;
     if (client->next)
         client->next->prev = client->prev;
-    repli_leave(repl, client->admitted);
+    repli_release_admission(repl, client->admitted);
     free(client);
 }
 
@@ -537,7 +540,7 @@ static void complete_client(struct repl *repl, struct client *client, int rc)
 
 /* Maps a replica's error to the client's error code. The result is UNKNOWN if the write may have
  * been applied or the error is unexpected. */
-static int client_code(int rc, bool maybe_written)
+static int map_replica_error(int rc, bool maybe_written)
 {
     if (maybe_written)
         return BASE_E_UNKNOWN;
@@ -559,7 +562,7 @@ static int client_code(int rc, bool maybe_written)
 }
 
 /* Routes the write to Paxos or to its only replica, which may be this node, or fails it. */
-static void begin_client(struct repl *repl, struct repl_write *write, uint64_t deadline_ns);
+static void route_write(struct repl *repl, struct repl_write *write, uint64_t deadline_ns);
 
 /* Restarts the request in the current epoch after an ownership change. Nothing has been written. */
 static void replan_client(struct repl *repl, struct repli_timer *timer)
@@ -572,13 +575,14 @@ static void replan_client(struct repl *repl, struct repli_timer *timer)
     repl->client_requests--;
     repl->stats.conditional_writes--;
     client_free(repl, client);
-    begin_client(repl, write, deadline_ns);
+    route_write(repl, write, deadline_ns);
 }
 
-static void client_ended(struct repl *repl, struct client *client, const struct verdict *verdict)
+static void handle_replica_result(struct repl *repl, struct client *client,
+                                  const struct lwt_result *lwt_result)
 {
     client->local = false;
-    if (client->write && verdict->rc == BASE_E_STALE && !verdict->maybe_written &&
+    if (client->write && lwt_result->rc == BASE_E_STALE && !lwt_result->maybe_written &&
         repli_now(repl) + RETRY_NS < client->deadline_ns) {
         client->timer.fired = replan_client;
         repli_timer_arm_after(repl, &client->timer, RETRY_NS);
@@ -586,14 +590,14 @@ static void client_ended(struct repl *repl, struct client *client, const struct 
     }
     if (client->write) {
         struct repl_outcome *outcome = &client->write->outcome;
-        int rc = verdict->rc;
-        int code = rc == BASE_OK ? verdict->applied ? BASE_OK : BASE_E_CONDITION
-                                 : client_code(rc, verdict->maybe_written);
+        int rc = lwt_result->rc;
+        int code = rc == BASE_OK ? lwt_result->applied ? BASE_OK : BASE_E_CONDITION
+                                 : map_replica_error(rc, lwt_result->maybe_written);
         outcome->failures = is_replica_failure(code);
-        outcome->failed[0] = (struct repl_failed){.host_id = client->replica, .rc = rc};
+        outcome->failed[0] = (struct repl_replica_failure){.host_id = client->replica, .rc = rc};
         outcome->alive = 1;
         if (code == BASE_E_CONDITION) {
-            client->write->current = verdict->current;
+            client->write->current = lwt_result->current;
             (void)base_err_set(&outcome->err, code,
                                "the condition was not met; nothing was written");
         } else if (code == BASE_E_TIMEOUT) {
@@ -604,7 +608,8 @@ static void client_ended(struct repl *repl, struct client *client, const struct 
         } else if (code != BASE_OK) {
             (void)base_err_set(
                 &outcome->err, code, "conditional write failed on the replica: %s%s%.*s; %s",
-                base_err_words(rc), verdict->text.len ? ": " : "", BASE_SLICE_ARG(verdict->text),
+                base_err_describe(rc), lwt_result->text.len ? ": " : "",
+                BASE_SLICE_ARG(lwt_result->text),
                 code == BASE_E_UNKNOWN ? "the row may have been written; read it to check"
                                        : "nothing was written");
         }
@@ -614,30 +619,30 @@ static void client_ended(struct repl *repl, struct client *client, const struct 
 }
 
 /* Decodes a replica's response. Returns false if it is malformed. */
-static bool decode_response(struct base_slice body, struct verdict *verdict)
+static bool decode_response(struct base_slice body, struct lwt_result *lwt_result)
 {
     if (body.len < 1 || body.data[0] > 1 || (body.data[0] == 1 && body.len > 1))
         return false;
-    verdict->applied = body.data[0] != 0;
-    verdict->current = base_slice(body.data + 1, body.len - 1);
-    return verdict->applied || base_conditions_current_check(verdict->current);
+    lwt_result->applied = body.data[0] != 0;
+    lwt_result->current = base_slice(body.data + 1, body.len - 1);
+    return lwt_result->applied || base_conditions_check_current_rows(lwt_result->current);
 }
 
 static void client_call_done(struct repl *repl, struct repli_call *call, int rc,
                              const struct base_message *response)
 {
     struct client *client = BASE_CONTAINER(call, struct client, call);
-    struct verdict verdict = {.rc = rc};
+    struct lwt_result lwt_result = {.rc = rc};
     struct base_slice detail = {0};
     if (response && rc != BASE_OK) {
-        (void)repli_failure_get(response, &detail, &verdict.text);
-        verdict.maybe_written = detail.len != 1 || detail.data[0] != 0;
-    } else if (rc == BASE_OK && !decode_response(response->body, &verdict)) {
-        verdict = (struct verdict){.rc = BASE_E_CORRUPT, .maybe_written = true};
+        (void)repli_failure_get(response, &detail, &lwt_result.text);
+        lwt_result.maybe_written = detail.len != 1 || detail.data[0] != 0;
+    } else if (rc == BASE_OK && !decode_response(response->body, &lwt_result)) {
+        lwt_result = (struct lwt_result){.rc = BASE_E_CORRUPT, .maybe_written = true};
     } else if (rc == BASE_E_UNAVAILABLE) {
-        verdict.text = BASE_SLICE_LIT("the replica is unreachable");
+        lwt_result.text = BASE_SLICE_LIT("the replica is unreachable");
     }
-    client_ended(repl, client, &verdict);
+    handle_replica_result(repl, client, &lwt_result);
 }
 
 static void client_timed_out(struct repl *repl, struct repli_timer *timer)
@@ -659,7 +664,7 @@ static int find_replica(struct repl *repl, struct repl_write *write, int *rc, bo
     struct base_reader reader = base_reader(write->spec.mutations);
     struct base_mutation m;
     struct base_err *err = &write->outcome.err;
-    struct repli_need need;
+    struct repli_requirement need;
     if (write->spec.mutation_count != 1 || !base_mutation_decode(&reader, &m) ||
         base_reader_left(&reader) > 0 || !base_mutation_check(&m)) {
         *rc = base_err_set(
@@ -689,7 +694,7 @@ static int find_replica(struct repl *repl, struct repl_write *write, int *rc, bo
         return -1;
     /* A hint cannot evaluate a condition, so ANY is treated as ONE. */
     int level = write->spec.consistency == BASE_CL_ANY ? BASE_CL_ONE : write->spec.consistency;
-    *rc = repli_need_of(repl, placement, level, true, &need, err);
+    *rc = repli_get_requirement(repl, placement, level, true, &need, err);
     if (*rc == BASE_OK)
         *rc = repli_check_alive(repl, &need, placement, range, true, &write->outcome);
     if (*rc == BASE_OK &&
@@ -729,7 +734,7 @@ static struct client *new_client(struct repl *repl, struct repl_write *write)
 static void start_local(struct repl *repl, struct client *client, uint64_t timeout_ns)
 {
     struct base_err err = {0};
-    struct verdict verdict = {.rc = BASE_E_NOMEM, .text = BASE_SLICE_LIT("out of memory")};
+    struct lwt_result lwt_result = {.rc = BASE_E_NOMEM, .text = BASE_SLICE_LIT("out of memory")};
     struct condition *c = new_condition(
         repl, base_slice(client->bytes, client->conditions_len),
         base_slice(client->bytes + client->conditions_len, client->write->spec.mutations.len),
@@ -737,15 +742,15 @@ static void start_local(struct repl *repl, struct client *client, uint64_t timeo
     client->local = true;
     if (c) {
         c->client = client;
-        if (prepare_condition(repl, c, &verdict.rc, &err)) {
+        if (prepare_condition(repl, c, &lwt_result.rc, &err)) {
             repli_timer_arm_after(repl, &client->timer, timeout_ns);
             enqueue(repl, c);
             return;
         }
-        verdict.text = base_slice_str(err.text);
+        lwt_result.text = base_slice_str(err.text);
     }
     free_condition(c);
-    client_ended(repl, client, &verdict);
+    handle_replica_result(repl, client, &lwt_result);
 }
 
 /* Sends WRITE_IF with the conditions followed by the mutation. */
@@ -765,10 +770,10 @@ static int start_remote(struct repl *repl, struct client *client, int replica, u
     return rc;
 }
 
-static void begin_client(struct repl *repl, struct repl_write *write, uint64_t deadline_ns)
+static void route_write(struct repl *repl, struct repl_write *write, uint64_t deadline_ns)
 {
     struct base_err *err = &write->outcome.err;
-    size_t cost = write->spec.condition.len + write->spec.mutations.len + OP_COST;
+    size_t cost = write->spec.condition.len + write->spec.mutations.len + REQUEST_OVERHEAD_BYTES;
     const uint64_t timeout_ns = deadline_ns - repli_now(repl);
     struct client *client = NULL;
     bool admitted = false, needs_paxos = false;
@@ -793,7 +798,7 @@ static void begin_client(struct repl *repl, struct repl_write *write, uint64_t d
     }
     if (rc != BASE_OK) {
         if (admitted)
-            repli_leave(repl, cost);
+            repli_release_admission(repl, cost);
         repli_write_refuse(repl, write, rc);
         return;
     }
@@ -805,18 +810,18 @@ static void begin_client(struct repl *repl, struct repl_write *write, uint64_t d
     if (repli_is_self(repl, client->replica)) {
         start_local(repl, client, timeout_ns);
     } else if (start_remote(repl, client, replica, timeout_ns) != BASE_OK) {
-        const struct verdict verdict = {.rc = BASE_E_NOMEM,
-                                        .text = BASE_SLICE_LIT("out of memory")};
-        client_ended(repl, client, &verdict);
+        const struct lwt_result lwt_result = {.rc = BASE_E_NOMEM,
+                                              .text = BASE_SLICE_LIT("out of memory")};
+        handle_replica_result(repl, client, &lwt_result);
     }
 }
 
 void repli_lwt_start(struct repl *repl, struct repl_write *write)
 {
     repli_write_reset_outcome(write);
-    begin_client(repl, write,
-                 repli_now(repl) +
-                     (write->timeout_ns ? write->timeout_ns : repl->config.conditional_timeout_ns));
+    route_write(repl, write,
+                repli_now(repl) +
+                    (write->timeout_ns ? write->timeout_ns : repl->config.conditional_timeout_ns));
 }
 
 /* Lifecycle. */
@@ -826,7 +831,7 @@ static int lwt_open(struct repl *repl, struct base_err *err)
     struct repli_lwt *lwt = repl->lwt = calloc(1, sizeof *lwt);
     if (!lwt)
         return base_err_no_memory(err, "cluster: conditional writes");
-    for (size_t i = 0; i < QUEUES; i++)
+    for (size_t i = 0; i < QUEUE_COUNT; i++)
         lwt->queues[i].end = &lwt->queues[i].head;
     return BASE_OK;
 }

@@ -101,7 +101,7 @@ static void record_clear(struct repli_acceptor_record *record)
 static void record_clear_if_stale(struct repl *repl)
 {
     struct repli_acceptor_record *now = &acceptor_of(repl)->now;
-    BASE_ASSERT(!acceptor_of(repl)->putting);
+    BASE_ASSERT(!acceptor_of(repl)->is_writing);
     if (now->epoch != repl_epoch(repl) + 1)
         record_clear(now);
 }
@@ -125,20 +125,20 @@ static void request_free(struct repli_acceptor_request *request)
 }
 
 static void respond(struct repl *repl, struct repli_acceptor_request *request,
-                    const struct repli_acceptor_response *with)
+                    const struct repli_acceptor_response *response)
 {
-    request->responded(repl, request, with);
+    request->responded(repl, request, response);
     request_free(request);
 }
 
 static void refuse(struct repl *repl, struct repli_acceptor_request *request, int rc,
                    const char *text)
 {
-    struct repli_acceptor_response with = {
+    struct repli_acceptor_response response = {
         .rc = rc, .text = text, .promised = acceptor_of(repl)->now.promised};
     base_trace(repl->ports.log, "entry %llu: round %llu rejected: %s",
                (unsigned long long)request->epoch, (unsigned long long)request->ballot.round, text);
-    respond(repl, request, &with);
+    respond(repl, request, &response);
 }
 
 /* Removes and returns the first queued request. */
@@ -160,15 +160,15 @@ static void grant_first(struct repl *repl)
 {
     struct repli_acceptor *a = acceptor_of(repl);
     struct repli_acceptor_request *request = dequeue(a);
-    struct repli_acceptor_response with = {.promised = a->now.promised};
+    struct repli_acceptor_response response = {.promised = a->now.promised};
     base_trace(repl->ports.log, "entry %llu: round %llu %s", (unsigned long long)request->epoch,
                (unsigned long long)request->ballot.round,
                request->kind == REPLI_ACCEPTOR_ACCEPT ? "accepted" : "promised");
     if (request->kind == REPLI_ACCEPTOR_PREPARE) {
-        with.accepted = a->now.accepted;
-        with.value = base_buf_view(&a->now.value);
+        response.accepted = a->now.accepted;
+        response.value = base_buf_view(&a->now.value);
     }
-    respond(repl, request, &with);
+    respond(repl, request, &response);
 }
 
 /* Returns OK if the request may be granted, and otherwise an error with its reason in *text. */
@@ -177,9 +177,9 @@ static int check_request(struct repl *repl, const struct repli_acceptor_request 
 {
     const struct repli_acceptor *a = acceptor_of(repl);
     *text = "this node's metadata log has stopped";
-    if (request->kind == REPLI_ACCEPTOR_END)
+    if (request->kind == REPLI_ACCEPTOR_RETIRE)
         return BASE_OK;
-    if (repl->metadata->stopped || repli_acceptor_has_ended(repl))
+    if (repl->metadata->stopped || repli_acceptor_is_retired(repl))
         return BASE_E_STOPPED;
     if (request->kind == REPLI_ACCEPTOR_FOLLOW)
         return BASE_OK;
@@ -189,7 +189,7 @@ static int check_request(struct repl *repl, const struct repli_acceptor_request 
         return BASE_E_STALE;
     /* non-voters may vote too, but only a quorum recovery needs them */
     *text = "this node is not a member";
-    if (repli_self(repl) < 0)
+    if (repli_self_index(repl) < 0)
         return BASE_E_INVALID;
     *text = "already promised a higher ballot";
     if (repli_ballot_compare(&request->ballot, &a->now.promised) < 0)
@@ -198,7 +198,8 @@ static int check_request(struct repl *repl, const struct repli_acceptor_request 
 }
 
 /* Returns true if the request is a duplicate whose effect is already durable. */
-static bool is_granted(const struct repli_acceptor *a, const struct repli_acceptor_request *request)
+static bool is_already_granted(const struct repli_acceptor *a,
+                               const struct repli_acceptor_request *request)
 {
     switch (request->kind) {
     case REPLI_ACCEPTOR_PREPARE:
@@ -207,7 +208,7 @@ static bool is_granted(const struct repli_acceptor *a, const struct repli_accept
         return repli_ballot_compare(&request->ballot, &a->now.accepted) == 0;
     case REPLI_ACCEPTOR_FOLLOW:
         return base_uuid_equal(request->cluster_id, a->now.cluster_id);
-    case REPLI_ACCEPTOR_END:
+    case REPLI_ACCEPTOR_RETIRE:
         return false;
     }
     return false;
@@ -253,7 +254,7 @@ static int record_build_next(struct repl *repl, const struct repli_acceptor_requ
         to->cluster_id = request->cluster_id;
         to->epoch = a->now.epoch;
         to->promised = a->now.promised;
-    } else if (request->kind == REPLI_ACCEPTOR_END) {
+    } else if (request->kind == REPLI_ACCEPTOR_RETIRE) {
         to->epoch = repl_epoch(repl) + 1;
         to->promised = (struct repli_ballot){.round = REPLI_ROUND_NEVER};
     }
@@ -265,15 +266,15 @@ static int record_build_next(struct repl *repl, const struct repli_acceptor_requ
 
 /* Handles the end of the record's write. On success the new record takes effect, and the first
  * request is granted unless its entry has been decided meanwhile. */
-static void put_ended(struct repl *repl)
+static void finish_put(struct repl *repl)
 {
     struct repli_acceptor *a = acceptor_of(repl);
-    a->putting = false;
+    a->is_writing = false;
     repl->meta_ops--;
     if (a->put.rc != BASE_OK) {
         base_logf(repl->ports.log, BASE_LOG_WARN,
                   "metadata: cannot persist a vote, rejecting the request: %s",
-                  a->put.err.text[0] ? a->put.err.text : base_err_words(a->put.rc));
+                  a->put.err.text[0] ? a->put.err.text : base_err_describe(a->put.rc));
         refuse(repl, dequeue(a), BASE_E_STOPPED, "cannot persist the vote");
         return;
     }
@@ -293,7 +294,7 @@ static void put_done(struct repl_meta_op *op)
 {
     struct repl *repl = op->ctx;
     repli_event_begin(repl);
-    put_ended(repl);
+    finish_put(repl);
     repli_acceptor_process_queue(repl);
     repli_event_end(repl);
 }
@@ -310,7 +311,7 @@ static bool process_first(struct repl *repl)
     }
     record_clear_if_stale(repl); /* an earlier response may have advanced the epoch */
     int rc = check_request(repl, request, &text);
-    if (rc == BASE_OK && is_granted(a, request)) {
+    if (rc == BASE_OK && is_already_granted(a, request)) {
         grant_first(repl);
         return true;
     }
@@ -327,27 +328,27 @@ static bool process_first(struct repl *repl)
                                    .key = REPL_ACCEPTOR_KEY,
                                    .value = base_buf_view(&a->bytes),
                                    .ctx = repl};
-    a->putting = true;
+    a->is_writing = true;
     repl->meta_ops++;
     if (repl->ports.meta->ops->submit(repl->ports.meta, &a->put) == REPL_PENDING)
         return false;
-    put_ended(repl);
+    finish_put(repl);
     return true;
 }
 
 void repli_acceptor_process_queue(struct repl *repl)
 {
     struct repli_acceptor *a = acceptor_of(repl);
-    if (a->stepping)
+    if (a->is_processing)
         return;
-    a->stepping = true;
-    while (a->first && !a->putting && !repl->metadata->learner.current && process_first(repl))
+    a->is_processing = true;
+    while (a->first && !a->is_writing && !repl->metadata->learner.current && process_first(repl))
         ;
     /* The learner cannot persist its entry, so invariant 4 would block these requests
      * indefinitely. */
-    while (a->first && !a->putting && repli_learner_failure(repl))
-        refuse(repl, dequeue(a), BASE_E_STOPPED, repli_learner_failure(repl));
-    a->stepping = false;
+    while (a->first && !a->is_writing && repli_learner_get_failure(repl))
+        refuse(repl, dequeue(a), BASE_E_STOPPED, repli_learner_get_failure(repl));
+    a->is_processing = false;
 }
 
 void repli_acceptor_submit(struct repl *repl, struct repli_acceptor_request *request)
@@ -368,11 +369,11 @@ void repli_acceptor_submit(struct repl *repl, struct repli_acceptor_request *req
 bool repli_acceptor_is_fresh(const struct repl *repl)
 {
     const struct repli_acceptor *a = acceptor_of(repl);
-    return !a->putting && !a->first &&
+    return !a->is_writing && !a->first &&
            (a->now.epoch != repl_epoch(repl) + 1 || a->now.accepted.round == 0);
 }
 
-bool repli_acceptor_has_ended(const struct repl *repl)
+bool repli_acceptor_is_retired(const struct repl *repl)
 {
     return acceptor_of(repl)->now.promised.round == REPLI_ROUND_NEVER;
 }
@@ -386,15 +387,15 @@ struct base_uuid repli_acceptor_get_followed_cluster(const struct repl *repl)
 
 static void reply_granted(struct repl *repl, struct repl_inbound *in,
                           const struct repli_acceptor_request *request,
-                          const struct repli_acceptor_response *with)
+                          const struct repli_acceptor_response *response)
 {
     struct base_buf body;
     base_buf_init(&body, REPLI_ACCEPTOR_RECORD_SIZE_MAX);
     int rc = BASE_OK;
     if (request->kind == REPLI_ACCEPTOR_PREPARE)
-        rc = repli_ballot_put(&body, &with->accepted);
+        rc = repli_ballot_put(&body, &response->accepted);
     if (rc == BASE_OK && request->kind == REPLI_ACCEPTOR_PREPARE)
-        rc = base_buf_put_bytes(&body, with->value);
+        rc = base_buf_put_bytes(&body, response->value);
     if (rc == BASE_OK)
         repli_reply(repl, in, base_buf_view(&body));
     else
@@ -403,18 +404,18 @@ static void reply_granted(struct repl *repl, struct repl_inbound *in,
 }
 
 static void respond_to_peer(struct repl *repl, struct repli_acceptor_request *request,
-                            const struct repli_acceptor_response *with)
+                            const struct repli_acceptor_response *response)
 {
     struct repl_inbound *in = request->in;
-    if (with->rc == BASE_OK) {
-        reply_granted(repl, in, request, with);
+    if (response->rc == BASE_OK) {
+        reply_granted(repl, in, request, response);
         return;
     }
     struct base_buf detail;
     base_buf_init(&detail, 64);
-    if (with->rc == BASE_E_BUSY && repli_ballot_put(&detail, &with->promised) != BASE_OK)
+    if (response->rc == BASE_E_BUSY && repli_ballot_put(&detail, &response->promised) != BASE_OK)
         base_buf_reset(&detail);
-    repli_reply_failure(repl, in, with->rc, base_buf_view(&detail), with->text);
+    repli_reply_failure(repl, in, response->rc, base_buf_view(&detail), response->text);
     base_buf_fini(&detail);
 }
 
@@ -448,7 +449,8 @@ void repli_acceptor_handle(struct repl *repl, struct repl_inbound *in)
         repli_acceptor_submit(repl, request);
     else
         refuse(repl, request, rc,
-               rc == BASE_E_INVALID ? "this node belongs to another cluster" : base_err_words(rc));
+               rc == BASE_E_INVALID ? "this node belongs to another cluster"
+                                    : base_err_describe(rc));
 }
 
 /* Lifecycle. */
@@ -465,7 +467,7 @@ int repli_acceptor_open(struct repl *repl, struct base_slice record, struct base
     int rc = record_decode(record, &a->now);
     if (rc != BASE_OK)
         return base_err_set(err, rc, "metadata: cannot read this node's vote record: %s",
-                            base_err_words(rc));
+                            base_err_describe(rc));
     if (a->now.epoch > repl_epoch(repl) + 1)
         return base_err_set(err, BASE_E_CORRUPT,
                             "metadata: this node voted for entry %llu, but its log ends at %llu",
@@ -477,7 +479,7 @@ int repli_acceptor_open(struct repl *repl, struct base_slice record, struct base
 void repli_acceptor_close(struct repl *repl)
 {
     struct repli_acceptor *a = acceptor_of(repl);
-    BASE_ASSERT(!a->putting);
+    BASE_ASSERT(!a->is_writing);
     while (a->first)
         refuse(repl, dequeue(a), BASE_E_CLOSED, "this node is shutting down");
     base_buf_fini(&a->now.value);

@@ -6,7 +6,7 @@
 int repl_entry_record(const struct ring_state *before, struct base_slice entry,
                       struct ring_state *after)
 {
-    bool shared = ring_version(after) >= repl_features[REPL_FEATURE_LOG_HISTORY].version;
+    bool shared = ring_cluster_version(after) >= repl_features[REPL_FEATURE_LOG_HISTORY].version;
     return ring_history_extend(before, entry, shared, after);
 }
 

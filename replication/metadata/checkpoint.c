@@ -109,19 +109,20 @@ int repli_checkpoint_put(struct repl *repl, struct repli_checkpoint *checkpoint,
 
 /* Receiving. */
 
-void repli_incoming_init(struct repli_incoming *incoming)
+void repli_incoming_init(struct repli_incoming_checkpoint *incoming)
 {
-    *incoming = (struct repli_incoming){0};
+    *incoming = (struct repli_incoming_checkpoint){0};
     base_buf_init(&incoming->bytes, REPL_CHECKPOINT_SIZE_MAX);
 }
 
-void repli_incoming_reset(struct repli_incoming *incoming)
+void repli_incoming_reset(struct repli_incoming_checkpoint *incoming)
 {
     base_buf_fini(&incoming->bytes);
     repli_incoming_init(incoming);
 }
 
-enum repli_piece repli_incoming_take(struct repli_incoming *incoming, struct base_reader *in)
+enum repli_piece_result repli_incoming_add_piece(struct repli_incoming_checkpoint *incoming,
+                                                 struct base_reader *in)
 {
     uint64_t epoch, total, digest, offset;
     struct base_slice bytes;
@@ -141,17 +142,17 @@ enum repli_piece repli_incoming_take(struct repli_incoming *incoming, struct bas
     if (incoming->bytes.len < total)
         return REPLI_PIECE_MORE;
     if (base_checksum(incoming->bytes.data, incoming->bytes.len) == digest)
-        return REPLI_PIECE_WHOLE;
+        return REPLI_PIECE_COMPLETE;
 bad:
     repli_incoming_reset(incoming);
     return REPLI_PIECE_BAD;
 }
 
-int repli_incoming_decode(const struct repli_incoming *incoming, struct base_uuid cluster_id,
-                          struct base_schema **schema, struct ring_state **ring,
-                          struct base_err *err)
+int repli_incoming_decode(const struct repli_incoming_checkpoint *incoming,
+                          struct base_uuid cluster_id, struct base_schema **schema,
+                          struct ring_state **ring, struct base_err *err)
 {
-    static const struct base_uuid any;
+    static const struct base_uuid any_cluster;
     struct base_reader in = base_reader(base_buf_view(&incoming->bytes));
     struct base_slice schema_bytes, ring_bytes;
     *schema = NULL;
@@ -165,7 +166,7 @@ int repli_incoming_decode(const struct repli_incoming *incoming, struct base_uui
     if (rc == BASE_OK && ((*schema)->epoch != incoming->epoch ||
                           (*ring)->epoch != incoming->epoch || (*ring)->member_count == 0))
         rc = base_err_set(err, BASE_E_CORRUPT, "checkpoint has an inconsistent schema or ring");
-    if (rc == BASE_OK && !base_uuid_equal(cluster_id, any) &&
+    if (rc == BASE_OK && !base_uuid_equal(cluster_id, any_cluster) &&
         !base_uuid_equal((*ring)->cluster_id, cluster_id))
         rc = base_err_set(err, BASE_E_INVALID, "checkpoint belongs to another cluster");
     if (rc == BASE_OK)

@@ -6,7 +6,7 @@
  *  1. The node is ready (stage MEMBER) once it has a cluster's snapshot and one liveness report,
  *     and the cluster's time has been measured (docs/decisions/0053). It then stays ready.
  *  2. An idle node sends nothing while all members are up. It requests liveness when a request
- *     begins and the last report is older than LIVENESS_NS, and entries when a reply shows a higher
+ *     begins and the last report is older than LIVENESS_MAX_AGE_NS, and entries when a reply shows a higher
  *     epoch. It polls until it is ready, and while any member is reported down. Otherwise the first
  *     request after a long idle period could fail because of a member that has long been up again.
  *  3. The contacts are the configured seeds, followed by all members. When one fails, the next is
@@ -26,7 +26,7 @@
 
 #define CALL_TIMEOUT_NS UINT64_C(1000000000)
 #define RENEWAL_TIMEOUT_NS UINT64_C(250000000) /* short, because statements are waiting */
-#define LIVENESS_NS UINT64_C(1000000000)
+#define LIVENESS_MAX_AGE_NS UINT64_C(1000000000)
 #define POLL_NS UINT64_C(2000000000)
 #define CLOCK_POLL_NS UINT64_C(50000000)
 #define WAIT_MIN_NS UINT64_C(20000000)
@@ -53,11 +53,11 @@ struct repli_coordinator_only {
     struct repli_timer timer; /* backoff after a failure */
     struct repli_timer poll;  /* polls liveness while a member is down */
     unsigned attempts;        /* consecutive failed requests */
-    uint64_t wanted;          /* the epoch to catch up to */
-    bool snapshot_wanted, liveness_wanted, ready, has_liveness;
-    struct repli_incoming incoming;     /* the partially received checkpoint */
-    uint64_t liveness_ns;               /* when the latest report arrived */
-    uint64_t lease_epoch, lease_end_ns; /* from the latest report */
+    uint64_t target_epoch;    /* the epoch to catch up to */
+    bool checkpoint_wanted, liveness_wanted, ready, has_liveness;
+    struct repli_incoming_checkpoint incoming; /* the partially received checkpoint */
+    uint64_t liveness_ns;                      /* when the latest report arrived */
+    uint64_t lease_epoch, lease_end_ns;        /* from the latest report */
     /* A sweep queries the contacts in turn, without backoff, until one returns a liveness
      * report. */
     size_t sweep_tries;      /* attempts that the current sweep has left; 0: there is no sweep */
@@ -92,14 +92,14 @@ static struct repli_peer contact_peer(const struct repl *repl, size_t at)
  * failed, because after an outage they may be the only ones that run. */
 static void next_contact(struct repl *repl)
 {
-    struct repli_coordinator_only *g = repl->coordinator_only;
+    struct repli_coordinator_only *node = repl->coordinator_only;
     size_t n = contact_count(repl), seeds = repl->config.seed_count;
-    g->contact_id = (struct base_uuid){0};
-    g->contact_generation = 0;
+    node->contact_id = (struct base_uuid){0};
+    node->contact_generation = 0;
     for (size_t i = 0; i < n; i++) {
-        g->contact = (g->contact + 1) % n;
-        if (g->contact < seeds || !g->has_liveness || g->alive[g->contact - seeds] ||
-            g->attempts >= n)
+        node->contact = (node->contact + 1) % n;
+        if (node->contact < seeds || !node->has_liveness || node->alive[node->contact - seeds] ||
+            node->attempts >= n)
             return;
     }
 }
@@ -107,33 +107,33 @@ static void next_contact(struct repl *repl)
 /* Sets the status text to `what`, followed by the configured contacts. */
 static void set_status_text(struct repl *repl, const char *what)
 {
-    struct repli_coordinator_only *g = repl->coordinator_only;
-    int n = snprintf(g->text, sizeof g->text, "%s (contacts:", what);
+    struct repli_coordinator_only *node = repl->coordinator_only;
+    int n = snprintf(node->text, sizeof node->text, "%s (contacts:", what);
     size_t len = n > 0 ? (size_t)n : 0;
-    for (size_t i = 0; i < repl->config.seed_count && len < sizeof g->text; i++) {
-        n = snprintf(g->text + len, sizeof g->text - len, " %.*s",
+    for (size_t i = 0; i < repl->config.seed_count && len < sizeof node->text; i++) {
+        n = snprintf(node->text + len, sizeof node->text - len, " %.*s",
                      BASE_SLICE_ARG(repl->config.seeds[i]));
         len += n > 0 ? (size_t)n : 0;
     }
-    if (len < sizeof g->text)
-        snprintf(g->text + len, sizeof g->text - len, ")");
+    if (len < sizeof node->text)
+        snprintf(node->text + len, sizeof node->text - len, ")");
 }
 
 /* Pending changes. */
 
 /* Frees the forwarded change and calls the client's `done`. The outcome must already be set. */
-static void change_end(struct forwarded_change *gc)
+static void finish_change(struct forwarded_change *forwarded)
 {
-    struct repl *repl = gc->repl;
-    struct repl_change *change = gc->change;
+    struct repl *repl = forwarded->repl;
+    struct repl_change *change = forwarded->change;
     struct forwarded_change **at = &repl->coordinator_only->changes;
-    while (*at != gc)
+    while (*at != forwarded)
         at = &(*at)->next;
-    *at = gc->next;
-    repli_call_cancel(repl, &gc->call);
-    repli_timer_disarm(repl, &gc->timer);
-    base_buf_fini(&gc->entry);
-    free(gc);
+    *at = forwarded->next;
+    repli_call_cancel(repl, &forwarded->call);
+    repli_timer_disarm(repl, &forwarded->timer);
+    base_buf_fini(&forwarded->entry);
+    free(forwarded);
     repl->client_requests--;
     change->state = NULL;
     change->done(change);
@@ -142,12 +142,13 @@ static void change_end(struct forwarded_change *gc)
 /* Completes the changes whose outcome is known and whose epoch this node has reached. */
 static void complete_reached_changes(struct repl *repl)
 {
-    for (struct forwarded_change *gc = repl->coordinator_only->changes; gc;) {
-        if (repli_timer_is_armed(&gc->timer) && gc->change->epoch <= repl_epoch(repl)) {
-            change_end(gc);
-            gc = repl->coordinator_only->changes; /* `done` may have modified the list */
+    for (struct forwarded_change *forwarded = repl->coordinator_only->changes; forwarded;) {
+        if (repli_timer_is_armed(&forwarded->timer) &&
+            forwarded->change->epoch <= repl_epoch(repl)) {
+            finish_change(forwarded);
+            forwarded = repl->coordinator_only->changes; /* `done` may have modified the list */
         } else {
-            gc = gc->next;
+            forwarded = forwarded->next;
         }
     }
 }
@@ -158,17 +159,17 @@ static void complete_reached_changes(struct repl *repl)
  * host ID, so the name or port through which it was reached does not matter. */
 static int adopt_contact_location(struct repl *repl, struct base_err *err)
 {
-    struct repli_coordinator_only *g = repl->coordinator_only;
-    const int member = ring_member_find(repl->ring, g->contact_id);
+    struct repli_coordinator_only *node = repl->coordinator_only;
+    const int member = ring_member_find(repl->ring, node->contact_id);
     if (member < 0)
         return base_err_set(err, BASE_E_UNAVAILABLE,
                             "the contact point is not a member of the cluster");
     const struct ring_member *m = &repl->ring->members[member];
-    BASE_ASSERT(m->dc.len <= sizeof g->dc && m->rack.len <= sizeof g->rack);
-    memcpy(g->dc, m->dc.data, m->dc.len);
-    memcpy(g->rack, m->rack.data, m->rack.len);
-    repl->config.dc = base_slice(g->dc, m->dc.len);
-    repl->config.rack = base_slice(g->rack, m->rack.len);
+    BASE_ASSERT(m->dc.len <= sizeof node->dc && m->rack.len <= sizeof node->rack);
+    memcpy(node->dc, m->dc.data, m->dc.len);
+    memcpy(node->rack, m->rack.data, m->rack.len);
+    repl->config.dc = base_slice(node->dc, m->dc.len);
+    repl->config.rack = base_slice(node->rack, m->rack.len);
     repli_snitch_on_epoch(repl); /* recompute proximity */
     return BASE_OK;
 }
@@ -201,9 +202,9 @@ static int check_configured_dc(const struct repl *repl, struct base_err *err)
 /* Marks the node ready if invariant 1 is satisfied. Otherwise it may schedule another attempt. */
 static void update_readiness(struct repl *repl)
 {
-    struct repli_coordinator_only *g = repl->coordinator_only;
+    struct repli_coordinator_only *node = repl->coordinator_only;
     struct base_err err = {0};
-    if (g->ready || !g->has_liveness || repl->ring->member_count == 0)
+    if (node->ready || !node->has_liveness || repl->ring->member_count == 0)
         return;
     int rc = repli_check_cluster_version(repl, &err);
     if (rc == BASE_OK)
@@ -211,24 +212,24 @@ static void update_readiness(struct repl *repl)
                                  : adopt_contact_location(repl, &err);
     if (rc != BASE_OK) {
         set_status_text(repl, err.text);
-        g->has_unknown_dc = rc == BASE_E_CONFIG;
+        node->has_unknown_dc = rc == BASE_E_CONFIG;
         if (rc == BASE_E_UNAVAILABLE)
             next_contact(repl);
-        repli_timer_arm_after(repl, &g->poll, POLL_NS); /* the members may change */
+        repli_timer_arm_after(repl, &node->poll, POLL_NS); /* the members may change */
         if (repl->ports.changed)
             repl->ports.changed(repl->ports.ctx);
         return;
     }
     if (repl->config.clock_fail_ns && !repl->own_clock.known) {
         set_status_text(repl, "waiting for the contact point to measure the cluster's time");
-        g->liveness_wanted = true;
-        repli_timer_arm_after(repl, &g->timer, CLOCK_POLL_NS);
+        node->liveness_wanted = true;
+        repli_timer_arm_after(repl, &node->timer, CLOCK_POLL_NS);
         return;
     }
-    g->ready = true;
+    node->ready = true;
     set_status_text(repl, "ready as a coordinator-only node");
     base_logf(repl->ports.log, BASE_LOG_INFO, "cluster: coordinator-only node of \"%.*s\" %s",
-              BASE_SLICE_ARG(repl->ring->cluster_name), g->text);
+              BASE_SLICE_ARG(repl->ring->cluster_name), node->text);
     if (repl->ports.changed)
         repl->ports.changed(repl->ports.ctx);
 }
@@ -237,49 +238,49 @@ static void update_readiness(struct repl *repl)
  * may have changed. */
 static void publish(struct repl *repl, struct base_schema *schema, struct ring_state *ring)
 {
-    struct repli_coordinator_only *g = repl->coordinator_only;
+    struct repli_coordinator_only *node = repl->coordinator_only;
     const struct ring_state *old = repl->ring;
     bool alive[RING_MEMBERS_MAX] = {false};
     size_t seeds = repl->config.seed_count;
     for (size_t i = 0; i < ring->member_count; i++) {
         int before = ring_member_find(old, ring->members[i].host_id);
-        alive[i] = before < 0 || g->alive[before]; /* new members count as up at first */
+        alive[i] = before < 0 || node->alive[before]; /* new members count as up at first */
     }
-    memcpy(g->alive, alive, sizeof alive);
-    if (g->contact >= seeds + ring->member_count)
-        g->contact = 0;
+    memcpy(node->alive, alive, sizeof alive);
+    if (node->contact >= seeds + ring->member_count)
+        node->contact = 0;
     if (ring->member_count != old->member_count)
-        g->liveness_wanted = true;
-    repli_publish(repl, schema, ring);
+        node->liveness_wanted = true;
+    repli_publish_snapshots(repl, schema, ring);
 }
 
 /* Consumes a checkpoint piece, and publishes the checkpoint once it is complete. Sets *more if
  * another piece is needed. Returns false if the data is unusable. */
-static bool take_piece(struct repl *repl, struct base_reader *in, bool *more)
+static bool receive_piece(struct repl *repl, struct base_reader *in, bool *more)
 {
-    struct repli_coordinator_only *g = repl->coordinator_only;
+    struct repli_coordinator_only *node = repl->coordinator_only;
     struct base_schema *schema;
     struct ring_state *ring;
-    enum repli_piece piece = repli_incoming_take(&g->incoming, in);
+    enum repli_piece_result piece = repli_incoming_add_piece(&node->incoming, in);
     *more = piece == REPLI_PIECE_MORE;
-    if (piece != REPLI_PIECE_WHOLE)
+    if (piece != REPLI_PIECE_COMPLETE)
         return *more;
-    bool good = g->incoming.epoch >= repl_epoch(repl) &&
-                repli_incoming_decode(&g->incoming, repl->ring->cluster_id, &schema, &ring, NULL) ==
-                    BASE_OK;
-    repli_incoming_reset(&g->incoming);
-    if (good && ring->epoch > repl_epoch(repl)) {
+    bool ok = node->incoming.epoch >= repl_epoch(repl) &&
+              repli_incoming_decode(&node->incoming, repl->ring->cluster_id, &schema, &ring,
+                                    NULL) == BASE_OK;
+    repli_incoming_reset(&node->incoming);
+    if (ok && ring->epoch > repl_epoch(repl)) {
         publish(repl, schema, ring);
-    } else if (good) {
+    } else if (ok) {
         base_schema_release(schema);
         ring_state_release(ring);
     }
-    return good;
+    return ok;
 }
 
 /* Applies and publishes the entries of a META_FETCH response. Returns false if one is malformed,
  * out of sequence or cannot be applied. */
-static bool take_entries(struct repl *repl, struct base_reader *in)
+static bool apply_entries(struct repl *repl, struct base_reader *in)
 {
     while (base_reader_left(in)) {
         uint64_t epoch;
@@ -303,19 +304,19 @@ static bool take_entries(struct repl *repl, struct base_reader *in)
 }
 
 /* Records the success or failure of a request, and moves to the next contact after a failure. */
-static void record_attempt(struct repl *repl, bool good, const struct base_message *reply)
+static void record_attempt(struct repl *repl, bool ok, const struct base_message *reply)
 {
-    struct repli_coordinator_only *g = repl->coordinator_only;
-    if (good) {
-        g->attempts = 0;
-        g->contact_id = reply->sender;
-        g->contact_generation = reply->generation;
+    struct repli_coordinator_only *node = repl->coordinator_only;
+    if (ok) {
+        node->attempts = 0;
+        node->contact_id = reply->sender;
+        node->contact_generation = reply->generation;
     } else {
-        g->attempts++;
-        if (g->sweep_tries && --g->sweep_tries == 0)
-            g->checked_ns = g->sweep_began_ns;
+        node->attempts++;
+        if (node->sweep_tries && --node->sweep_tries == 0)
+            node->checked_ns = node->sweep_began_ns;
         next_contact(repl);
-        if (!g->ready)
+        if (!node->ready)
             set_status_text(repl, "no contact point has responded");
     }
 }
@@ -324,25 +325,25 @@ static void on_fetch_response(struct repl *repl, struct repli_call *call, int rc
                               const struct base_message *reply)
 {
     (void)call;
-    struct repli_coordinator_only *g = repl->coordinator_only;
+    struct repli_coordinator_only *node = repl->coordinator_only;
     uint64_t before = repl_epoch(repl);
-    bool good = false, more = false;
+    bool ok = false, more = false;
     if (rc == BASE_OK) {
         struct base_reader in = base_reader(reply->body);
-        uint8_t form = UINT8_MAX;
-        if (base_get_u8(&in, &form) && form == REPLI_FETCH_PIECE)
-            good = take_piece(repl, &in, &more);
-        else if (form == REPLI_FETCH_ENTRIES)
-            good = take_entries(repl, &in);
-        else if (form == REPLI_FETCH_CUT) /* the entries were truncated */
-            good = more = true;
+        uint8_t format = UINT8_MAX;
+        if (base_get_u8(&in, &format) && format == REPLI_FETCH_PIECE)
+            ok = receive_piece(repl, &in, &more);
+        else if (format == REPLI_FETCH_ENTRIES)
+            ok = apply_entries(repl, &in);
+        else if (format == REPLI_FETCH_TRUNCATED) /* the entries were truncated */
+            ok = more = true;
     }
     /* If the entries could not be applied, fetch a checkpoint instead. */
-    g->snapshot_wanted = more || (rc == BASE_OK && !good && before > 0);
-    if (good && reply->epoch > g->wanted)
-        g->wanted = reply->epoch;
-    good &= more || repl_epoch(repl) > before || repl_epoch(repl) >= g->wanted;
-    record_attempt(repl, good, reply);
+    node->checkpoint_wanted = more || (rc == BASE_OK && !ok && before > 0);
+    if (ok && reply->epoch > node->target_epoch)
+        node->target_epoch = reply->epoch;
+    ok &= more || repl_epoch(repl) > before || repl_epoch(repl) >= node->target_epoch;
+    record_attempt(repl, ok, reply);
     update_readiness(repl);
     complete_reached_changes(repl);
     schedule_request(repl);
@@ -366,7 +367,7 @@ static void poll_fired(struct repl *repl, struct repli_timer *timer)
 /* Records the schema lease that a liveness report grants. The contact counts the lease from a time
  * after `sent_ns`. If the round trip took more than half of the lease, the lease is extended, or
  * else a distant client would do nothing but renew it. */
-static void take_lease(struct repl *repl, uint64_t sent_ns, uint64_t epoch)
+static void record_lease(struct repl *repl, uint64_t sent_ns, uint64_t epoch)
 {
     const uint64_t lease_ns = repl->config.schema_lease_ns, trip_ns = repli_now(repl) - sent_ns;
     repl->coordinator_only->lease_epoch = epoch;
@@ -378,34 +379,34 @@ static void take_lease(struct repl *repl, uint64_t sent_ns, uint64_t epoch)
 static void on_liveness_response(struct repl *repl, struct repli_call *call, int rc,
                                  const struct base_message *reply)
 {
-    struct repli_coordinator_only *g = repl->coordinator_only;
+    struct repli_coordinator_only *node = repl->coordinator_only;
     struct base_reader in;
     struct repli_liveness report;
     size_t count = 0;
-    bool good = rc == BASE_OK && repli_liveness_begin(reply->body, &in, &count);
-    for (size_t i = 0; good && i < count; i++) {
-        good = repli_liveness_next(&in, &report);
-        int member = good ? ring_member_find(repl->ring, report.host_id) : -1;
-        if (member < 0 || g->alive[member] == report.alive)
+    bool ok = rc == BASE_OK && repli_liveness_begin(reply->body, &in, &count);
+    for (size_t i = 0; ok && i < count; i++) {
+        ok = repli_liveness_next(&in, &report);
+        int member = ok ? ring_member_find(repl->ring, report.host_id) : -1;
+        if (member < 0 || node->alive[member] == report.alive)
             continue;
-        g->alive[member] = report.alive;
+        node->alive[member] = report.alive;
         repli_liveness_changed(repl, (size_t)member, report.alive);
     }
-    if (good) {
-        repli_clocks_follow(repl, call->sent_ns, reply);
-        take_lease(repl, call->sent_ns, reply->epoch);
-        g->has_liveness = true;
-        g->checked_ns = call->sent_ns;
-        if (call->sent_ns >= g->sweep_began_ns)
-            g->sweep_tries = 0;
-        g->liveness_wanted = g->sweep_tries > 0;
-        g->liveness_ns = repli_now(repl);
+    if (ok) {
+        repli_clocks_adopt_cluster_time(repl, call->sent_ns, reply);
+        record_lease(repl, call->sent_ns, reply->epoch);
+        node->has_liveness = true;
+        node->checked_ns = call->sent_ns;
+        if (call->sent_ns >= node->sweep_began_ns)
+            node->sweep_tries = 0;
+        node->liveness_wanted = node->sweep_tries > 0;
+        node->liveness_ns = repli_now(repl);
         if (are_all_members_alive(repl))
-            repli_timer_disarm(repl, &g->poll);
+            repli_timer_disarm(repl, &node->poll);
         else
-            repli_timer_arm_after(repl, &g->poll, POLL_NS);
+            repli_timer_arm_after(repl, &node->poll, POLL_NS);
     }
-    record_attempt(repl, good, reply);
+    record_attempt(repl, ok, reply);
     update_readiness(repl);
     schedule_request(repl);
 }
@@ -414,17 +415,17 @@ static void on_liveness_response(struct repl *repl, struct repli_call *call, int
 
 static void fetch_entries(struct repl *repl)
 {
-    struct repli_coordinator_only *g = repl->coordinator_only;
+    struct repli_coordinator_only *node = repl->coordinator_only;
     struct base_buf body;
-    bool all = g->snapshot_wanted || repl->ring->member_count == 0 ||
-               g->wanted - repl_epoch(repl) > ENTRIES_MAX;
-    struct repli_peer to = contact_peer(repl, g->contact);
+    bool needs_checkpoint = node->checkpoint_wanted || repl->ring->member_count == 0 ||
+                            node->target_epoch - repl_epoch(repl) > ENTRIES_MAX;
+    struct repli_peer to = contact_peer(repl, node->contact);
     base_buf_init(&body, 128);
     if (repli_fetch_request_put(&body, repl->ring->cluster_id, repl_epoch(repl),
-                                all ? &g->incoming : NULL) == BASE_OK) {
-        g->fetch_call.done = on_fetch_response;
+                                needs_checkpoint ? &node->incoming : NULL) == BASE_OK) {
+        node->fetch_call.done = on_fetch_response;
         repl->stats.metadata_fetches++;
-        repli_call_start(repl, &g->fetch_call, to, REPL_LANE_GOSSIP, REPL_VERB_META_FETCH,
+        repli_call_start(repl, &node->fetch_call, to, REPL_LANE_GOSSIP, REPL_VERB_META_FETCH,
                          base_buf_view(&body), CALL_TIMEOUT_NS);
     }
     base_buf_fini(&body);
@@ -433,21 +434,21 @@ static void fetch_entries(struct repl *repl)
 /* Sends the next request that is needed, unless one is in flight. Metadata precedes liveness. */
 static void send_next_request(struct repl *repl)
 {
-    struct repli_coordinator_only *g = repl->coordinator_only;
-    if (g->fetch_call.pending || g->liveness_call.pending || contact_count(repl) == 0)
+    struct repli_coordinator_only *node = repl->coordinator_only;
+    if (node->fetch_call.pending || node->liveness_call.pending || contact_count(repl) == 0)
         return;
-    if (repl->ring->member_count == 0 || g->wanted > repl_epoch(repl)) {
+    if (repl->ring->member_count == 0 || node->target_epoch > repl_epoch(repl)) {
         fetch_entries(repl);
-    } else if (g->liveness_wanted || !g->has_liveness) {
-        const bool is_renewal = repl->config.schema_lease_ns && g->ready && g->attempts == 0;
-        g->liveness_call.done = on_liveness_response;
-        repli_call_start(repl, &g->liveness_call, contact_peer(repl, g->contact), REPL_LANE_GOSSIP,
-                         REPL_VERB_LIVENESS, (struct base_slice){0},
+    } else if (node->liveness_wanted || !node->has_liveness) {
+        const bool is_renewal = repl->config.schema_lease_ns && node->ready && node->attempts == 0;
+        node->liveness_call.done = on_liveness_response;
+        repli_call_start(repl, &node->liveness_call, contact_peer(repl, node->contact),
+                         REPL_LANE_GOSSIP, REPL_VERB_LIVENESS, (struct base_slice){0},
                          is_renewal ? RENEWAL_TIMEOUT_NS : CALL_TIMEOUT_NS);
     }
 }
 
-static void timer_fired(struct repl *repl, struct repli_timer *timer)
+static void backoff_fired(struct repl *repl, struct repli_timer *timer)
 {
     (void)timer;
     send_next_request(repl);
@@ -455,47 +456,47 @@ static void timer_fired(struct repl *repl, struct repli_timer *timer)
 
 static void schedule_request(struct repl *repl)
 {
-    struct repli_coordinator_only *g = repl->coordinator_only;
-    if (repl->closing || repli_timer_is_armed(&g->timer))
+    struct repli_coordinator_only *node = repl->coordinator_only;
+    if (repl->closing || repli_timer_is_armed(&node->timer))
         return;
-    if (g->attempts == 0 || g->sweep_tries) {
+    if (node->attempts == 0 || node->sweep_tries) {
         send_next_request(repl);
         return;
     }
-    if (g->attempts >= ATTEMPTS_MAX && g->ready) { /* give up until the next client request */
-        g->attempts = 0;
-        g->wanted = repl_epoch(repl);
-        g->liveness_wanted = false;
+    if (node->attempts >= ATTEMPTS_MAX && node->ready) { /* give up until the next client request */
+        node->attempts = 0;
+        node->target_epoch = repl_epoch(repl);
+        node->liveness_wanted = false;
         return;
     }
-    unsigned shift = g->attempts - 1 < 7 ? g->attempts - 1 : 7;
+    unsigned shift = node->attempts - 1 < 7 ? node->attempts - 1 : 7;
     uint64_t wait = WAIT_MIN_NS << shift;
-    repli_timer_arm_after(repl, &g->timer, wait < WAIT_MAX_NS ? wait : WAIT_MAX_NS);
+    repli_timer_arm_after(repl, &node->timer, wait < WAIT_MAX_NS ? wait : WAIT_MAX_NS);
 }
 
-/* Refreshes the liveness report in the background if it is older than LIVENESS_NS. */
+/* Refreshes the liveness report in the background if it is older than LIVENESS_MAX_AGE_NS. */
 static void refresh_liveness(struct repl *repl)
 {
     if (!repli_is_coordinator_only(repl))
         return;
-    struct repli_coordinator_only *g = repl->coordinator_only;
-    if (!g->ready || repli_now(repl) - g->liveness_ns < LIVENESS_NS)
+    struct repli_coordinator_only *node = repl->coordinator_only;
+    if (!node->ready || repli_now(repl) - node->liveness_ns < LIVENESS_MAX_AGE_NS)
         return;
-    g->liveness_wanted = true;
+    node->liveness_wanted = true;
     schedule_request(repl);
 }
 
 bool repli_coordinator_only_await_liveness(struct repl *repl, uint64_t since_ns)
 {
-    struct repli_coordinator_only *g = repl->coordinator_only;
-    if (!g || !g->ready || g->checked_ns >= since_ns)
+    struct repli_coordinator_only *node = repl->coordinator_only;
+    if (!node || !node->ready || node->checked_ns >= since_ns)
         return false;
-    if (g->sweep_tries == 0) {
+    if (node->sweep_tries == 0) {
         /* The first pass over the contacts skips dead members, and the second includes them. */
-        g->sweep_tries = 2 * contact_count(repl);
-        g->sweep_began_ns = repli_now(repl);
-        g->liveness_wanted = true;
-        repli_timer_disarm(repl, &g->timer);
+        node->sweep_tries = 2 * contact_count(repl);
+        node->sweep_began_ns = repli_now(repl);
+        node->liveness_wanted = true;
+        repli_timer_disarm(repl, &node->timer);
         schedule_request(repl);
     }
     return true;
@@ -504,21 +505,21 @@ bool repli_coordinator_only_await_liveness(struct repl *repl, uint64_t since_ns)
 bool repli_coordinator_only_await_schema(struct repl *repl, uint64_t since_ns, bool force,
                                          uint64_t *recheck_ns)
 {
-    struct repli_coordinator_only *g = repl->coordinator_only;
+    struct repli_coordinator_only *node = repl->coordinator_only;
     const uint64_t now_ns = repli_now(repl), half_ns = repl->config.schema_lease_ns / 2;
-    const bool is_leased = since_ns < g->lease_end_ns;
+    const bool is_leased = since_ns < node->lease_end_ns;
     const bool pending =
         ((force || !is_leased) && repli_coordinator_only_await_liveness(repl, since_ns)) ||
-        (repl_epoch(repl) < g->lease_epoch && repl_epoch(repl) < g->wanted);
+        (repl_epoch(repl) < node->lease_epoch && repl_epoch(repl) < node->target_epoch);
     if (!is_leased) {
         /* If silent contacts have delayed the statement, its next step does not wait again. */
         *recheck_ns = now_ns > since_ns + half_ns ? now_ns + half_ns : 0;
-    } else if (now_ns + half_ns < g->lease_end_ns) {
-        *recheck_ns = g->lease_end_ns - half_ns;
+    } else if (now_ns + half_ns < node->lease_end_ns) {
+        *recheck_ns = node->lease_end_ns - half_ns;
     } else {
         /* A busy client renews in the background, so that its statements do not wait. */
-        *recheck_ns = g->lease_end_ns;
-        g->liveness_wanted = true;
+        *recheck_ns = node->lease_end_ns;
+        node->liveness_wanted = true;
         schedule_request(repl);
     }
     return pending;
@@ -527,12 +528,13 @@ bool repli_coordinator_only_await_schema(struct repl *repl, uint64_t since_ns, b
 int repli_coordinator_only_check_contacts(struct repl *repl, bool *is_outdated,
                                           struct base_err *err)
 {
-    const struct repli_coordinator_only *g = repl->coordinator_only;
-    /* A busy node refreshes after LIVENESS_NS, so only an idle or isolated one is outdated. */
-    *is_outdated = repli_now(repl) - g->liveness_ns >= 2 * LIVENESS_NS;
+    const struct repli_coordinator_only *node = repl->coordinator_only;
+    /* A busy node refreshes after LIVENESS_MAX_AGE_NS, so only an idle or isolated one is outdated. */
+    *is_outdated = repli_now(repl) - node->liveness_ns >= 2 * LIVENESS_MAX_AGE_NS;
     if (!*is_outdated)
         refresh_liveness(repl);
-    if (!*is_outdated || (g->attempts < contact_count(repl) && g->checked_ns <= g->liveness_ns))
+    if (!*is_outdated ||
+        (node->attempts < contact_count(repl) && node->checked_ns <= node->liveness_ns))
         return BASE_OK;
     return base_err_set(err, BASE_E_UNAVAILABLE,
                         "no node of the cluster is responding; check that the nodes are running");
@@ -542,20 +544,20 @@ int repli_coordinator_only_check_contacts(struct repl *repl, bool *is_outdated,
  * back. Paxos rounds and counter updates retry by themselves, and need to learn that in time. */
 static void coordinator_only_on_undelivered(struct repl *repl, struct base_uuid host_id)
 {
-    struct repli_coordinator_only *g = repl->coordinator_only;
-    if (!g || repl->client_requests == 0 || are_all_members_alive(repl) ||
+    struct repli_coordinator_only *node = repl->coordinator_only;
+    if (!node || repl->client_requests == 0 || are_all_members_alive(repl) ||
         !repli_coordinator_only_is_alive(repl, host_id) ||
-        repli_now(repl) - g->sweep_began_ns < WAIT_MIN_NS)
+        repli_now(repl) - node->sweep_began_ns < WAIT_MIN_NS)
         return;
     (void)repli_coordinator_only_await_liveness(repl, repli_now(repl));
 }
 
-void repli_coordinator_only_behind(struct repl *repl, uint64_t epoch)
+void repli_coordinator_only_catch_up(struct repl *repl, uint64_t epoch)
 {
-    struct repli_coordinator_only *g = repl->coordinator_only;
-    if (epoch > g->wanted)
-        g->wanted = epoch;
-    if (g->ready)
+    struct repli_coordinator_only *node = repl->coordinator_only;
+    if (epoch > node->target_epoch)
+        node->target_epoch = epoch;
+    if (node->ready)
         schedule_request(repl);
 }
 
@@ -567,8 +569,8 @@ bool repli_coordinator_only_is_alive(const struct repl *repl, struct base_uuid h
 
 enum repl_stage repli_coordinator_only_stage(const struct repl *repl)
 {
-    const struct repli_coordinator_only *g = repl->coordinator_only;
-    return g->ready ? REPL_MEMBER : g->has_unknown_dc ? REPL_REFUSED : REPL_STARTING;
+    const struct repli_coordinator_only *node = repl->coordinator_only;
+    return node->ready ? REPL_MEMBER : node->has_unknown_dc ? REPL_REFUSED : REPL_STARTING;
 }
 
 const char *repli_coordinator_only_stage_text(const struct repl *repl)
@@ -578,7 +580,7 @@ const char *repli_coordinator_only_stage_text(const struct repl *repl)
 
 /* Forwarding changes. */
 
-static void change_send(struct forwarded_change *gc);
+static void send_change(struct forwarded_change *forwarded);
 
 static void set_outcome(struct repl_change *change, int rc, struct base_slice text)
 {
@@ -591,52 +593,53 @@ static void deadline_passed(struct repl *repl, struct repli_timer *timer)
 {
     (void)repl;
     /* The outcome is already known. The snapshots will catch up later. */
-    change_end(BASE_CONTAINER(timer, struct forwarded_change, timer));
+    finish_change(BASE_CONTAINER(timer, struct forwarded_change, timer));
 }
 
 /* Completes a change with a known outcome once this node has reached `epoch`, or at the
  * deadline. */
-static void change_await_epoch(struct forwarded_change *gc, uint64_t epoch)
+static void change_await_epoch(struct forwarded_change *forwarded, uint64_t epoch)
 {
-    struct repl *repl = gc->repl;
-    gc->change->epoch = epoch;
+    struct repl *repl = forwarded->repl;
+    forwarded->change->epoch = epoch;
     if (epoch <= repl_epoch(repl)) {
-        change_end(gc);
+        finish_change(forwarded);
         return;
     }
-    gc->timer.fired = deadline_passed;
-    repli_timer_arm(repl, &gc->timer, gc->deadline_ns);
-    repli_coordinator_only_behind(repl, epoch);
+    forwarded->timer.fired = deadline_passed;
+    repli_timer_arm(repl, &forwarded->timer, forwarded->deadline_ns);
+    repli_coordinator_only_catch_up(repl, epoch);
 }
 
 static void on_propose_response(struct repl *repl, struct repli_call *call, int rc,
                                 const struct base_message *reply)
 {
-    struct forwarded_change *gc = BASE_CONTAINER(call, struct forwarded_change, call);
+    struct forwarded_change *forwarded = BASE_CONTAINER(call, struct forwarded_change, call);
     struct base_slice detail, text = {0};
     uint64_t epoch = 0;
     if (reply && rc != BASE_OK)
         rc = repli_failure_get(reply, &detail, &text);
     bool nothing_done =
         rc == BASE_E_CLOSED || (!reply && (rc == BASE_E_UNAVAILABLE || rc == BASE_E_OVERLOADED));
-    if (nothing_done && gc->tries < 2 * contact_count(repl) && repli_now(repl) < gc->deadline_ns) {
+    if (nothing_done && forwarded->tries < 2 * contact_count(repl) &&
+        repli_now(repl) < forwarded->deadline_ns) {
         if (reply && reply->generation != repl->coordinator_only->contact_generation)
             repl->coordinator_only->contact_generation =
                 reply->generation; /* retry the same contact with its current generation */
         else
             next_contact(repl);
-        change_send(gc);
+        send_change(forwarded);
         return;
     }
     if (rc == BASE_OK) {
         struct base_reader in = base_reader(reply->body);
         if (!base_get_varint(&in, &epoch))
-            epoch = gc->change->change->expected_epoch + 1;
-        set_outcome(gc->change, BASE_OK, text);
-        change_await_epoch(gc, epoch);
+            epoch = forwarded->change->change->expected_epoch + 1;
+        set_outcome(forwarded->change, BASE_OK, text);
+        change_await_epoch(forwarded, epoch);
     } else if (rc == BASE_E_STALE) {
-        set_outcome(gc->change, rc, text);
-        change_await_epoch(gc, reply->epoch);
+        set_outcome(forwarded->change, rc, text);
+        change_await_epoch(forwarded, reply->epoch);
     } else {
         if (!reply && rc == BASE_E_TIMEOUT)
             rc = BASE_E_UNKNOWN;
@@ -645,63 +648,65 @@ static void on_propose_response(struct repl *repl, struct repli_call *call, int 
                        ? BASE_SLICE_LIT("timed out waiting for the contact point; the change may "
                                         "still take effect")
                        : BASE_SLICE_LIT("no contact point is reachable; nothing was changed");
-        set_outcome(gc->change, rc, text);
-        change_end(gc);
+        set_outcome(forwarded->change, rc, text);
+        finish_change(forwarded);
     }
 }
 
-static void change_send(struct forwarded_change *gc)
+static void send_change(struct forwarded_change *forwarded)
 {
-    struct repl *repl = gc->repl;
+    struct repl *repl = forwarded->repl;
     uint64_t now = repli_now(repl);
     struct base_buf body;
-    gc->tries++;
-    gc->call.done = on_propose_response;
+    forwarded->tries++;
+    forwarded->call.done = on_propose_response;
     base_buf_init(&body, REPLI_PROPOSAL_SIZE_MAX + 64);
     int rc = base_buf_put_varint(&body, repl->coordinator_only->contact_generation);
     if (rc == BASE_OK)
-        rc = base_buf_put_bytes(&body, base_buf_view(&gc->entry));
+        rc = base_buf_put_bytes(&body, base_buf_view(&forwarded->entry));
     if (rc == BASE_OK) {
-        repli_call_start(repl, &gc->call, contact_peer(repl, repl->coordinator_only->contact),
-                         REPL_LANE_GOSSIP, REPL_VERB_META_PROPOSE, base_buf_view(&body),
-                         gc->deadline_ns > now ? gc->deadline_ns - now : 1);
+        repli_call_start(repl, &forwarded->call,
+                         contact_peer(repl, repl->coordinator_only->contact), REPL_LANE_GOSSIP,
+                         REPL_VERB_META_PROPOSE, base_buf_view(&body),
+                         forwarded->deadline_ns > now ? forwarded->deadline_ns - now : 1);
     } else {
-        set_outcome(gc->change, rc, base_slice_str(base_err_words(rc)));
-        change_end(gc);
+        set_outcome(forwarded->change, rc, base_slice_str(base_err_describe(rc)));
+        finish_change(forwarded);
     }
     base_buf_fini(&body);
 }
 
 void repli_coordinator_only_change_start(struct repl *repl, struct repl_change *change)
 {
-    struct repli_coordinator_only *g = repl->coordinator_only;
+    struct repli_coordinator_only *node = repl->coordinator_only;
     struct base_err err = {0};
-    struct forwarded_change *gc = calloc(1, sizeof *gc);
-    int rc = gc ? BASE_OK : base_err_no_memory(&err, NULL);
-    if (rc == BASE_OK && !g->ready)
-        rc = base_err_set(&err, BASE_E_UNAVAILABLE, "%s", g->text);
+    struct forwarded_change *forwarded = calloc(1, sizeof *forwarded);
+    int rc = forwarded ? BASE_OK : base_err_no_memory(&err, NULL);
+    if (rc == BASE_OK && !node->ready)
+        rc = base_err_set(&err, BASE_E_UNAVAILABLE, "%s", node->text);
     if (rc == BASE_OK) {
-        base_buf_init(&gc->entry, REPLI_PROPOSAL_SIZE_MAX);
-        rc = repli_change_encode(repl, change->change, &gc->entry, &err);
+        base_buf_init(&forwarded->entry, REPLI_PROPOSAL_SIZE_MAX);
+        rc = repli_change_encode(repl, change->change, &forwarded->entry, &err);
     }
     if (rc != BASE_OK) {
-        if (gc)
-            base_buf_fini(&gc->entry);
-        free(gc);
+        if (forwarded)
+            base_buf_fini(&forwarded->entry);
+        free(forwarded);
         set_outcome(change, rc, base_slice_str(err.text));
         change->done(change);
         return;
     }
-    gc->repl = repl;
-    gc->change = change;
-    gc->deadline_ns = repli_now(repl) +
-                      (change->timeout_ns ? change->timeout_ns : repl->config.metadata_timeout_ns);
-    gc->next = g->changes;
-    g->changes = gc;
-    change->state = gc;
+    forwarded->repl = repl;
+    forwarded->change = change;
+    forwarded->deadline_ns =
+        repli_now(repl) +
+        (change->timeout_ns ? change->timeout_ns : repl->config.metadata_timeout_ns);
+    forwarded->next = node->changes;
+    node->changes = forwarded;
+    change->state = forwarded;
     change->epoch = 0;
     repl->client_requests++;
-    change_send(gc);
+    send_change(forwarded);
 }
 
 /* Lifecycle. */
@@ -710,13 +715,13 @@ static int coordinator_only_open(struct repl *repl, struct base_err *err)
 {
     if (!repli_is_coordinator_only(repl))
         return BASE_OK;
-    struct repli_coordinator_only *g = repl->coordinator_only = calloc(1, sizeof *g);
-    if (!g)
+    struct repli_coordinator_only *node = repl->coordinator_only = calloc(1, sizeof *node);
+    if (!node)
         return base_err_no_memory(err, "cluster");
     repl->is_alive = repli_coordinator_only_is_alive;
-    g->timer.fired = timer_fired;
-    g->poll.fired = poll_fired;
-    repli_incoming_init(&g->incoming);
+    node->timer.fired = backoff_fired;
+    node->poll.fired = poll_fired;
+    repli_incoming_init(&node->incoming);
     set_status_text(repl, "connecting to the cluster");
     return BASE_OK;
 }
@@ -730,24 +735,24 @@ static void coordinator_only_start(struct repl *repl)
 
 static void coordinator_only_close(struct repl *repl)
 {
-    struct repli_coordinator_only *g = repl->coordinator_only;
-    if (!g)
+    struct repli_coordinator_only *node = repl->coordinator_only;
+    if (!node)
         return;
-    while (g->changes) {
-        struct forwarded_change *gc = g->changes;
-        if (!repli_timer_is_armed(&gc->timer)) {
-            static const char asked[] =
+    while (node->changes) {
+        struct forwarded_change *forwarded = node->changes;
+        if (!repli_timer_is_armed(&forwarded->timer)) {
+            static const char message[] =
                 "this node is shutting down; the change may still take effect";
-            set_outcome(gc->change, BASE_E_UNKNOWN, base_slice_str(asked));
+            set_outcome(forwarded->change, BASE_E_UNKNOWN, base_slice_str(message));
         }
-        change_end(gc);
+        finish_change(forwarded);
     }
-    repli_call_cancel(repl, &g->fetch_call);
-    repli_call_cancel(repl, &g->liveness_call);
-    repli_timer_disarm(repl, &g->timer);
-    repli_timer_disarm(repl, &g->poll);
-    base_buf_fini(&g->incoming.bytes);
-    free(g);
+    repli_call_cancel(repl, &node->fetch_call);
+    repli_call_cancel(repl, &node->liveness_call);
+    repli_timer_disarm(repl, &node->timer);
+    repli_timer_disarm(repl, &node->poll);
+    base_buf_fini(&node->incoming.bytes);
+    free(node);
     repl->coordinator_only = NULL;
 }
 
@@ -756,7 +761,7 @@ static void coordinator_only_on_peer_epoch(struct repl *repl, struct base_uuid p
 {
     (void)peer_id;
     if (repli_is_coordinator_only(repl) && epoch > repl_epoch(repl))
-        repli_coordinator_only_behind(repl, epoch);
+        repli_coordinator_only_catch_up(repl, epoch);
 }
 
 const struct repli_subsystem repli_coordinator_only_subsystem = {

@@ -35,7 +35,7 @@
 #define YIELD_NS UINT64_C(10000000000)
 /* how long a sighting of another cluster of this name counts */
 #define RIVAL_NS UINT64_C(30000000000)
-#define RECENT_NS UINT64_C(3000000000)
+#define RESPONSE_MAX_AGE_NS UINT64_C(3000000000)
 #define INTERVAL_MIN_NS UINT64_C(50000000)
 #define INTERVAL_MAX_NS UINT64_C(1000000000)
 
@@ -43,19 +43,19 @@ static const struct base_uuid zero_id;
 
 enum { EXTRA_SEEDS = REPL_RESOLVED_SEEDS_MAX + 1 }; /* slots after the configured seeds */
 
-static struct repli_form *form_of(const struct repl *repl)
+static struct repli_discovery *get_discovery(const struct repl *repl)
 {
-    return &repl->join->form;
+    return &repl->join->discovery;
 }
 
 size_t repli_seed_count(const struct repl *repl)
 {
-    return form_of(repl)->count + repl->resolved_seed_count;
+    return get_discovery(repl)->count + repl->resolved_seed_count;
 }
 
 struct base_slice repli_seed_address(const struct repl *repl, size_t index)
 {
-    size_t configured = form_of(repl)->count;
+    size_t configured = get_discovery(repl)->count;
     return index < configured ? repl->config.seeds[index]
                               : repl->resolved_seeds[index - configured];
 }
@@ -93,8 +93,8 @@ bool repli_seed_card_get(struct base_slice body, struct repli_seed_card *card)
 
 static bool is_first_seed(const struct repl *repl)
 {
-    const struct repli_form *form = form_of(repl);
-    return form->count == 0 || form->seeds[0].state == REPLI_SEED_SELF;
+    const struct repli_discovery *discovery = get_discovery(repl);
+    return discovery->count == 0 || discovery->seeds[0].state == REPLI_SEED_SELF;
 }
 
 /* Returns true if this node is its own first seed, is in no cluster, follows none, and is not a
@@ -106,7 +106,7 @@ static bool may_form(const struct repl *repl)
            is_first_seed(repl);
 }
 
-struct repli_seed_card repli_seed_card_own(const struct repl *repl)
+struct repli_seed_card repli_seed_card_get_own(const struct repl *repl)
 {
     bool member = repl->ring->member_count > 0;
     return (struct repli_seed_card){
@@ -120,7 +120,7 @@ struct repli_seed_card repli_seed_card_own(const struct repl *repl)
 int repli_seed_query(struct repl *repl, struct repli_call *call, struct base_slice address,
                      uint64_t timeout_ns)
 {
-    struct repli_seed_card own = repli_seed_card_own(repl);
+    struct repli_seed_card own = repli_seed_card_get_own(repl);
     struct base_buf body;
     base_buf_init(&body, 1024);
     int rc = repli_seed_card_put(&body, &own);
@@ -136,32 +136,32 @@ int repli_seed_query(struct repl *repl, struct repli_call *call, struct base_sli
 static void yield_to_founder(struct repl *repl, struct base_uuid peer_id,
                              const struct repli_seed_card *card)
 {
-    struct repli_form *form = form_of(repl);
+    struct repli_discovery *discovery = get_discovery(repl);
     if (!may_form(repl) || repl->join->phase != REPLI_JOIN_DISCOVERING)
         return;
     if (card->may_form && base_slice_equal(card->cluster_name, repl->config.cluster_name) &&
         memcmp(peer_id.b, repl->config.host_id.b, sizeof peer_id.b) < 0 &&
         ring_address_is_valid(card->address)) {
-        form->yield_until_ns = UINT64_MAX;
-        snprintf(form->founder_address, sizeof form->founder_address, "%.*s",
+        discovery->yield_until_ns = UINT64_MAX;
+        snprintf(discovery->founder_address, sizeof discovery->founder_address, "%.*s",
                  BASE_SLICE_ARG(card->address));
-        repli_join_enter(
+        repli_join_set_phase(
             repl, REPLI_JOIN_DISCOVERING,
             "waiting for %s to form cluster \"%.*s\"; if that node is lost, restart this one",
-            form->founder_address, BASE_SLICE_ARG(repl->config.cluster_name));
-    } else if (form->yield_until_ns == UINT64_MAX &&
-               base_slice_equal(card->address, base_slice_str(form->founder_address))) {
-        form->yield_until_ns = repli_now(repl) + YIELD_NS; /* it may be joining a cluster */
+            discovery->founder_address, BASE_SLICE_ARG(repl->config.cluster_name));
+    } else if (discovery->yield_until_ns == UINT64_MAX &&
+               base_slice_equal(card->address, base_slice_str(discovery->founder_address))) {
+        discovery->yield_until_ns = repli_now(repl) + YIELD_NS; /* it may be joining a cluster */
     }
 }
 
 void repli_seed_handle(struct repl *repl, struct repl_inbound *in)
 {
-    struct repli_seed_card card, own = repli_seed_card_own(repl);
+    struct repli_seed_card card, own = repli_seed_card_get_own(repl);
     struct base_buf body;
     if (!repli_seed_card_get(in->message.body, &card)) {
         repli_reply_failure(repl, in, BASE_E_CORRUPT, (struct base_slice){0},
-                            base_err_words(BASE_E_CORRUPT));
+                            base_err_describe(BASE_E_CORRUPT));
         return;
     }
     if (repli_is_self(repl, in->message.sender) &&
@@ -184,17 +184,17 @@ void repli_seed_handle(struct repl *repl, struct repl_inbound *in)
 
 static void fetch_log(struct repl *repl)
 {
-    struct repli_form *form = form_of(repl);
-    repli_join_enter(repl, REPLI_JOIN_FETCHING, "fetching the cluster's metadata log from %.*s",
-                     BASE_SLICE_ARG(form->peer.address));
-    repli_learner_follow(repl, form->peer, form->peer_epoch);
+    struct repli_discovery *discovery = get_discovery(repl);
+    repli_join_set_phase(repl, REPLI_JOIN_FETCHING, "fetching the cluster's metadata log from %.*s",
+                         BASE_SLICE_ARG(discovery->peer.address));
+    repli_learner_fetch_from(repl, discovery->peer, discovery->peer_epoch);
 }
 
 static void on_follow_persisted(struct repl *repl, struct repli_acceptor_request *request,
                                 const struct repli_acceptor_response *response)
 {
     (void)request;
-    form_of(repl)->following = false;
+    get_discovery(repl)->following = false;
     if (response->rc == BASE_OK)
         fetch_log(repl);
     else if (response->rc != BASE_E_CLOSED)
@@ -205,15 +205,15 @@ static void on_follow_persisted(struct repl *repl, struct repli_acceptor_request
 static void follow_cluster(struct repl *repl, const struct base_message *reply,
                            const struct repli_seed_card *card)
 {
-    struct repli_form *form = form_of(repl);
+    struct repli_discovery *discovery = get_discovery(repl);
     struct base_uuid before = repli_acceptor_get_followed_cluster(repl);
-    if (form->following || reply->epoch == 0)
+    if (discovery->following || reply->epoch == 0)
         return;
-    memcpy(form->peer_address, card->address.data, card->address.len);
-    form->peer =
-        (struct repli_peer){reply->sender, base_slice(form->peer_address, card->address.len)};
-    form->peer_epoch = reply->epoch;
-    form->cluster_id = card->cluster_id;
+    memcpy(discovery->peer_address, card->address.data, card->address.len);
+    discovery->peer =
+        (struct repli_peer){reply->sender, base_slice(discovery->peer_address, card->address.len)};
+    discovery->peer_epoch = reply->epoch;
+    discovery->cluster_id = card->cluster_id;
     if (base_uuid_equal(before, card->cluster_id)) {
         fetch_log(repl);
         return;
@@ -238,7 +238,7 @@ static void follow_cluster(struct repl *repl, const struct base_message *reply,
         return; /* the next round retries */
     request->cluster_id = card->cluster_id;
     request->responded = on_follow_persisted;
-    form->following = true;
+    discovery->following = true;
     repli_acceptor_submit(repl, request);
 }
 
@@ -254,8 +254,8 @@ static bool is_rival_cluster(const struct repl *repl, const struct repli_seed_ca
            base_slice_equal(card->cluster_name, repl->config.cluster_name);
 }
 
-void repli_form_on_foreign_contact(struct repl *repl, const struct base_message *message,
-                                   const struct repli_seed_card *card)
+void repli_discovery_on_foreign_contact(struct repl *repl, const struct base_message *message,
+                                        const struct repli_seed_card *card)
 {
     const size_t members = repl->ring->member_count;
     if (members == 0 && (repl->config.replace.len || may_form(repl)) && is_searching(repl) &&
@@ -263,40 +263,40 @@ void repli_form_on_foreign_contact(struct repl *repl, const struct base_message 
         follow_cluster(repl, message, card);
     /* A reply means that this node is the one searching for its cluster. */
     else if (!(message->flags & BASE_MESSAGE_REPLY) && (members == 1 || is_first_seed(repl)))
-        repli_form_note_rival(repl, card);
+        repli_discovery_note_rival(repl, card);
 }
 
 /* Rivals: other clusters of the same name. */
 
-void repli_form_note_rival(struct repl *repl, const struct repli_seed_card *card)
+void repli_discovery_note_rival(struct repl *repl, const struct repli_seed_card *card)
 {
-    struct repli_form *form = form_of(repl);
-    const bool is_news = repli_now(repl) >= form->rival_until_ns;
-    if (repli_self(repl) < 0 || !is_rival_cluster(repl, card) ||
+    struct repli_discovery *discovery = get_discovery(repl);
+    const bool is_new_rival = repli_now(repl) >= discovery->rival_until_ns;
+    if (repli_self_index(repl) < 0 || !is_rival_cluster(repl, card) ||
         !ring_address_is_valid(card->address))
         return;
-    snprintf(form->rival_address, sizeof form->rival_address, "%.*s",
+    snprintf(discovery->rival_address, sizeof discovery->rival_address, "%.*s",
              BASE_SLICE_ARG(card->address));
-    form->rival_until_ns = repli_now(repl) + RIVAL_NS;
+    discovery->rival_until_ns = repli_now(repl) + RIVAL_NS;
     struct base_err err = {0};
-    if (is_news && repli_form_check_unrivalled(repl, &err) != BASE_OK)
+    if (is_new_rival && repli_discovery_check_no_rival(repl, &err) != BASE_OK)
         base_logf(repl->ports.log, BASE_LOG_ERROR, "cluster: %s", err.text);
 }
 
-void repli_form_report(const struct repl *repl, struct base_degraded *report)
+void repli_discovery_report_degraded(const struct repl *repl, struct base_degraded *report)
 {
-    const struct repli_form *form = form_of(repl);
-    if (repli_now(repl) < form->rival_until_ns)
+    const struct repli_discovery *discovery = get_discovery(repl);
+    if (repli_now(repl) < discovery->rival_until_ns)
         base_degraded_add(report, BASE_DEGRADED_SECOND_CLUSTER,
                           "%s belongs to another cluster of the same name; this node has probably "
                           "formed a second one because it started with an empty data directory",
-                          form->rival_address);
+                          discovery->rival_address);
 }
 
-int repli_form_check_unrivalled(const struct repl *repl, struct base_err *err)
+int repli_discovery_check_no_rival(const struct repl *repl, struct base_err *err)
 {
     struct base_degraded report = {0};
-    repli_form_report(repl, &report);
+    repli_discovery_report_degraded(repl, &report);
     return base_degraded_check_ready(&report, err);
 }
 
@@ -305,7 +305,7 @@ int repli_form_check_unrivalled(const struct repl *repl, struct base_err *err)
 static bool has_other_seeds(const struct repl *repl)
 {
     for (size_t i = 0; i < repli_seed_count(repl); i++)
-        if (form_of(repl)->seeds[i].state != REPLI_SEED_SELF)
+        if (get_discovery(repl)->seeds[i].state != REPLI_SEED_SELF)
             return true;
     return false;
 }
@@ -314,37 +314,38 @@ static bool has_other_seeds(const struct repl *repl)
  * seed and has waited too long. */
 static void form_if_allowed(struct repl *repl)
 {
-    struct repli_form *form = form_of(repl);
+    struct repli_discovery *discovery = get_discovery(repl);
     uint64_t now = repli_now(repl);
-    bool waited = now - form->began_ns >= SILENCE_NS;
-    if (repl->join->phase != REPLI_JOIN_DISCOVERING || form->following)
+    bool waited = now - discovery->began_ns >= SILENCE_NS;
+    if (repl->join->phase != REPLI_JOIN_DISCOVERING || discovery->following)
         return;
-    if (repl->config.replace.len && now - form->began_ns >= CONTACT_NS && !has_other_seeds(repl))
+    if (repl->config.replace.len && now - discovery->began_ns >= CONTACT_NS &&
+        !has_other_seeds(repl))
         repli_join_refuse(repl,
                           "cannot replace %.*s: this node has no seed other than itself, and no "
                           "member has contacted it; specify a live member in --seeds",
                           BASE_SLICE_ARG(repl->config.replace));
-    if (!may_form(repl) || now < form->yield_until_ns)
+    if (!may_form(repl) || now < discovery->yield_until_ns)
         return;
     for (size_t i = 0; i < repli_seed_count(repl); i++) {
-        const struct repli_seed *seed = &form->seeds[i];
+        const struct repli_seed *seed = &discovery->seeds[i];
         if (seed->state == REPLI_SEED_REJECTS)
             return;
         bool reports_empty =
-            seed->state == REPLI_SEED_EMPTY && now - seed->responded_ns <= RECENT_NS;
+            seed->state == REPLI_SEED_EMPTY && now - seed->responded_ns <= RESPONSE_MAX_AGE_NS;
         if (seed->state != REPLI_SEED_SELF && !reports_empty && !waited)
             return;
     }
-    repli_join_form(repl);
+    repli_join_form_cluster(repl);
 }
 
 /* Records whether a seed rejects this node's credentials. Only configured seeds count, because the
  * other addresses of a host name may belong to unrelated hosts. */
 static void note_rejection(struct repl *repl, struct repli_seed *seed)
 {
-    size_t index = (size_t)(seed - form_of(repl)->seeds);
+    size_t index = (size_t)(seed - get_discovery(repl)->seeds);
     struct base_err err = {0};
-    if (index >= form_of(repl)->count)
+    if (index >= get_discovery(repl)->count)
         return;
     if (repli_get_connect_error(repl, repl->config.seeds[index], &err) == BASE_E_UNAUTHORIZED) {
         if (seed->state != REPLI_SEED_REJECTS)
@@ -367,8 +368,9 @@ static void on_seed_response(struct repl *repl, struct repli_call *call, int rc,
     seed->responded_ns = repli_now(repl);
     if (repli_is_self(repl, reply->sender)) {
         /* The slot of a resolved address may be reassigned, so it is never marked as this node. */
-        seed->state =
-            seed < form_of(repl)->seeds + form_of(repl)->count ? REPLI_SEED_SELF : REPLI_SEED_EMPTY;
+        seed->state = seed < get_discovery(repl)->seeds + get_discovery(repl)->count
+                          ? REPLI_SEED_SELF
+                          : REPLI_SEED_EMPTY;
         if (!base_slice_equal(card.address, repl->own_address))
             repli_join_refuse(repl,
                               "this node's host id is in use at %.*s: this data directory is a "
@@ -399,78 +401,80 @@ static void query_seed(struct repl *repl, struct repli_seed *seed, struct base_s
 
 static void query_seeds(struct repl *repl)
 {
-    struct repli_form *form = form_of(repl);
+    struct repli_discovery *discovery = get_discovery(repl);
     for (size_t i = 0; i < repli_seed_count(repl); i++)
-        query_seed(repl, &form->seeds[i], repli_seed_address(repl, i));
-    if (form->founder_address[0]) /* the founder need not be a seed */
-        query_seed(repl, &form->seeds[form->count + EXTRA_SEEDS - 1],
-                   base_slice_str(form->founder_address));
+        query_seed(repl, &discovery->seeds[i], repli_seed_address(repl, i));
+    if (discovery->founder_address[0]) /* the founder need not be a seed */
+        query_seed(repl, &discovery->seeds[discovery->count + EXTRA_SEEDS - 1],
+                   base_slice_str(discovery->founder_address));
 }
 
-static void timer_fired(struct repl *repl, struct repli_timer *timer)
+static void round_fired(struct repl *repl, struct repli_timer *timer)
 {
-    struct repli_form *form = form_of(repl);
+    struct repli_discovery *discovery = get_discovery(repl);
     enum repli_join_phase phase = repl->join->phase;
     if (!is_searching(repl))
         return;
-    uint64_t wait = INTERVAL_MIN_NS << (form->rounds < 8 ? form->rounds : 8);
+    uint64_t wait = INTERVAL_MIN_NS << (discovery->rounds < 8 ? discovery->rounds : 8);
     wait = wait > INTERVAL_MAX_NS ? INTERVAL_MAX_NS : wait;
-    form->rounds++;
+    discovery->rounds++;
     repli_timer_arm_after(repl, timer, wait + base_random_u64(repl->ports.random) % (wait / 4));
     form_if_allowed(repl);
     if (repl->join->phase == phase)
         query_seeds(repl);
 }
 
-void repli_form_begin(struct repl *repl)
+void repli_discovery_begin(struct repl *repl)
 {
-    struct repli_form *form = form_of(repl);
-    form->began_ns = repli_now(repl);
-    form->rounds = 0;
+    struct repli_discovery *discovery = get_discovery(repl);
+    discovery->began_ns = repli_now(repl);
+    discovery->rounds = 0;
     if (repl->config.replace.len && !has_other_seeds(repl))
         base_logf(repl->ports.log, BASE_LOG_WARN,
                   "cluster: this node is configured to replace %.*s but has no seed other than "
                   "itself; waiting for a member to contact it",
                   BASE_SLICE_ARG(repl->config.replace));
-    if (form->count == 0 && repl->config.replace.len)
-        repli_join_enter(repl, REPLI_JOIN_DISCOVERING, "waiting for a member to contact this node");
-    else if (form->count == 0)
-        repli_join_enter(repl, REPLI_JOIN_DISCOVERING, "forming a new cluster");
+    if (discovery->count == 0 && repl->config.replace.len)
+        repli_join_set_phase(repl, REPLI_JOIN_DISCOVERING,
+                             "waiting for a member to contact this node");
+    else if (discovery->count == 0)
+        repli_join_set_phase(repl, REPLI_JOIN_DISCOVERING, "forming a new cluster");
     else
-        repli_join_enter(repl, REPLI_JOIN_DISCOVERING,
-                         "looking for cluster \"%.*s\": contacting the seeds (%.*s%s)",
-                         BASE_SLICE_ARG(repl->config.cluster_name),
-                         BASE_SLICE_ARG(repl->config.seeds[0]), form->count > 1 ? ", …" : "");
-    form->timer.fired = timer_fired;
-    repli_timer_arm_after(repl, &form->timer, 0);
+        repli_join_set_phase(repl, REPLI_JOIN_DISCOVERING,
+                             "looking for cluster \"%.*s\": contacting the seeds (%.*s%s)",
+                             BASE_SLICE_ARG(repl->config.cluster_name),
+                             BASE_SLICE_ARG(repl->config.seeds[0]),
+                             discovery->count > 1 ? ", …" : "");
+    discovery->timer.fired = round_fired;
+    repli_timer_arm_after(repl, &discovery->timer, 0);
     form_if_allowed(repl);
 }
 
-void repli_form_stop(struct repl *repl)
+void repli_discovery_stop(struct repl *repl)
 {
-    struct repli_form *form = form_of(repl);
-    repli_timer_disarm(repl, &form->timer);
-    for (size_t i = 0; form->seeds && i < form->count + EXTRA_SEEDS; i++)
-        repli_call_cancel(repl, &form->seeds[i].call);
+    struct repli_discovery *discovery = get_discovery(repl);
+    repli_timer_disarm(repl, &discovery->timer);
+    for (size_t i = 0; discovery->seeds && i < discovery->count + EXTRA_SEEDS; i++)
+        repli_call_cancel(repl, &discovery->seeds[i].call);
 }
 
-int repli_form_open(struct repl *repl)
+int repli_discovery_open(struct repl *repl)
 {
-    struct repli_form *form = form_of(repl);
-    form->count =
+    struct repli_discovery *discovery = get_discovery(repl);
+    discovery->count =
         repl->config.seed_count < REPLI_SEEDS_MAX ? repl->config.seed_count : REPLI_SEEDS_MAX;
-    form->seeds = calloc(form->count + EXTRA_SEEDS, sizeof *form->seeds);
-    if (!form->seeds)
+    discovery->seeds = calloc(discovery->count + EXTRA_SEEDS, sizeof *discovery->seeds);
+    if (!discovery->seeds)
         return BASE_E_NOMEM;
-    for (size_t i = 0; i < form->count; i++)
+    for (size_t i = 0; i < discovery->count; i++)
         if (base_slice_equal(repl->config.seeds[i], repl->own_address))
-            form->seeds[i].state = REPLI_SEED_SELF;
+            discovery->seeds[i].state = REPLI_SEED_SELF;
     return BASE_OK;
 }
 
-void repli_form_close(struct repl *repl)
+void repli_discovery_close(struct repl *repl)
 {
-    repli_form_stop(repl);
-    free(form_of(repl)->seeds);
-    form_of(repl)->seeds = NULL;
+    repli_discovery_stop(repl);
+    free(get_discovery(repl)->seeds);
+    get_discovery(repl)->seeds = NULL;
 }

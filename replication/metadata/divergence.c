@@ -35,8 +35,8 @@ struct conflict {
 struct repli_divergence {
     struct conflict conflicts[CONFLICTS_MAX];
     size_t count;
-    bool confirmed;      /* a majority of the voters has agreed with this node since its start */
-    char objection[500]; /* why this node does not serve, or empty */
+    bool confirmed; /* a majority of the voters has agreed with this node since its start */
+    char refusal_reason[500]; /* why this node does not serve, or empty */
 };
 
 static size_t find_conflict(const struct repli_divergence *d, struct base_uuid host_id)
@@ -54,16 +54,16 @@ bool repli_divergence_involves(const struct repl *repl, struct base_uuid host_id
     return at < d->count && repli_now(repl) - d->conflicts[at].seen_ns < CONFLICT_NS;
 }
 
-const char *repli_divergence_get_objection(const struct repl *repl)
+const char *repli_divergence_get_refusal_reason(const struct repl *repl)
 {
-    return repl->divergence->objection[0] ? repl->divergence->objection : NULL;
+    return repl->divergence->refusal_reason[0] ? repl->divergence->refusal_reason : NULL;
 }
 
 /* Deciding which side keeps serving. */
 
 /* Returns whether the member's log is known to match this node's. A member becomes alive only
  * through a reply that has passed repli_divergence_check(). */
-static bool agrees(const struct repl *repl, struct base_uuid host_id)
+static bool has_matching_log(const struct repl *repl, struct base_uuid host_id)
 {
     struct repl_peer_info info = {0};
     repli_gossip_get(repl, host_id, &info);
@@ -71,11 +71,11 @@ static bool agrees(const struct repl *repl, struct base_uuid host_id)
 }
 
 static bool is_voter_majority(const struct repl *repl,
-                              bool (*holds)(const struct repl *repl, struct base_uuid host_id))
+                              bool (*predicate)(const struct repl *repl, struct base_uuid host_id))
 {
     size_t count = 0;
     for (size_t i = 0; i < repl->ring->member_count; i++)
-        count += repl->ring->members[i].voter && holds(repl, repl->ring->members[i].host_id);
+        count += repl->ring->members[i].voter && predicate(repl, repl->ring->members[i].host_id);
     return count > ring_voter_count(repl->ring) / 2;
 }
 
@@ -85,21 +85,21 @@ static void update_confirmation(struct repl *repl)
 {
     struct repli_divergence *d = repl->divergence;
     if (d->confirmed || repli_is_coordinator_only(repl) || repl->is_refused ||
-        !is_voter_majority(repl, agrees))
+        !is_voter_majority(repl, has_matching_log))
         return;
     d->confirmed = true;
-    if (d->objection[0])
+    if (d->refusal_reason[0])
         repli_join_step_after(repl, 0);
-    d->objection[0] = 0;
+    d->refusal_reason[0] = 0;
 }
 
 /* Stops this node from serving, because its log is in the minority (invariant 2). */
-static void give_up(struct repl *repl)
+static void stop_serving(struct repl *repl)
 {
     struct repli_divergence *d = repl->divergence;
     char id[37];
     if (repli_is_coordinator_only(repl)) {
-        snprintf(d->objection, sizeof d->objection,
+        snprintf(d->refusal_reason, sizeof d->refusal_reason,
                  "this connection's schema has diverged from the cluster's, probably because the "
                  "cluster was restored from a backup; close all connections to the cluster and "
                  "reconnect");
@@ -108,13 +108,13 @@ static void give_up(struct repl *repl)
         return;
     }
     base_uuid_print(repl->config.host_id, id);
-    snprintf(d->objection, sizeof d->objection,
+    snprintf(d->refusal_reason, sizeof d->refusal_reason,
              "this node's metadata log has diverged from that of the majority, probably because "
              "nodes were restored from backups of different ages. To recover, move its data "
              "directory aside (keep it: it may hold tables or rows that no other node has) and "
              "start it with an empty one and --replace=%s",
              id);
-    repli_join_refuse(repl, "%s", d->objection);
+    repli_join_refuse(repl, "%s", d->refusal_reason);
     repli_metadata_stop(repl, BASE_LOG_INFO, "the log has diverged");
 }
 
@@ -123,7 +123,7 @@ static void await_majority(struct repl *repl, struct base_slice peer)
 {
     struct repli_divergence *d = repl->divergence;
     snprintf(
-        d->objection, sizeof d->objection,
+        d->refusal_reason, sizeof d->refusal_reason,
         "the metadata logs of this node and of %.*s have diverged, and this node does not serve "
         "until a majority of the voters shows which one is right. Start the other members. If "
         "they are lost, stop both nodes, start the one to keep and run `ringlet cluster "
@@ -155,8 +155,8 @@ static void record_conflict(struct repl *repl, const struct ring_member *member)
         return;
     update_confirmation(repl);
     if (is_voter_majority(repl, repli_divergence_involves))
-        give_up(repl);
-    else if (!repli_is_coordinator_only(repl) && !d->confirmed && !d->objection[0])
+        stop_serving(repl);
+    else if (!repli_is_coordinator_only(repl) && !d->confirmed && !d->refusal_reason[0])
         await_majority(repl, member->address);
 }
 
@@ -190,7 +190,7 @@ static bool are_rival_groups(uint64_t a, uint64_t b)
 bool repli_divergence_check(struct repl *repl, const struct base_message *message)
 {
     struct repli_divergence *d = repl->divergence;
-    uint32_t own = ring_entry_hash(repl->ring, message->epoch);
+    uint32_t own = ring_history_get_hash(repl->ring, message->epoch);
     if (!message->entry_hash)
         return false;
     if (BASE_LIKELY(own == message->entry_hash) && !repli_divergence_is_rejection(message)) {
@@ -218,7 +218,7 @@ static void divergence_on_alive(struct repl *repl, struct base_uuid host_id)
 
 static void divergence_report(const struct repl *repl, struct base_degraded *report)
 {
-    if (repli_divergence_get_objection(repl))
+    if (repli_divergence_get_refusal_reason(repl))
         base_degraded_add(report, BASE_DEGRADED_DIVERGED,
                           "this node and another member have different entries in their metadata "
                           "logs, and no majority has confirmed this node's");

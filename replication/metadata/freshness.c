@@ -70,7 +70,7 @@ void repli_freshness_report(const struct repl *repl, struct base_degraded *repor
 {
     const struct repli_metadata *m = repl->metadata;
     const struct repli_freshness *f = &m->freshness;
-    if (repli_acceptor_has_ended(repl) || repli_self(repl) < 0)
+    if (repli_acceptor_is_retired(repl) || repli_self_index(repl) < 0)
         return; /* the stage already shows that this node is not a member */
     if (!f->has_contact && has_peers(repl))
         base_degraded_add(report, BASE_DEGRADED_ISOLATED,
@@ -79,8 +79,9 @@ void repli_freshness_report(const struct repl *repl, struct base_degraded *repor
     if (m->stopped)
         base_degraded_add(report, BASE_DEGRADED_METADATA_STALE, "the metadata log has stopped: %s",
                           m->stopped_text);
-    if (repli_learner_failure(repl))
-        base_degraded_add(report, BASE_DEGRADED_METADATA_STALE, "%s", repli_learner_failure(repl));
+    if (repli_learner_get_failure(repl))
+        base_degraded_add(report, BASE_DEGRADED_METADATA_STALE, "%s",
+                          repli_learner_get_failure(repl));
     if (f->wanted_epoch <= repl_epoch(repl) ||
         (f->was_current && repli_now(repl) - f->wanted_since_ns < LAG_GRACE_NS))
         return;
@@ -125,15 +126,15 @@ static void probe_ended(struct repl *repl, struct repli_call *call, int rc,
     }
     f->checked_ns = f->probed_ns;
     repli_freshness_cancel_probes(repl);
-    if (repl->behind) /* liveness requests may be waiting for the lease */
-        repli_timer_arm_after(repl, &repl->behind_timer, 0);
+    if (repl->deferred) /* liveness requests may be waiting for the lease */
+        repli_timer_arm_after(repl, &repl->deferred_timer, 0);
 }
 
 /* Probes the next few live members for their epochs. Returns false if there is none to probe. */
 static bool send_probes(struct repl *repl)
 {
     struct repli_freshness *f = &repl->metadata->freshness;
-    const size_t count = repl->ring->member_count, self = (size_t)repli_self(repl);
+    const size_t count = repl->ring->member_count, self = (size_t)repli_self_index(repl);
     size_t sent = 0;
     if (is_probing(f))
         return true;
@@ -155,7 +156,7 @@ bool repli_freshness_await_schema(struct repl *repl, uint64_t since_ns, bool for
     const struct repli_freshness *f = &repl->metadata->freshness;
     const uint64_t now_ns = repli_now(repl), renew_ns = f->checked_ns + MEMBER_LEASE_NS / 2;
     *recheck_ns = now_ns + repl->config.schema_lease_ns;
-    if (!repl->config.schema_lease_ns || repl->closing || repli_self(repl) < 0 ||
+    if (!repl->config.schema_lease_ns || repl->closing || repli_self_index(repl) < 0 ||
         repl_stage(repl) != REPL_MEMBER)
         return false;
     if (f->checked_ns + (force ? 0 : MEMBER_LEASE_NS) < since_ns)

@@ -41,7 +41,7 @@
 
 static const struct base_uuid zero_id;
 
-static void step(struct repl *repl);
+static void run_step(struct repl *repl);
 
 /* Stages. */
 
@@ -59,7 +59,7 @@ static void set_phase(struct repl *repl, enum repli_join_phase phase, enum base_
         repl->ports.changed(repl->ports.ctx);
 }
 
-void repli_join_enter(struct repl *repl, enum repli_join_phase phase, const char *fmt, ...)
+void repli_join_set_phase(struct repl *repl, enum repli_join_phase phase, const char *fmt, ...)
 {
     va_list args;
     BASE_ASSERT(repl->join->phase != REPLI_JOIN_REFUSED && phase != REPLI_JOIN_REFUSED);
@@ -70,17 +70,17 @@ void repli_join_enter(struct repl *repl, enum repli_join_phase phase, const char
 
 /* Cancels the RPCs and timers of the state machine. The membership monitor and requests from peers
  * are not affected. */
-static void stop_all(struct repl *repl)
+static void cancel_pending_work(struct repl *repl)
 {
     struct repli_join *j = repl->join;
-    repli_form_stop(repl);
+    repli_discovery_stop(repl);
     repli_timer_disarm(repl, &j->timer);
     repli_call_cancel(repl, &j->check_call);
     repli_call_cancel(repl, &j->epoch_poll_call);
     repli_call_cancel(repl, &j->seed_poll_call);
     for (size_t i = 0; i < REPLI_CATCH_UP_CALLS_MAX; i++)
         repli_call_cancel(repl, &j->catch_up_calls[i]);
-    for (size_t i = 0; j->seed_calls && i < j->form.count; i++)
+    for (size_t i = 0; j->seed_calls && i < j->discovery.count; i++)
         repli_call_cancel(repl, &j->seed_calls[i]);
     repli_topology_close(repl, &j->topology);
 }
@@ -90,7 +90,7 @@ void repli_join_refuse(struct repl *repl, const char *fmt, ...)
     va_list args;
     if (repl->join->phase == REPLI_JOIN_REFUSED)
         return;
-    stop_all(repl);
+    cancel_pending_work(repl);
     repl->is_refused = true;
     va_start(args, fmt);
     set_phase(repl, REPLI_JOIN_REFUSED, BASE_LOG_ERROR, fmt, args);
@@ -110,7 +110,7 @@ static void on_retirement_persisted(struct repl *repl, struct repli_acceptor_req
  * rows are stale. The acceptor durably refuses all votes, which the next start detects. */
 static void retire_permanently(struct repl *repl)
 {
-    struct repli_acceptor_request *request = repli_acceptor_request_new(REPLI_ACCEPTOR_END);
+    struct repli_acceptor_request *request = repli_acceptor_request_new(REPLI_ACCEPTOR_RETIRE);
     if (request) { /* otherwise the node finds out again after a restart */
         request->responded = on_retirement_persisted;
         repli_acceptor_submit(repl, request);
@@ -118,7 +118,7 @@ static void retire_permanently(struct repl *repl)
     repli_metadata_stop(repl, BASE_LOG_INFO, "this node is no longer a member");
 }
 
-void repli_join_shut_out(struct repl *repl)
+void repli_join_handle_exclusion(struct repl *repl)
 {
     repli_join_refuse(repl, "this node has been removed permanently: while it was down, its "
                             "cluster lost a majority and the surviving members continued without "
@@ -132,8 +132,8 @@ enum repl_stage repl_stage(const struct repl *repl)
     if (repl->draining)
         return REPL_DRAINED;
     if (repli_is_coordinator_only(repl))
-        return repli_divergence_get_objection(repl) ? REPL_REFUSED
-                                                    : repli_coordinator_only_stage(repl);
+        return repli_divergence_get_refusal_reason(repl) ? REPL_REFUSED
+                                                         : repli_coordinator_only_stage(repl);
     switch (repl->join->phase) {
     case REPLI_JOIN_DISCOVERING:
     case REPLI_JOIN_FORMING:
@@ -160,14 +160,14 @@ const char *repl_stage_text(const struct repl *repl)
         return "drained";
     if (!repli_is_coordinator_only(repl))
         return repl->join->text;
-    const char *objection = repli_divergence_get_objection(repl);
+    const char *objection = repli_divergence_get_refusal_reason(repl);
     return objection ? objection : repli_coordinator_only_stage_text(repl);
 }
 
 static void timer_fired(struct repl *repl, struct repli_timer *timer)
 {
     (void)timer;
-    step(repl);
+    run_step(repl);
 }
 
 void repli_join_step_after(struct repl *repl, uint64_t after_ns)
@@ -199,7 +199,7 @@ static void on_epoch_poll_response(struct repl *repl, struct repli_call *call, i
 static void poll_member_epoch(struct repl *repl)
 {
     struct repli_join *j = repl->join;
-    struct repli_seed_card own = repli_seed_card_own(repl);
+    struct repli_seed_card own = repli_seed_card_get_own(repl);
     size_t n = repl->ring->member_count;
     struct base_buf body;
     if (j->epoch_poll_call.pending || n == 0)
@@ -216,15 +216,16 @@ static void poll_member_epoch(struct repl *repl)
 
 /* Handles the response to poll_seed_epoch(). If the seed is in this node's cluster, fetches the
  * metadata log from it up to the seed's epoch. */
-static void follow_seed(struct repl *repl, struct repli_call *call, int rc,
-                        const struct base_message *reply)
+static void on_seed_poll_response(struct repl *repl, struct repli_call *call, int rc,
+                                  const struct base_message *reply)
 {
     struct repli_seed_card card;
     (void)call;
     if (rc == BASE_OK && repli_seed_card_get(reply->body, &card) &&
         base_uuid_equal(card.cluster_id, repl->ring->cluster_id) &&
         ring_address_is_valid(card.address))
-        repli_learner_follow(repl, (struct repli_peer){reply->sender, card.address}, reply->epoch);
+        repli_learner_fetch_from(repl, (struct repli_peer){reply->sender, card.address},
+                                 reply->epoch);
 }
 
 /* Queries the seeds in turn for newer entries, from the second attempt on. A node that is not a
@@ -236,13 +237,13 @@ static void poll_seed_epoch(struct repl *repl)
     const size_t attempt = j->unconfirmed_attempts++, count = repli_seed_count(repl);
     if (attempt == 0 || count == 0 || j->seed_poll_call.pending)
         return;
-    j->seed_poll_call.done = follow_seed;
+    j->seed_poll_call.done = on_seed_poll_response;
     if (repli_seed_query(repl, &j->seed_poll_call, repli_seed_address(repl, attempt % count),
                          CHECK_TIMEOUT_NS) != BASE_OK)
         repli_join_step_after(repl, RETRY_NS);
 }
 
-static void on_proposal_done(struct repl *repl, struct repli_topology *topology,
+static void on_proposal_done(struct repl *repl, struct repli_topology_proposal *topology,
                              const struct repl_outcome *outcome)
 {
     struct repli_join *j = repl->join;
@@ -262,8 +263,8 @@ static void on_proposal_done(struct repl *repl, struct repli_topology *topology,
     case BASE_E_OVERLOADED:
     case BASE_E_NOMEM:
         if (!j->is_for_other_member && j->phase != REPLI_JOIN_MEMBER)
-            repli_join_enter(repl, j->phase, "joining cluster \"%.*s\": %.400s",
-                             BASE_SLICE_ARG(repl->config.cluster_name), outcome->err.text);
+            repli_join_set_phase(repl, j->phase, "joining cluster \"%.*s\": %.400s",
+                                 BASE_SLICE_ARG(repl->config.cluster_name), outcome->err.text);
         repli_join_step_after(repl, add_jitter(repl, RETRY_NS));
         return;
     default:
@@ -282,7 +283,7 @@ void repli_join_propose(struct repl *repl, const struct ring_change *what)
 }
 
 /* Proposes a change for this node, with its address, location and tokens as `kind` requires. */
-static void propose_own(struct repl *repl, enum ring_change_kind kind)
+static void propose_own_change(struct repl *repl, enum ring_change_kind kind)
 {
     struct repli_join *j = repl->join;
     struct ring_change change = {.kind = kind, .host_id = repl->config.host_id};
@@ -312,12 +313,12 @@ static void propose_own(struct repl *repl, enum ring_change_kind kind)
     repli_join_propose(repl, &change);
 }
 
-void repli_join_form(struct repl *repl)
+void repli_join_form_cluster(struct repl *repl)
 {
-    repli_form_stop(repl);
-    repli_join_enter(repl, REPLI_JOIN_FORMING, "forming cluster \"%.*s\"",
-                     BASE_SLICE_ARG(repl->config.cluster_name));
-    propose_own(repl, RING_CHANGE_FORM);
+    repli_discovery_stop(repl);
+    repli_join_set_phase(repl, REPLI_JOIN_FORMING, "forming cluster \"%.*s\"",
+                         BASE_SLICE_ARG(repl->config.cluster_name));
+    propose_own_change(repl, RING_CHANGE_FORM);
 }
 
 /* Returns true if this node may propose a change that gives it its own address. `successor_of` is
@@ -328,7 +329,7 @@ static bool claim_address(struct repl *repl, int successor_of)
     char text[RING_ADDRESS_LEN_MAX + 1];
     int holder = ring_member_find_address(repl->ring, repl->own_address);
     if (!repli_reachability_confirm(repl, &repl->join->timer)) {
-        if (repli_self(repl) < 0)
+        if (repli_self_index(repl) < 0)
             poll_seed_epoch(repl);
         return false;
     }
@@ -336,14 +337,14 @@ static bool claim_address(struct repl *repl, int successor_of)
     if (holder < 0 || holder == successor_of)
         return true;
     const struct ring_member *m = &repl->ring->members[holder];
-    unsigned version = m->gone ? ring_version(repl->ring) : m->version;
-    repli_join_propose(repl,
-                       &(struct ring_change){.kind = RING_CHANGE_ADDRESS,
-                                             .host_id = m->host_id,
-                                             .address = ring_address_unknown(m->host_id, text),
-                                             .dc = m->dc,
-                                             .rack = m->rack,
-                                             .version = (uint8_t)version});
+    unsigned version = m->gone ? ring_cluster_version(repl->ring) : m->version;
+    repli_join_propose(
+        repl, &(struct ring_change){.kind = RING_CHANGE_ADDRESS,
+                                    .host_id = m->host_id,
+                                    .address = ring_address_make_placeholder(m->host_id, text),
+                                    .dc = m->dc,
+                                    .rack = m->rack,
+                                    .version = (uint8_t)version});
     return false;
 }
 
@@ -351,13 +352,13 @@ static bool claim_address(struct repl *repl, int successor_of)
 static void update_member(struct repl *repl, const struct ring_member *self)
 {
     bool moved = !base_slice_equal(self->address, repl->own_address);
-    bool renamed = !base_slice_equal(self->dc, repl->config.dc) ||
-                   !base_slice_equal(self->rack, repl->config.rack);
+    bool relocated = !base_slice_equal(self->dc, repl->config.dc) ||
+                     !base_slice_equal(self->rack, repl->config.rack);
     bool upgraded = self->version != repl->config.versions.greatest;
-    if (self->gone || !(moved || renamed || upgraded))
+    if (self->gone || !(moved || relocated || upgraded))
         return;
     if (!moved || claim_address(repl, -1))
-        propose_own(repl, RING_CHANGE_ADDRESS);
+        propose_own_change(repl, RING_CHANGE_ADDRESS);
 }
 
 /* Steps. */
@@ -369,11 +370,11 @@ static void check_old_address(struct repl *repl, struct base_slice address);
  * such a node (`checked_address`, invariant 3). */
 bool repli_join_owns_host_id(const struct repl *repl)
 {
-    int self = repli_self(repl);
+    int self = repli_self_index(repl);
     if (self < 0 || repl->is_refused)
         return false;
     struct base_slice recorded = repl->ring->members[self].address;
-    return base_slice_equal(recorded, repl->own_address) || ring_address_is_unknown(recorded) ||
+    return base_slice_equal(recorded, repl->own_address) || ring_address_is_placeholder(recorded) ||
            base_slice_equal(recorded, base_slice_str(repl->join->checked_address));
 }
 
@@ -382,11 +383,12 @@ static void step_as_joining(struct repl *repl, const struct ring_member *self)
 {
     repl->join->is_bootstrapping = !self->excluded;
     if (repl->join->phase != REPLI_JOIN_COPYING)
-        repli_join_enter(repl, REPLI_JOIN_COPYING,
-                         self->excluded ? "cluster \"%.*s\" was repaired without this node while "
-                                          "it was down: streaming its rows again"
-                                        : "joining cluster \"%.*s\": streaming rows",
-                         BASE_SLICE_ARG(repl->ring->cluster_name));
+        repli_join_set_phase(repl, REPLI_JOIN_COPYING,
+                             self->excluded
+                                 ? "cluster \"%.*s\" was repaired without this node while "
+                                   "it was down: streaming its rows again"
+                                 : "joining cluster \"%.*s\": streaming rows",
+                             BASE_SLICE_ARG(repl->ring->cluster_name));
     if (repli_join_owns_host_id(repl))
         update_member(repl, self);
     else
@@ -420,7 +422,7 @@ static void replace(struct repl *repl)
     const struct ring_state *ring = repl->ring;
     char name[128];
     snprintf(name, sizeof name, "%.*s", BASE_SLICE_ARG(repl->config.replace));
-    int other = ring_member_named(ring, name);
+    int other = ring_member_find_by_name(ring, name);
     if (!j->replace_since_ns)
         j->replace_since_ns = repli_now(repl);
     if (other < 0) {
@@ -464,10 +466,11 @@ static void wait_for_address(struct repl *repl, const struct ring_member *other)
                           BASE_SLICE_ARG(other->address), text, BASE_SLICE_ARG(other->address));
         return;
     }
-    repli_join_enter(repl, REPLI_JOIN_PROPOSING,
-                     "joining cluster \"%.*s\": waiting for the removal of member %s, which had "
-                     "this address and did not finish joining (use removenode to remove it now)",
-                     BASE_SLICE_ARG(repl->ring->cluster_name), text);
+    repli_join_set_phase(
+        repl, REPLI_JOIN_PROPOSING,
+        "joining cluster \"%.*s\": waiting for the removal of member %s, which had "
+        "this address and did not finish joining (use removenode to remove it now)",
+        BASE_SLICE_ARG(repl->ring->cluster_name), text);
     repli_join_step_after(repl, RETRY_NS);
 }
 
@@ -478,8 +481,8 @@ static void step_as_non_member(struct repl *repl)
     struct repli_join *j = repl->join;
     int other = ring_member_find_address(repl->ring, repl->own_address);
     if (j->phase == REPLI_JOIN_LEAVING) {
-        repli_join_enter(repl, REPLI_JOIN_LEFT, "this node has left cluster \"%.*s\"",
-                         BASE_SLICE_ARG(repl->ring->cluster_name));
+        repli_join_set_phase(repl, REPLI_JOIN_LEFT, "this node has left cluster \"%.*s\"",
+                             BASE_SLICE_ARG(repl->ring->cluster_name));
         retire_permanently(repl);
     } else if (j->phase == REPLI_JOIN_MEMBER || j->phase == REPLI_JOIN_CHECKING) {
         repli_join_refuse(repl, "this node was removed from the cluster; to rejoin, start it with "
@@ -495,13 +498,13 @@ static void step_as_non_member(struct repl *repl)
     } else {
         if (j->phase != REPLI_JOIN_PROPOSING) {
             j->joins++;
-            repli_join_enter(repl, REPLI_JOIN_PROPOSING, "joining cluster \"%.*s\"",
-                             BASE_SLICE_ARG(repl->ring->cluster_name));
+            repli_join_set_phase(repl, REPLI_JOIN_PROPOSING, "joining cluster \"%.*s\"",
+                                 BASE_SLICE_ARG(repl->ring->cluster_name));
         }
         if (repl->config.replace.len)
             replace(repl);
         else if (claim_address(repl, -1))
-            propose_own(repl, RING_CHANGE_JOIN);
+            propose_own_change(repl, RING_CHANGE_JOIN);
     }
 }
 
@@ -556,7 +559,7 @@ static void on_seed_response(struct repl *repl, struct repli_call *call, int rc,
 static bool has_pending_seed_queries(const struct repl *repl)
 {
     const struct repli_join *j = repl->join;
-    for (size_t i = 0; i < j->form.count; i++)
+    for (size_t i = 0; i < j->discovery.count; i++)
         if (j->seed_calls[i].pending)
             return true;
     return false;
@@ -571,9 +574,9 @@ static void query_seeds_as_sole_member(struct repl *repl)
     if (j->seeds_queried || repl->ring->member_count > 1)
         return;
     j->seeds_queried = true;
-    for (size_t i = 0; i < j->form.count; i++) {
+    for (size_t i = 0; i < j->discovery.count; i++) {
         j->seed_calls[i].done = on_seed_response;
-        if (j->form.seeds[i].state != REPLI_SEED_SELF &&
+        if (j->discovery.seeds[i].state != REPLI_SEED_SELF &&
             repli_seed_query(repl, &j->seed_calls[i], repl->config.seeds[i], CHECK_TIMEOUT_NS) !=
                 BASE_OK)
             return;
@@ -592,7 +595,7 @@ static void on_catch_up_response(struct repl *repl, struct repli_call *call, int
 static void query_member_epochs(struct repl *repl)
 {
     struct repli_join *j = repl->join;
-    struct repli_seed_card own = repli_seed_card_own(repl);
+    struct repli_seed_card own = repli_seed_card_get_own(repl);
     struct base_buf body;
     size_t n = 0;
     base_buf_init(&body, 1024);
@@ -635,7 +638,7 @@ static bool advance_catch_up(struct repl *repl)
         return true;
     if (!j->catch_up_until_ns) {
         j->catch_up_until_ns = repli_now(repl) + CATCH_UP_NS;
-        repli_join_enter(repl, REPLI_JOIN_CHECKING, "catching up with the other members");
+        repli_join_set_phase(repl, REPLI_JOIN_CHECKING, "catching up with the other members");
         query_member_epochs(repl);
     }
     for (size_t i = 0; i < REPLI_CATCH_UP_CALLS_MAX; i++)
@@ -652,10 +655,10 @@ static bool advance_catch_up(struct repl *repl)
 static void step_as_member(struct repl *repl, const struct ring_member *self)
 {
     struct repli_join *j = repl->join;
-    const char *objection = repli_divergence_get_objection(repl);
+    const char *objection = repli_divergence_get_refusal_reason(repl);
     if (!repli_join_owns_host_id(repl)) {
         if (j->phase != REPLI_JOIN_CHECKING)
-            repli_join_enter(
+            repli_join_set_phase(
                 repl, REPLI_JOIN_CHECKING,
                 "checking whether a node is still running at this node's previous address %.*s",
                 BASE_SLICE_ARG(self->address));
@@ -665,29 +668,29 @@ static void step_as_member(struct repl *repl, const struct ring_member *self)
     if (objection) {
         if (strcmp(j->text, objection) != 0 && j->phase == REPLI_JOIN_CHECKING)
             base_logf(repl->ports.log, BASE_LOG_WARN, "cluster: %s", objection);
-        repli_join_enter(repl, REPLI_JOIN_CHECKING, "%s", objection);
+        repli_join_set_phase(repl, REPLI_JOIN_CHECKING, "%s", objection);
         return;
     }
     if (repl->ring->member_count > 1 && self->state == RING_MEMBER_NORMAL &&
         !advance_catch_up(repl))
         return;
     if (self->state == RING_MEMBER_LEAVING && j->phase != REPLI_JOIN_LEAVING)
-        repli_join_enter(repl, REPLI_JOIN_LEAVING,
-                         "leaving cluster \"%.*s\": streaming rows to other nodes",
-                         BASE_SLICE_ARG(repl->ring->cluster_name));
+        repli_join_set_phase(repl, REPLI_JOIN_LEAVING,
+                             "leaving cluster \"%.*s\": streaming rows to other nodes",
+                             BASE_SLICE_ARG(repl->ring->cluster_name));
     else if (self->state == RING_MEMBER_NORMAL && j->phase != REPLI_JOIN_MEMBER)
-        repli_join_enter(repl, REPLI_JOIN_MEMBER, "member of cluster \"%.*s\"",
-                         BASE_SLICE_ARG(repl->ring->cluster_name));
+        repli_join_set_phase(repl, REPLI_JOIN_MEMBER, "member of cluster \"%.*s\"",
+                             BASE_SLICE_ARG(repl->ring->cluster_name));
     query_seeds_as_sole_member(repl);
     if (!has_pending_seed_queries(repl))
         update_member(repl, self);
 }
 
 /* Fetches the log up to the epoch that the seed had when it was discovered. */
-static void catch_up(struct repl *repl)
+static void fetch_to_seed_epoch(struct repl *repl)
 {
-    const struct repli_form *form = &repl->join->form;
-    repli_learner_follow(repl, form->peer, form->peer_epoch);
+    const struct repli_discovery *discovery = &repl->join->discovery;
+    repli_learner_fetch_from(repl, discovery->peer, discovery->peer_epoch);
     repli_join_step_after(repl, RETRY_NS);
 }
 
@@ -696,7 +699,7 @@ static void catch_up(struct repl *repl)
 static void await_removal(struct repl *repl)
 {
     if (repl->join->phase != REPLI_JOIN_COPYING)
-        repli_join_enter(
+        repli_join_set_phase(
             repl, REPLI_JOIN_COPYING,
             "joining cluster \"%.*s\": waiting for this node's cancelled join to be rolled back",
             BASE_SLICE_ARG(repl->ring->cluster_name));
@@ -708,7 +711,7 @@ static void await_removal(struct repl *repl)
 /* Returns true if the phase shows that this process has seen the node as a full member. COPYING
  * counts only if the node is not bootstrapping but streaming again after missing a repair.
  *
- * step() uses this when the ring marks the node as `gone`, to distinguish a removed member from a
+ * run_step() uses this when the ring marks the node as `gone`, to distinguish a removed member from a
  * cancelled join, which is tried again. A node that is already marked at startup counts as a
  * cancelled join: only those stay listed in that state. */
 static bool was_full_member(const struct repli_join *j)
@@ -718,16 +721,16 @@ static bool was_full_member(const struct repli_join *j)
            (j->phase == REPLI_JOIN_COPYING && !j->is_bootstrapping);
 }
 
-static void step(struct repl *repl)
+static void run_step(struct repl *repl)
 {
     struct repli_join *j = repl->join;
     struct ring_state *ring = repl->ring;
-    int self = repli_self(repl);
+    int self = repli_self_index(repl);
     struct base_uuid followed = repli_acceptor_get_followed_cluster(repl);
     if (j->phase == REPLI_JOIN_REFUSED || j->phase == REPLI_JOIN_LEFT || j->topology.pending ||
         repl->closing || ring->member_count == 0)
         return;
-    repli_form_stop(repl);
+    repli_discovery_stop(repl);
     if (!base_slice_equal(ring->cluster_name, repl->config.cluster_name))
         repli_join_refuse(repl,
                           "this data directory belongs to cluster \"%.*s\", but this node is "
@@ -742,10 +745,10 @@ static void step(struct repl *repl)
         step_as_member(repl, &ring->members[self]);
     else if (self >= 0)
         step_as_joining(repl, &ring->members[self]);
-    else if (repl_epoch(repl) >= j->form.peer_epoch)
+    else if (repl_epoch(repl) >= j->discovery.peer_epoch)
         step_as_non_member(repl);
     else
-        catch_up(repl);
+        fetch_to_seed_epoch(repl);
 }
 
 /* Lifecycle. */
@@ -769,9 +772,9 @@ static int join_open(struct repl *repl, struct base_err *err)
     j->topology.done = on_proposal_done;
     j->timer.fired = timer_fired;
     j->tokens = calloc(repl->config.num_tokens + 1, sizeof *j->tokens);
-    int rc = j->tokens ? repli_form_open(repl) : BASE_E_NOMEM;
+    int rc = j->tokens ? repli_discovery_open(repl) : BASE_E_NOMEM;
     if (rc == BASE_OK) {
-        j->seed_calls = calloc(j->form.count + 1, sizeof *j->seed_calls);
+        j->seed_calls = calloc(j->discovery.count + 1, sizeof *j->seed_calls);
         rc = j->seed_calls ? BASE_OK : BASE_E_NOMEM;
     }
     return rc == BASE_OK ? BASE_OK : base_err_set(err, rc, "cluster: out of memory");
@@ -781,7 +784,7 @@ static void join_start(struct repl *repl)
 {
     if (repli_is_coordinator_only(repl))
         return;
-    if (repli_acceptor_has_ended(repl)) {
+    if (repli_acceptor_is_retired(repl)) {
         repli_join_refuse(repl, "this node has left its cluster or was permanently removed; to "
                                 "rejoin, start it with an empty data directory");
         repli_metadata_stop(repl, BASE_LOG_INFO, "this node is no longer a member");
@@ -789,9 +792,9 @@ static void join_start(struct repl *repl)
     }
     repli_join_schedule_monitor(repl);
     if (repl->ring->member_count > 0)
-        step(repl);
+        run_step(repl);
     else
-        repli_form_begin(repl);
+        repli_discovery_begin(repl);
 }
 
 static void join_close(struct repl *repl)
@@ -799,9 +802,9 @@ static void join_close(struct repl *repl)
     struct repli_join *j = repl->join;
     if (!j)
         return;
-    stop_all(repl);
-    repli_timer_disarm(repl, &j->watch);
-    repli_form_close(repl);
+    cancel_pending_work(repl);
+    repli_timer_disarm(repl, &j->monitor_timer);
+    repli_discovery_close(repl);
     free(j->tokens);
     free(j->seed_calls);
     free(j);
@@ -814,5 +817,5 @@ const struct repli_subsystem repli_join_subsystem = {
     .close = join_close,
     .handle = repli_seed_handle,
     .on_epoch = join_on_epoch,
-    .report_degraded = repli_form_report,
+    .report_degraded = repli_discovery_report_degraded,
 };

@@ -55,7 +55,7 @@ struct repli_seed {
     uint64_t responded_ns; /* time of its last response */
 };
 /* The state of cluster discovery. */
-struct repli_form {
+struct repli_discovery {
     /* indexed like repli_seed_address(); the last slot is for `founder_address` */
     struct repli_seed *seeds;
     size_t count;             /* number of configured seeds */
@@ -81,9 +81,9 @@ struct repli_join {
     size_t unconfirmed_attempts;      /* consecutive steps that waited for the reachability check */
     enum repli_join_phase phase;
     char text[600]; /* status text for repl_stage_text() */
-    struct repli_form form;
-    struct repli_timer timer;       /* runs the next step */
-    struct repli_topology topology; /* the topology change that this node is proposing */
+    struct repli_discovery discovery;
+    struct repli_timer timer;                /* runs the next step */
+    struct repli_topology_proposal topology; /* the topology change that this node is proposing */
     bool is_for_other_member; /* that change concerns another member, such as a dead joining node */
     int64_t *tokens;          /* buffer for the `num_tokens` tokens to propose */
     unsigned joins;           /* number of join attempts started */
@@ -105,32 +105,32 @@ struct repli_join {
     struct repli_call *seed_calls;
     bool seeds_queried;
     /* State of membership_monitor.c. */
-    struct repli_timer watch;
-    struct base_uuid watched; /* the first dead joining node, or zero */
-    uint64_t dead_since_ns;   /* when that node was first seen dead */
+    struct repli_timer monitor_timer;
+    struct base_uuid dead_joining_id; /* the first dead joining node, or zero */
+    uint64_t dead_since_ns;           /* when that node was first seen dead */
 };
 /* Cluster discovery (discovery.c). */
-BASE_MUST int repli_form_open(struct repl *repl);
+BASE_MUST int repli_discovery_open(struct repl *repl);
 /* Starts querying the seeds. May form the cluster before it returns. */
-void repli_form_begin(struct repl *repl);
+void repli_discovery_begin(struct repl *repl);
 /* Cancels the timer and the pending requests of discovery. */
-void repli_form_stop(struct repl *repl);
-void repli_form_close(struct repl *repl);
+void repli_discovery_stop(struct repl *repl);
+void repli_discovery_close(struct repl *repl);
 /* Handles META_SEED by replying with this node's card. */
 void repli_seed_handle(struct repl *repl, struct repl_inbound *in);
 /* Returns this node's card. Its slices are borrowed from `repl`. */
-struct repli_seed_card repli_seed_card_own(const struct repl *repl);
+struct repli_seed_card repli_seed_card_get_own(const struct repl *repl);
 /* Handles a message from a member of another cluster that is searching for its own peers. A node
  * that would form a cluster or is to replace a member follows that cluster. A node that may have
  * formed one records a rival, meaning a second cluster of the same name. */
-void repli_form_on_foreign_contact(struct repl *repl, const struct base_message *message,
-                                   const struct repli_seed_card *card);
+void repli_discovery_on_foreign_contact(struct repl *repl, const struct base_message *message,
+                                        const struct repli_seed_card *card);
 /* Records a rival if `card` describes another cluster with the same name as this node's. */
-void repli_form_note_rival(struct repl *repl, const struct repli_seed_card *card);
+void repli_discovery_note_rival(struct repl *repl, const struct repli_seed_card *card);
 /* Reports the degraded state `second_cluster` if a rival has been recorded recently. */
-void repli_form_report(const struct repl *repl, struct base_degraded *report);
+void repli_discovery_report_degraded(const struct repl *repl, struct base_degraded *report);
 /* Returns an error with the cause and remedy of `second_cluster` while that state holds. */
-BASE_MUST int repli_form_check_unrivalled(const struct repl *repl, struct base_err *err);
+BASE_MUST int repli_discovery_check_no_rival(const struct repl *repl, struct base_err *err);
 /* Returns true if this node is a member and is not suspected of being a copy of a running one. */
 bool repli_join_owns_host_id(const struct repl *repl);
 /* Arms or disarms the timer of membership_monitor.c. Call when the ring has changed. */
@@ -138,10 +138,10 @@ void repli_join_schedule_monitor(struct repl *repl);
 /* Proposes a topology change for the state machine in join.c. No other may be pending. */
 void repli_join_propose(struct repl *repl, const struct ring_change *what);
 /* Ends discovery and proposes FORM, the first entry of a new cluster. */
-void repli_join_form(struct repl *repl);
+void repli_join_form_cluster(struct repl *repl);
 /* Sets the phase and the status text. If the phase changes, logs the text and calls the `changed`
  * port. Neither the old nor the new phase may be REFUSED. */
-void repli_join_enter(struct repl *repl, enum repli_join_phase phase, const char *fmt, ...)
+void repli_join_set_phase(struct repl *repl, enum repli_join_phase phase, const char *fmt, ...)
     BASE_PRINTF(3, 4);
 /* Schedules a step of the state machine in at most `after_ns`. Never runs it synchronously. */
 void repli_join_step_after(struct repl *repl, uint64_t after_ns);

@@ -9,7 +9,7 @@
  *     fetched later; `target` records that it exists.
  *  3. Only chosen entries arrive (from LEARN, from a FETCH of a member's log, or from the local
  *     proposer), so the first copy of an entry is as good as any other.
- *  4. An entry that fails to apply is dropped and fetched again. After REFUSALS_MAX failures the
+ *  4. An entry that fails to apply is dropped and fetched again. After APPLY_FAILURES_MAX failures the
  *     log stops on this node.
  *  5. A quorum recovery entry (RING_CHANGE_RECOVER) jumps to a much higher epoch. It cannot be
  *     appended to the earlier entries, so its result is installed like a checkpoint.
@@ -38,7 +38,7 @@
 #define FETCH_TIMEOUT_NS UINT64_C(2000000000)
 #define WAIT_MIN_NS UINT64_C(50000000)
 #define WAIT_MAX_NS UINT64_C(2000000000)
-#define REFUSALS_MAX 5u /* failures to apply one entry before the log stops */
+#define APPLY_FAILURES_MAX 5u /* failures to apply one entry before the log stops */
 #define NOMEM_WAIT_NS UINT64_C(1000000000)
 #define RETRY_MAX_NS UINT64_C(1000000000) /* between attempts to make an entry durable */
 #define RECOVER_ATTEMPTS 3u               /* fruitless fetches before a recovery round */
@@ -49,20 +49,20 @@ static struct repli_learner *learner_of(const struct repl *repl)
     return &repl->metadata->learner;
 }
 
-static void fetch_entries(struct repl *repl);
+static void schedule_fetch(struct repl *repl);
 static void apply_pending(struct repl *repl);
 
 /* The queue. */
 
-static void learned_free(struct repli_learned *learned)
+static void learned_free(struct repli_chosen_entry *learned)
 {
     base_buf_fini(&learned->entry);
     free(learned);
 }
 
-static struct repli_learned *queue_take(struct repli_learner *l)
+static struct repli_chosen_entry *queue_pop(struct repli_learner *l)
 {
-    struct repli_learned *first = l->queue;
+    struct repli_chosen_entry *first = l->queue;
     l->queue = first->next;
     l->queue_count--;
     l->queue_bytes -= first->entry.len;
@@ -70,10 +70,11 @@ static struct repli_learned *queue_take(struct repli_learner *l)
     return first;
 }
 
-static void queue_put(struct repl *repl, uint64_t epoch, uint32_t parent, struct base_slice entry)
+static void queue_insert(struct repl *repl, uint64_t epoch, uint32_t parent,
+                         struct base_slice entry)
 {
     struct repli_learner *l = learner_of(repl);
-    struct repli_learned **at = &l->queue;
+    struct repli_chosen_entry **at = &l->queue;
     while (*at && (*at)->epoch < epoch)
         at = &(*at)->next;
     if (*at && (*at)->epoch == epoch)
@@ -82,7 +83,7 @@ static void queue_put(struct repl *repl, uint64_t epoch, uint32_t parent, struct
     if (!is_next &&
         (l->queue_count >= QUEUE_COUNT_MAX || l->queue_bytes + entry.len > QUEUE_BYTES_MAX))
         return;
-    struct repli_learned *learned = calloc(1, sizeof *learned);
+    struct repli_chosen_entry *learned = calloc(1, sizeof *learned);
     if (!learned)
         return;
     base_buf_init(&learned->entry, entry.len);
@@ -103,7 +104,7 @@ static uint64_t last_contiguous_epoch(const struct repl *repl)
 {
     const struct repli_learner *l = learner_of(repl);
     uint64_t epoch = l->current ? l->current->epoch : repl_epoch(repl);
-    for (const struct repli_learned *q = l->queue; q && q->epoch == epoch + 1; q = q->next)
+    for (const struct repli_chosen_entry *q = l->queue; q && q->epoch == epoch + 1; q = q->next)
         epoch++;
     return epoch;
 }
@@ -115,7 +116,7 @@ void repli_metadata_learn(struct repl *repl, uint64_t epoch, uint32_t parent,
     if (repl->metadata->stopped || repl->closing || epoch <= repl_epoch(repl) ||
         (l->current && epoch <= l->current->epoch))
         return;
-    queue_put(repl, epoch, parent, entry);
+    queue_insert(repl, epoch, parent, entry);
     if (epoch > l->target)
         l->target = epoch;
     apply_pending(repl);
@@ -123,7 +124,7 @@ void repli_metadata_learn(struct repl *repl, uint64_t epoch, uint32_t parent,
 
 /* Applying. */
 
-const char *repli_learner_failure(const struct repl *repl)
+const char *repli_learner_get_failure(const struct repl *repl)
 {
     return learner_of(repl)->failures ? learner_of(repl)->failure : NULL;
 }
@@ -134,7 +135,7 @@ static void schedule_retry(struct repl *repl)
     snprintf(l->failure, sizeof l->failure, "cannot persist %s %llu: %.180s",
              l->append.kind == REPL_META_INSTALL ? "the metadata at epoch" : "metadata entry",
              (unsigned long long)l->current->epoch,
-             l->append.err.text[0] ? l->append.err.text : base_err_words(l->append.rc));
+             l->append.err.text[0] ? l->append.err.text : base_err_describe(l->append.rc));
     if (l->failures++ == 0)
         base_logf(repl->ports.log, BASE_LOG_ERROR, "%s; retrying until it succeeds", l->failure);
     const uint64_t wait_ns = WAIT_MIN_NS * l->failures;
@@ -143,10 +144,10 @@ static void schedule_retry(struct repl *repl)
 }
 
 /* Handles the end of the write of `current`: publishes the new snapshots, or schedules a retry. */
-static void append_ended(struct repl *repl)
+static void finish_append(struct repl *repl)
 {
     struct repli_learner *l = learner_of(repl);
-    struct repli_learned *current = l->current;
+    struct repli_chosen_entry *current = l->current;
     bool installs = l->append.kind == REPL_META_INSTALL;
     BASE_ASSERT(current && (installs ? current->epoch > repl_epoch(repl)
                                      : current->epoch == repl_epoch(repl) + 1));
@@ -168,9 +169,9 @@ static void append_ended(struct repl *repl)
     repli_applied_fini(&l->applied);
     base_trace(repl->ports.log, "entry %llu: applied", (unsigned long long)current->epoch);
     if (!current->entry.len)
-        repli_metadata_installed(repl, schema, ring);
+        repli_metadata_publish_checkpoint(repl, schema, ring);
     else
-        repli_metadata_applied(repl, base_buf_view(&current->entry), schema, ring);
+        repli_metadata_publish_entry(repl, base_buf_view(&current->entry), schema, ring);
     repli_acceptor_process_queue(repl);
     learned_free(current);
 }
@@ -182,7 +183,7 @@ static void submit_append(struct repl *repl)
     repl->meta_ops++;
     base_err_clear(&l->append.err);
     if (repl->ports.meta->ops->submit(repl->ports.meta, &l->append) == REPL_DONE)
-        append_ended(repl);
+        finish_append(repl);
 }
 
 static void retry_fired(struct repl *repl, struct repli_timer *timer)
@@ -198,7 +199,7 @@ static void append_done(struct repl_meta_op *op)
 {
     struct repl *repl = op->ctx;
     repli_event_begin(repl);
-    append_ended(repl);
+    finish_append(repl);
     apply_pending(repl);
     repli_event_end(repl);
 }
@@ -210,38 +211,38 @@ static void stop_for_newer_version(struct repl *repl, const char *why)
     char text[sizeof repl->metadata->stopped_text];
     snprintf(text, sizeof text, "%.250s", why);
     repli_metadata_stop(repl, BASE_LOG_ERROR, text);
-    if (repli_self(repl) < 0)
+    if (repli_self_index(repl) < 0)
         repli_join_refuse(repl, "%s", text);
 }
 
 /* Drops the next entry after it failed to apply, so that it is fetched again in case this copy is
- * corrupt. Stops the log after REFUSALS_MAX consecutive failures. */
-static void refused(struct repl *repl, int rc, const char *why)
+ * corrupt. Stops the log after APPLY_FAILURES_MAX consecutive failures. */
+static void failed_to_apply(struct repl *repl, int rc, const char *why)
 {
     struct repli_learner *l = learner_of(repl);
-    struct repli_learned *bad = queue_take(l);
-    l->refusals = l->refused == bad->epoch ? l->refusals + 1 : 1;
-    l->refused = bad->epoch;
+    struct repli_chosen_entry *bad = queue_pop(l);
+    l->apply_failures = l->failed_to_apply == bad->epoch ? l->apply_failures + 1 : 1;
+    l->failed_to_apply = bad->epoch;
     base_logf(repl->ports.log, BASE_LOG_WARN, "metadata: entry %llu cannot be applied: %s",
               (unsigned long long)bad->epoch, why);
     char text[sizeof repl->metadata->stopped_text];
     snprintf(text, sizeof text, "entry %llu cannot be applied: %.150s",
              (unsigned long long)bad->epoch, why);
-    if (l->refusals >= REFUSALS_MAX && rc == BASE_E_VERSION)
+    if (l->apply_failures >= APPLY_FAILURES_MAX && rc == BASE_E_VERSION)
         stop_for_newer_version(repl, text);
-    else if (l->refusals >= REFUSALS_MAX)
+    else if (l->apply_failures >= APPLY_FAILURES_MAX)
         repli_metadata_stop(repl, BASE_LOG_ERROR, text);
     l->attempts++;
-    l->source_is_new = false;
+    l->prefer_source = false;
     learned_free(bad);
 }
 
 /* Returns true if `ring` results from a quorum recovery that excluded this member. (Each recovery
  * starts a new group of epochs; see ring_group().) The local state must then stay unchanged,
  * because it may hold data that no other node has. */
-static bool is_shut_out(const struct repl *repl, const struct ring_state *ring)
+static bool is_excluded_by_recovery(const struct repl *repl, const struct ring_state *ring)
 {
-    return ring_group(ring->epoch) != ring_group(repl_epoch(repl)) && repli_self(repl) >= 0 &&
+    return ring_group(ring->epoch) != ring_group(repl_epoch(repl)) && repli_self_index(repl) >= 0 &&
            ring_member_find(ring, repl->config.host_id) < 0;
 }
 
@@ -253,7 +254,7 @@ static bool defer_to_recovery(struct repl *repl, uint64_t epoch)
     if (ring_group(epoch) != ring_group(repl_epoch(repl)) || !repli_quorum_recovery_in_doubt(repl))
         return false;
     while (l->queue)
-        learned_free(queue_take(l));
+        learned_free(queue_pop(l));
     l->target = repl_epoch(repl);
     repli_metadata_resume_recovery(repl);
     return true;
@@ -263,7 +264,7 @@ static bool defer_to_recovery(struct repl *repl, uint64_t epoch)
  * local one. */
 static bool matches_last_entry(const struct repl *repl, uint32_t hash)
 {
-    uint32_t own = ring_entry_hash(repl->ring, repl_epoch(repl));
+    uint32_t own = ring_history_get_hash(repl->ring, repl_epoch(repl));
     return !hash || !own || hash == own;
 }
 
@@ -274,7 +275,7 @@ static bool apply_first(struct repl *repl)
     struct repli_learner *l = learner_of(repl);
     struct base_err err = {0};
     if (!matches_last_entry(repl, l->queue->parent)) {
-        learned_free(queue_take(l));
+        learned_free(queue_pop(l));
         return false;
     }
     int rc = repli_entry_apply(repl->schema, repl->ring, base_buf_view(&l->queue->entry),
@@ -284,19 +285,19 @@ static bool apply_first(struct repl *repl)
         return false;
     }
     if (rc != BASE_OK) {
-        refused(repl, rc, err.text);
+        failed_to_apply(repl, rc, err.text);
         return false;
     }
     if (defer_to_recovery(repl, l->applied.ring->epoch)) {
         repli_applied_fini(&l->applied);
         return false;
     }
-    if (is_shut_out(repl, l->applied.ring)) {
+    if (is_excluded_by_recovery(repl, l->applied.ring)) {
         repli_applied_fini(&l->applied);
-        repli_join_shut_out(repl);
+        repli_join_handle_exclusion(repl);
         return false;
     }
-    l->current = queue_take(l);
+    l->current = queue_pop(l);
     bool begins_group = l->applied.ring->epoch != l->current->epoch;
     l->current->epoch = l->applied.ring->epoch;
     l->append = (struct repl_meta_op){
@@ -317,7 +318,7 @@ static bool apply_first(struct repl *repl)
 static void discard_checkpoint(struct repli_learner *l)
 {
     repli_incoming_reset(&l->incoming);
-    l->cut_off = false;
+    l->needs_checkpoint = false;
     if (l->schema)
         base_schema_release(l->schema);
     if (l->ring)
@@ -333,7 +334,7 @@ static bool begin_install(struct repl *repl)
     struct repli_learner *l = learner_of(repl);
     uint64_t epoch = l->ring->epoch;
     if (epoch <= repl_epoch(repl) ||
-        !matches_last_entry(repl, ring_entry_hash(l->ring, repl_epoch(repl))) ||
+        !matches_last_entry(repl, ring_history_get_hash(l->ring, repl_epoch(repl))) ||
         defer_to_recovery(repl, epoch)) {
         discard_checkpoint(l);
         return false;
@@ -381,18 +382,18 @@ static bool begin_next(struct repl *repl)
 static void apply_pending(struct repl *repl)
 {
     struct repli_learner *l = learner_of(repl);
-    if (l->pumping || repl->closing)
+    if (l->is_applying || repl->closing)
         return;
-    l->pumping = true;
+    l->is_applying = true;
     while (!l->current && !repl->metadata->stopped) {
         while (l->queue && l->queue->epoch <= repl_epoch(repl))
-            learned_free(queue_take(l));
+            learned_free(queue_pop(l));
         if (!begin_next(repl))
             break;
         submit_append(repl);
     }
-    l->pumping = false;
-    fetch_entries(repl);
+    l->is_applying = false;
+    schedule_fetch(repl);
 }
 
 /* Fetching. */
@@ -403,7 +404,7 @@ static void set_source(struct repli_learner *l, struct repli_peer peer)
         return;
     memmove(l->source_address, peer.address.data, peer.address.len);
     l->source = (struct repli_peer){peer.host_id, base_slice(l->source_address, peer.address.len)};
-    l->source_is_new = true;
+    l->prefer_source = true;
 }
 
 /* Chooses the peer to fetch from: the suggested source, or else a random member. Every other
@@ -412,7 +413,7 @@ static bool choose_source(struct repl *repl)
 {
     struct repli_learner *l = learner_of(repl);
     size_t n = repl->ring->member_count;
-    if (l->source_is_new && l->source.address.len)
+    if (l->prefer_source && l->source.address.len)
         return true;
     size_t from = n ? (size_t)(base_random_u64(repl->ports.random) % n) : 0;
     for (int pass = l->attempts % 2; pass < 2; pass++)
@@ -428,7 +429,7 @@ static bool choose_source(struct repl *repl)
 }
 
 int repli_fetch_request_put(struct base_buf *out, struct base_uuid cluster_id, uint64_t after,
-                            const struct repli_incoming *incoming)
+                            const struct repli_incoming_checkpoint *incoming)
 {
     int rc = base_buf_put(out, cluster_id.b, sizeof cluster_id.b);
     if (rc == BASE_OK)
@@ -444,7 +445,7 @@ int repli_fetch_request_put(struct base_buf *out, struct base_uuid cluster_id, u
 
 /* Queues the entries of a META_FETCH response. Returns the number of new ones, or -1 if the
  * response is malformed. */
-static int take_entries(struct repl *repl, struct base_reader *in)
+static int queue_entries(struct repl *repl, struct base_reader *in)
 {
     struct repli_learner *l = learner_of(repl);
     int count = 0;
@@ -458,14 +459,14 @@ static int take_entries(struct repl *repl, struct base_reader *in)
         hash = ring_hash_entry(entry);
         if (epoch <= repl_epoch(repl) || (l->current && epoch <= l->current->epoch))
             continue;
-        queue_put(repl, epoch, parent, entry);
+        queue_insert(repl, epoch, parent, entry);
         count++;
     }
     return count;
 }
 
 /* Returns the ID of the cluster that this node is in or follows, or zero (any cluster) if none. */
-static struct base_uuid own_cluster(const struct repl *repl)
+static struct base_uuid get_cluster_id(const struct repl *repl)
 {
     return repl->ring->member_count ? repl->ring->cluster_id
                                     : repli_acceptor_get_followed_cluster(repl);
@@ -473,17 +474,18 @@ static struct base_uuid own_cluster(const struct repl *repl)
 
 /* Consumes a checkpoint piece. Returns 1 on progress, 0 if the checkpoint is complete but of no
  * use, and -1 if it is corrupt. */
-static int take_piece(struct repl *repl, struct base_reader *in)
+static int receive_piece(struct repl *repl, struct base_reader *in)
 {
     struct repli_learner *l = learner_of(repl);
     struct base_err err = {0};
-    enum repli_piece piece = l->cut_off ? repli_incoming_take(&l->incoming, in) : REPLI_PIECE_BAD;
+    enum repli_piece_result piece =
+        l->needs_checkpoint ? repli_incoming_add_piece(&l->incoming, in) : REPLI_PIECE_BAD;
     if (piece == REPLI_PIECE_MORE)
         return 1;
     int rc = BASE_E_CORRUPT;
-    bool useful = piece == REPLI_PIECE_WHOLE && l->incoming.epoch > repl_epoch(repl);
+    bool useful = piece == REPLI_PIECE_COMPLETE && l->incoming.epoch > repl_epoch(repl);
     if (useful) {
-        rc = repli_incoming_decode(&l->incoming, own_cluster(repl), &l->schema, &l->ring, &err);
+        rc = repli_incoming_decode(&l->incoming, get_cluster_id(repl), &l->schema, &l->ring, &err);
         if (rc == BASE_E_VERSION)
             stop_for_newer_version(repl, err.text);
         else if (rc != BASE_OK)
@@ -491,14 +493,14 @@ static int take_piece(struct repl *repl, struct base_reader *in)
                       "metadata: cannot load the checkpoint at epoch %llu: %s",
                       (unsigned long long)l->incoming.epoch, err.text);
     }
-    if (rc == BASE_OK && is_shut_out(repl, l->ring)) {
+    if (rc == BASE_OK && is_excluded_by_recovery(repl, l->ring)) {
         discard_checkpoint(l);
-        repli_join_shut_out(repl);
+        repli_join_handle_exclusion(repl);
         return 0;
     }
     if (rc == BASE_OK) {
         repli_incoming_reset(&l->incoming);
-        l->cut_off = false;
+        l->needs_checkpoint = false;
         return 1;
     }
     if (useful || piece == REPLI_PIECE_BAD) { /* another peer's copy may be intact */
@@ -511,19 +513,19 @@ static int take_piece(struct repl *repl, struct base_reader *in)
 
 /* Consumes a META_FETCH response. Returns a positive value on progress, 0 if it had nothing new,
  * and -1 if it is corrupt. */
-static int take_response(struct repl *repl, const struct base_message *reply)
+static int process_fetch_response(struct repl *repl, const struct base_message *reply)
 {
     struct base_reader in = base_reader(reply->body);
-    uint8_t form;
-    if (!base_get_u8(&in, &form))
+    uint8_t format;
+    if (!base_get_u8(&in, &format))
         return -1;
-    switch (form) {
+    switch (format) {
     case REPLI_FETCH_ENTRIES:
-        return take_entries(repl, &in);
+        return queue_entries(repl, &in);
     case REPLI_FETCH_PIECE:
-        return take_piece(repl, &in);
-    case REPLI_FETCH_CUT:
-        learner_of(repl)->cut_off = true;
+        return receive_piece(repl, &in);
+    case REPLI_FETCH_TRUNCATED:
+        learner_of(repl)->needs_checkpoint = true;
         return 1;
     default:
         return -1;
@@ -546,13 +548,13 @@ static void on_fetch_response(struct repl *repl, struct repli_call *call, int rc
 {
     (void)call;
     struct repli_learner *l = learner_of(repl);
-    int count = rc == BASE_OK ? take_response(repl, reply) : -1;
+    int count = rc == BASE_OK ? process_fetch_response(repl, reply) : -1;
     if (count > 0) {
         l->attempts = 0;
-        l->source_is_new = true; /* keep using this source */
+        l->prefer_source = true; /* keep using this source */
     } else {
         l->attempts++;
-        l->source_is_new = false;
+        l->prefer_source = false;
         if (l->attempts >= RECOVER_ATTEMPTS)
             start_recovery_round(repl);
     }
@@ -564,7 +566,7 @@ static void on_fetch_response(struct repl *repl, struct repli_call *call, int rc
 }
 
 /* Sends META_FETCH for the missing entries, or for the next piece of a checkpoint. */
-static void wait_fired(struct repl *repl, struct repli_timer *timer)
+static void send_fetch(struct repl *repl, struct repli_timer *timer)
 {
     (void)timer;
     struct repli_learner *l = learner_of(repl);
@@ -580,11 +582,11 @@ static void wait_fired(struct repl *repl, struct repli_timer *timer)
     }
     struct base_buf body;
     base_buf_init(&body, 128);
-    if (repli_fetch_request_put(&body, own_cluster(repl), last_contiguous_epoch(repl),
-                                l->cut_off ? &l->incoming : NULL) == BASE_OK) {
-        l->source_is_new = false;
+    if (repli_fetch_request_put(&body, get_cluster_id(repl), last_contiguous_epoch(repl),
+                                l->needs_checkpoint ? &l->incoming : NULL) == BASE_OK) {
+        l->prefer_source = false;
         l->call.done = on_fetch_response;
-        l->call_parent = ring_entry_hash(repl->ring, repl_epoch(repl));
+        l->call_parent = ring_history_get_hash(repl->ring, repl_epoch(repl));
         repl->stats.metadata_fetches++;
         repli_call_start(repl, &l->call, l->source, REPL_LANE_GOSSIP, REPL_VERB_META_FETCH,
                          base_buf_view(&body), FETCH_TIMEOUT_NS);
@@ -595,7 +597,7 @@ static void wait_fired(struct repl *repl, struct repli_timer *timer)
 }
 
 /* Schedules a fetch of the missing entries, with exponential backoff after failures. */
-static void fetch_entries(struct repl *repl)
+static void schedule_fetch(struct repl *repl)
 {
     struct repli_learner *l = learner_of(repl);
     if (l->call.pending || repli_timer_is_armed(&l->wait) || repl->metadata->stopped ||
@@ -616,12 +618,12 @@ static void fetch_entries(struct repl *repl)
     repli_timer_arm_after(repl, &l->wait, wait > WAIT_MAX_NS ? WAIT_MAX_NS : wait);
 }
 
-void repli_metadata_behind(struct repl *repl, struct base_uuid peer_id, uint64_t epoch)
+void repli_metadata_catch_up(struct repl *repl, struct base_uuid peer_id, uint64_t epoch)
 {
     struct repli_learner *l = learner_of(repl);
     int member = ring_member_find(repl->ring, peer_id);
     if (repl->ring->member_count == 0)
-        return; /* a node in no cluster fetches only through repli_learner_follow() */
+        return; /* a node in no cluster fetches only through repli_learner_fetch_from() */
     /* Also for a known target, because this peer may be the only one that has the entry. */
     if (epoch >= l->target && member >= 0 && !repli_is_self(repl, peer_id))
         set_source(l, repli_member_peer(repl, (size_t)member));
@@ -629,10 +631,10 @@ void repli_metadata_behind(struct repl *repl, struct base_uuid peer_id, uint64_t
         l->target = epoch;
         repl->stats.stale_epochs++;
     }
-    fetch_entries(repl);
+    schedule_fetch(repl);
 }
 
-void repli_learner_follow(struct repl *repl, struct repli_peer source, uint64_t epoch)
+void repli_learner_fetch_from(struct repl *repl, struct repli_peer source, uint64_t epoch)
 {
     struct repli_learner *l = learner_of(repl);
     if (epoch <= last_contiguous_epoch(repl))
@@ -640,24 +642,24 @@ void repli_learner_follow(struct repl *repl, struct repli_peer source, uint64_t 
     if (epoch > l->target)
         l->target = epoch;
     set_source(l, source);
-    fetch_entries(repl);
+    schedule_fetch(repl);
 }
 
 /* Serving META_FETCH. */
 
 /* A peer's META_FETCH whose entries are being read from the log. */
-struct repli_serve {
+struct repli_fetch_request {
     struct repl *repl;
     struct repl_inbound *in;
     struct repl_meta_op op;
     struct base_buf body;
-    struct repli_serve *next;
+    struct repli_fetch_request *next;
 };
 
-static void serve_free(struct repli_serve *serve)
+static void serve_free(struct repli_fetch_request *serve)
 {
     struct repli_learner *l = learner_of(serve->repl);
-    struct repli_serve **at = &l->serving;
+    struct repli_fetch_request **at = &l->serving;
     while (*at != serve)
         at = &(*at)->next;
     *at = serve->next;
@@ -667,10 +669,10 @@ static void serve_free(struct repli_serve *serve)
     free(serve);
 }
 
-static void serve_ended(struct repli_serve *serve)
+static void finish_serving(struct repli_fetch_request *serve)
 {
     struct repl *repl = serve->repl;
-    static const uint8_t cut = REPLI_FETCH_CUT;
+    static const uint8_t cut = REPLI_FETCH_TRUNCATED;
     if (serve->op.rc == BASE_OK)
         repli_reply(repl, serve->in, base_buf_view(&serve->body));
     else if (serve->op.rc == BASE_E_NOTFOUND)
@@ -683,10 +685,10 @@ static void serve_ended(struct repli_serve *serve)
 
 static void serve_done(struct repl_meta_op *op)
 {
-    struct repli_serve *serve = op->ctx;
+    struct repli_fetch_request *serve = op->ctx;
     struct repl *repl = serve->repl;
     repli_event_begin(repl);
-    serve_ended(serve);
+    finish_serving(serve);
     repli_event_end(repl);
 }
 
@@ -702,7 +704,7 @@ static void serve_piece(struct repl *repl, struct repl_inbound *in, uint64_t aft
     if (rc == BASE_OK)
         repli_reply(repl, in, base_buf_view(&body));
     else
-        repli_reply_failure(repl, in, rc, (struct base_slice){0}, base_err_words(rc));
+        repli_reply_failure(repl, in, rc, (struct base_slice){0}, base_err_describe(rc));
     base_buf_fini(&body);
 }
 
@@ -711,7 +713,8 @@ static void serve_entries(struct repl *repl, struct repl_inbound *in, uint64_t a
 {
     struct repli_learner *l = learner_of(repl);
     static const struct base_slice none;
-    struct repli_serve *serve = l->serving_count < SERVING_MAX ? calloc(1, sizeof *serve) : NULL;
+    struct repli_fetch_request *serve =
+        l->serving_count < SERVING_MAX ? calloc(1, sizeof *serve) : NULL;
     if (!serve) {
         repli_reply_failure(repl, in, BASE_E_OVERLOADED, none,
                             "too many concurrent reads of the metadata log on this node");
@@ -736,7 +739,7 @@ static void serve_entries(struct repl *repl, struct repl_inbound *in, uint64_t a
     if (serve->op.rc == BASE_OK && after < repl_epoch(repl) &&
         repl->ports.meta->ops->submit(repl->ports.meta, &serve->op) == REPL_PENDING)
         return;
-    serve_ended(serve);
+    finish_serving(serve);
 }
 
 void repli_fetch_handle(struct repl *repl, struct repl_inbound *in)
@@ -753,7 +756,7 @@ void repli_fetch_handle(struct repl *repl, struct repl_inbound *in)
          (!base_get_varint(&reader, &epoch) || !base_get_varint(&reader, &offset))) ||
         base_reader_left(&reader)) {
         repli_reply_failure(repl, in, BASE_E_CORRUPT, (struct base_slice){0},
-                            base_err_words(BASE_E_CORRUPT));
+                            base_err_describe(BASE_E_CORRUPT));
         return;
     }
     memcpy(cluster_id.b, raw.data, sizeof cluster_id.b);
@@ -775,7 +778,7 @@ void repli_learner_open(struct repl *repl)
 {
     struct repli_learner *l = learner_of(repl);
     l->retry.fired = retry_fired;
-    l->wait.fired = wait_fired;
+    l->wait.fired = send_fetch;
     repli_incoming_init(&l->incoming);
     repli_checkpoint_open(&l->checkpoint);
 }
@@ -790,7 +793,7 @@ void repli_learner_close(struct repl *repl)
         learned_free(l->current);
     }
     while (l->queue)
-        learned_free(queue_take(l));
+        learned_free(queue_pop(l));
     discard_checkpoint(l);
     base_buf_fini(&l->incoming.bytes);
     repli_checkpoint_close(repl, &l->checkpoint);

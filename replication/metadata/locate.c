@@ -56,7 +56,7 @@ bool repl_needs_seeds(const struct repl *repl)
 
 static bool is_sole_member_with_seeds(const struct repl *repl)
 {
-    if (repl->ring->member_count != 1 || repli_self(repl) < 0)
+    if (repl->ring->member_count != 1 || repli_self_index(repl) < 0)
         return false;
     for (size_t i = 0; i < repli_seed_count(repl); i++)
         if (!base_slice_equal(repli_seed_address(repl, i), repl->own_address))
@@ -92,7 +92,7 @@ static int put_route(struct base_buf *body, struct base_uuid host_id, uint32_t g
 
 static int put_body(const struct repl *repl, struct base_buf *body)
 {
-    struct repli_seed_card own = repli_seed_card_own(repl);
+    struct repli_seed_card own = repli_seed_card_get_own(repl);
     struct base_buf card;
     base_buf_init(&card, 1024);
     int rc = repli_seed_card_put(&card, &own);
@@ -133,7 +133,7 @@ static void learn_route(struct repl *repl, const struct ring_member *member, uin
 }
 
 /* Learns the routes in a LOCATE request or response. Returns false if the body is malformed. */
-static bool take_body(struct repl *repl, const struct base_message *message)
+static bool process_body(struct repl *repl, const struct base_message *message)
 {
     struct base_reader in = base_reader(message->body);
     struct base_slice bytes, address;
@@ -142,13 +142,13 @@ static bool take_body(struct repl *repl, const struct base_message *message)
         !ring_address_is_valid(card.address))
         return false;
     if (!repli_cluster_is_ours(repl, card.cluster_id)) {
-        repli_form_on_foreign_contact(repl, message, &card);
+        repli_discovery_on_foreign_contact(repl, message, &card);
         return true;
     }
     /* A member that joined while this node was away may be its only contact. */
     if (ring_member_find(repl->ring, message->sender) < 0 && !repli_divergence_check(repl, message))
-        repli_learner_follow(repl, (struct repli_peer){message->sender, card.address},
-                             message->epoch);
+        repli_learner_fetch_from(repl, (struct repli_peer){message->sender, card.address},
+                                 message->epoch);
     while (base_reader_left(&in)) {
         struct base_uuid host_id;
         uint64_t generation;
@@ -169,26 +169,26 @@ static void locator_handle(struct repl *repl, struct repl_inbound *in)
 {
     struct base_buf body;
     base_buf_init(&body, BODY_LEN_MAX);
-    int rc = take_body(repl, &in->message) ? put_body(repl, &body) : BASE_E_CORRUPT;
+    int rc = process_body(repl, &in->message) ? put_body(repl, &body) : BASE_E_CORRUPT;
     if (rc == BASE_OK)
         repli_reply(repl, in, base_buf_view(&body));
     else
-        repli_reply_failure(repl, in, rc, (struct base_slice){0}, base_err_words(rc));
+        repli_reply_failure(repl, in, rc, (struct base_slice){0}, base_err_describe(rc));
     base_buf_fini(&body);
 }
 
 /* Rounds. */
 
-static void peer_responded(struct repl *repl, struct repli_call *call, int rc,
-                           const struct base_message *reply)
+static void on_locate_response(struct repl *repl, struct repli_call *call, int rc,
+                               const struct base_message *reply)
 {
     (void)call;
     if (rc == BASE_OK)
-        (void)take_body(repl, reply);
+        (void)process_body(repl, reply);
 }
 
 /* Sends LOCATE to the peer, unless all calls are in use or the address is this node's own. */
-static void exchange(struct repl *repl, struct repli_peer peer, const struct base_buf *body)
+static void send_locate(struct repl *repl, struct repli_peer peer, const struct base_buf *body)
 {
     struct repli_call *call = repl->locator->calls, *end = call + CALLS_MAX;
     while (call < end && call->pending)
@@ -196,7 +196,7 @@ static void exchange(struct repl *repl, struct repli_peer peer, const struct bas
     if (call == end || (base_uuid_equal(peer.host_id, (struct base_uuid){{0}}) &&
                         base_slice_equal(peer.address, repl->own_address)))
         return;
-    call->done = peer_responded;
+    call->done = on_locate_response;
     repli_call_start(repl, call, peer, REPL_LANE_GOSSIP, REPL_VERB_LOCATE, base_buf_view(body),
                      TIMEOUT_NS);
 }
@@ -208,11 +208,11 @@ static void run_round(struct repl *repl, const struct base_buf *body)
     size_t count = ring->member_count,
            first = (size_t)(base_random_u64(repl->ports.random) % count);
     for (size_t i = 0; i < repli_seed_count(repl); i++)
-        exchange(repl, (struct repli_peer){.address = repli_seed_address(repl, i)}, body);
+        send_locate(repl, (struct repli_peer){.address = repli_seed_address(repl, i)}, body);
     for (size_t i = 0; i < count; i++) {
         struct repli_peer peer = repli_member_peer(repl, (first + i) % count);
         if (!repli_is_self(repl, peer.host_id) && get_peer(repl, peer.host_id).alive) {
-            exchange(repl, peer, body);
+            send_locate(repl, peer, body);
             break;
         }
     }
@@ -220,18 +220,18 @@ static void run_round(struct repl *repl, const struct base_buf *body)
         const struct ring_member *member = &ring->members[l->next_probe++ % count];
         if (!is_missing(repl, member))
             continue;
-        exchange(repl, (struct repli_peer){.address = member->address}, body);
+        send_locate(repl, (struct repli_peer){.address = member->address}, body);
         probes++;
     }
 }
 
-static void seed_responded(struct repl *repl, struct repli_call *call, int rc,
-                           const struct base_message *reply)
+static void on_seed_response(struct repl *repl, struct repli_call *call, int rc,
+                             const struct base_message *reply)
 {
     struct repli_seed_card card;
     (void)call;
     if (rc == BASE_OK && repl->ring->member_count == 1 && repli_seed_card_get(reply->body, &card))
-        repli_form_note_rival(repl, &card);
+        repli_discovery_note_rival(repl, &card);
 }
 
 /* Checks whether a seed belongs to another cluster of the same name. Uses META_SEED, because LOCATE
@@ -243,7 +243,7 @@ static void probe_for_rivals(struct repl *repl)
         const struct base_slice address = repli_seed_address(repl, i);
         if (call->pending || base_slice_equal(address, repl->own_address))
             continue;
-        call->done = seed_responded;
+        call->done = on_seed_response;
         if (repli_seed_query(repl, call, address, TIMEOUT_NS) != BASE_OK)
             return; /* the next round tries again */
     }

@@ -11,10 +11,10 @@
 #include "replication/metadata/join_private.h"
 #include "replication/replication.h"
 
-#define WATCH_NS UINT64_C(4000000000)
-#define DEAD_NS UINT64_C(30000000000)
+#define JOIN_CHECK_INTERVAL_NS UINT64_C(4000000000)
+#define JOINING_DEAD_NS UINT64_C(30000000000)
 #define BLOCKING_DEAD_NS UINT64_C(2000000000) /* used if the node blocks writes at every level */
-#define VOTERS_NS UINT64_C(60000000000)       /* interval between checks of the voters */
+#define VOTER_CHECK_INTERVAL_NS UINT64_C(60000000000) /* interval between checks of the voters */
 #define VOTER_DEAD_NS UINT64_C(600000000000)
 
 static const struct base_uuid zero_id;
@@ -50,11 +50,12 @@ static void remove_dead_joining_node(struct repl *repl)
     struct base_uuid dead = find_dead_joining_node(repl);
     uint64_t now = repli_now(repl);
     char text[37];
-    if (!base_uuid_equal(dead, j->watched))
+    if (!base_uuid_equal(dead, j->dead_joining_id))
         j->dead_since_ns = now;
-    j->watched = dead;
+    j->dead_joining_id = dead;
     if (base_uuid_equal(dead, zero_id) || j->topology.pending ||
-        now - j->dead_since_ns < (blocks_all_writes(repl->ring, dead) ? BLOCKING_DEAD_NS : DEAD_NS))
+        now - j->dead_since_ns <
+            (blocks_all_writes(repl->ring, dead) ? BLOCKING_DEAD_NS : JOINING_DEAD_NS))
         return;
     base_uuid_print(dead, text);
     base_logf(repl->ports.log, BASE_LOG_WARN,
@@ -120,10 +121,10 @@ static void spread_voters(struct repl *repl)
             if (m->voter || m->state != RING_MEMBER_NORMAL || !repl_is_alive(repl, m->host_id))
                 continue;
             unsigned now = score_nearby_voters(ring, voter, NULL),
-                     then = score_nearby_voters(ring, m, voter);
-            if (now <= then + gain)
+                     new_score = score_nearby_voters(ring, m, voter);
+            if (now <= new_score + gain)
                 continue;
-            gain = now - then;
+            gain = now - new_score;
             from = voter;
             to = m;
         }
@@ -155,7 +156,7 @@ static void maintain_voters(struct repl *repl)
 
 /* Scheduling. */
 
-static void watch_fired(struct repl *repl, struct repli_timer *timer)
+static void monitor_fired(struct repl *repl, struct repli_timer *timer)
 {
     (void)timer;
     remove_dead_joining_node(repl);
@@ -165,19 +166,21 @@ static void watch_fired(struct repl *repl, struct repli_timer *timer)
 
 void repli_join_schedule_monitor(struct repl *repl)
 {
-    struct repli_timer *timer = &repl->join->watch;
+    struct repli_timer *timer = &repl->join->monitor_timer;
     const struct ring_state *ring = repl->ring;
-    int self = repli_self(repl);
-    bool joins = false, soon = repli_timer_is_armed(timer) &&
-                               timer->entry.due_ns <= repli_now(repl) + 2 * WATCH_NS;
+    int self = repli_self_index(repl);
+    bool joins = false,
+         is_due_soon = repli_timer_is_armed(timer) &&
+                       timer->entry.due_ns <= repli_now(repl) + 2 * JOIN_CHECK_INTERVAL_NS;
     for (size_t i = 0; i < ring->member_count; i++)
         joins |= ring->members[i].state == RING_MEMBER_JOINING && !ring->members[i].excluded;
-    timer->fired = watch_fired;
+    timer->fired = monitor_fired;
     if (self < 0 || ring->members[self].state != RING_MEMBER_NORMAL ||
         (!joins && ring_voter_count(ring) == ring->member_count)) {
         repli_timer_disarm(repl, timer);
-    } else if (!repli_timer_is_armed(timer) || (joins && !soon)) {
-        uint64_t every = joins ? WATCH_NS : VOTERS_NS;
-        repli_timer_arm_after(repl, timer, every / 2 + base_random_u64(repl->ports.random) % every);
+    } else if (!repli_timer_is_armed(timer) || (joins && !is_due_soon)) {
+        uint64_t interval_ns = joins ? JOIN_CHECK_INTERVAL_NS : VOTER_CHECK_INTERVAL_NS;
+        repli_timer_arm_after(repl, timer,
+                              interval_ns / 2 + base_random_u64(repl->ports.random) % interval_ns);
     }
 }

@@ -20,7 +20,7 @@
 
 #define PROPOSALS_MAX 256
 #define SERVING_MAX 64
-#define SLOW_NS UINT64_C(10000000000)
+#define EPOCH_CHECK_INTERVAL_NS UINT64_C(10000000000)
 
 static struct repli_proposer *proposer_of(const struct repl *repl)
 {
@@ -74,7 +74,7 @@ static void proposal_unlink(struct repl *repl, struct repli_proposal *proposal)
     p->count--;
 }
 
-void repli_proposal_give_up(struct repl *repl, struct repli_proposal *proposal)
+void repli_proposal_abandon(struct repl *repl, struct repli_proposal *proposal)
 {
     proposal->change->outcome = (struct repl_outcome){0};
     repli_proposer_describe_failure(repl, proposal, &proposal->change->outcome);
@@ -85,7 +85,7 @@ void repli_proposal_give_up(struct repl *repl, struct repli_proposal *proposal)
 
 static void deadline_passed(struct repl *repl, struct repli_timer *timer)
 {
-    repli_proposal_give_up(repl, BASE_CONTAINER(timer, struct repli_proposal, timer));
+    repli_proposal_abandon(repl, BASE_CONTAINER(timer, struct repli_proposal, timer));
 }
 
 /* Detaches and returns all proposals in order, so that new ones can be queued while they are
@@ -100,14 +100,14 @@ static struct repli_proposal *detach_proposals(struct repl *repl)
     return list;
 }
 
-void repli_metadata_applied(struct repl *repl, struct base_slice entry, struct base_schema *schema,
-                            struct ring_state *ring)
+void repli_metadata_publish_entry(struct repl *repl, struct base_slice entry,
+                                  struct base_schema *schema, struct ring_state *ring)
 {
     uint64_t epoch = ring->epoch;
     bool standalone = proposer_of(repl)->standalone;
     /* Detach the proposals first, because publishing may start new ones for the next entry. */
     struct repli_proposal *list = detach_proposals(repl);
-    repli_publish(repl, schema, ring);
+    repli_publish_snapshots(repl, schema, ring);
     if (standalone)
         repli_proposer_announce(repl, epoch, entry);
     for (struct repli_proposal *next; list; list = next) {
@@ -122,13 +122,13 @@ void repli_metadata_applied(struct repl *repl, struct base_slice entry, struct b
     repli_proposer_start_if_idle(repl);
 }
 
-void repli_metadata_installed(struct repl *repl, struct base_schema *schema,
-                              struct ring_state *ring)
+void repli_metadata_publish_checkpoint(struct repl *repl, struct base_schema *schema,
+                                       struct ring_state *ring)
 {
     uint64_t epoch = ring->epoch;
     struct repli_proposal *list = detach_proposals(repl);
     repl->stats.metadata_checkpoints++;
-    repli_publish(repl, schema, ring);
+    repli_publish_snapshots(repl, schema, ring);
     for (struct repli_proposal *next; list; list = next) {
         next = list->next;
         list->change->epoch = epoch;
@@ -181,7 +181,7 @@ int repli_change_encode(struct repl *repl, const struct base_change *change, str
             err, BASE_E_STALE,
             "the schema changed concurrently: expected epoch %llu, current epoch is %llu",
             (unsigned long long)change->expected_epoch, (unsigned long long)repl_epoch(repl));
-    int rc = repli_may_propose(repl, change, err);
+    int rc = repli_check_change_supported(repl, change, err);
     if (rc != BASE_OK)
         return rc;
     if (base_uuid_equal(proposed.proposal, zero_id)) {
@@ -194,7 +194,7 @@ int repli_change_encode(struct repl *repl, const struct base_change *change, str
         return base_err_set(err, rc, "the change is larger than %zu MiB",
                             REPLI_PROPOSAL_SIZE_MAX >> 20);
     if (rc != BASE_OK)
-        return base_err_set(err, rc, "cannot encode the schema change: %s", base_err_words(rc));
+        return base_err_set(err, rc, "cannot encode the schema change: %s", base_err_describe(rc));
     rc = repli_entry_apply(repl->schema, repl->ring, base_buf_view(entry), &applied, err);
     if (rc == BASE_OK)
         repli_applied_fini(&applied);
@@ -208,14 +208,14 @@ static int prepare_entry(struct repl *repl, const struct base_change *change,
     if (repl->metadata->stopped)
         return base_err_set(err, BASE_E_STOPPED, "the metadata log has stopped on this node: %s",
                             repl->metadata->stopped_text);
-    if (repli_learner_failure(repl))
+    if (repli_learner_get_failure(repl))
         return base_err_set(err, BASE_E_UNAVAILABLE,
                             "this node cannot change the schema or the ring now (%s); use another "
                             "node, or retry when the cause is removed",
-                            repli_learner_failure(repl));
+                            repli_learner_get_failure(repl));
     /* Without tables, a cluster that was formed by mistake accepts no writes. */
     if (change->kind != BASE_CHANGE_TOPOLOGY && repl->ring->member_count == 1 &&
-        repli_form_check_unrivalled(repl, err) != BASE_OK)
+        repli_discovery_check_no_rival(repl, err) != BASE_OK)
         return base_err_wrap(err, BASE_E_UNAVAILABLE, "cannot change the schema");
     if (proposer_of(repl)->count >= PROPOSALS_MAX)
         return base_err_set(err, BASE_E_OVERLOADED,
@@ -251,7 +251,7 @@ void repli_change_submit(struct repl *repl, struct repl_change *change)
 {
     change->epoch = 0;
     change->state = NULL;
-    if (repli_agreement_refuse(repl, change)) {
+    if (repli_agreement_reject_truncate(repl, change)) {
         change->done(change);
         return;
     }
@@ -284,7 +284,7 @@ void repli_metadata_recover(struct repl *repl)
 {
     struct repl_change *change = &repl->metadata->recovery;
     if (proposer_of(repl)->first || repl->metadata->stopped || repl->closing ||
-        repli_learner_failure(repl) || ring_voter_count(repl->ring) == 0)
+        repli_learner_get_failure(repl) || ring_voter_count(repl->ring) == 0)
         return;
     struct repli_proposal *proposal = calloc(1, sizeof *proposal);
     if (!proposal)
@@ -329,18 +329,18 @@ void repl_change_start(struct repl *repl, struct repl_change *change)
 /* META_PROPOSE: changes forwarded by coordinator-only nodes. */
 
 /* A forwarded change that this node is proposing. `in` gets the reply. */
-struct repli_propose_serve {
+struct repli_forwarded_proposal {
     struct repl *repl;
     struct repl_inbound *in;
     struct base_arena arena;
     struct base_change decoded;
     struct repl_change change;
-    struct repli_propose_serve *next;
+    struct repli_forwarded_proposal *next;
 };
 
-static void propose_serve_free(struct repli_propose_serve *serve)
+static void propose_serve_free(struct repli_forwarded_proposal *serve)
 {
-    struct repli_propose_serve **at = &serve->repl->metadata->serving;
+    struct repli_forwarded_proposal **at = &serve->repl->metadata->serving;
     while (*at != serve)
         at = &(*at)->next;
     *at = serve->next;
@@ -348,9 +348,9 @@ static void propose_serve_free(struct repli_propose_serve *serve)
     free(serve);
 }
 
-static void propose_served(struct repl_change *change)
+static void on_forwarded_change_done(struct repl_change *change)
 {
-    struct repli_propose_serve *serve = change->ctx;
+    struct repli_forwarded_proposal *serve = change->ctx;
     uint8_t epoch[BASE_VARINT_LEN_MAX];
     size_t len = (size_t)(base_put_varint(epoch, change->epoch) - epoch);
     if (change->outcome.rc == BASE_OK)
@@ -372,12 +372,12 @@ static bool check_duplicate(struct repl *repl, const struct base_message *messag
             base_uuid_equal(m->proposed[i].sender, message->sender))
             return true;
     m->proposed[m->proposed_next++ % REPLI_PROPOSED_MAX] =
-        (struct repli_proposed){message->sender, message->generation, message->id};
+        (struct repli_proposal_message_id){message->sender, message->generation, message->id};
     return false;
 }
 
-static bool get_proposal(const struct base_message *message, uint64_t *generation,
-                         struct base_slice *entry)
+static bool decode_proposal(const struct base_message *message, uint64_t *generation,
+                            struct base_slice *entry)
 {
     struct base_reader reader = base_reader(message->body);
     return base_get_varint(&reader, generation) && base_get_bytes(&reader, entry) &&
@@ -390,8 +390,8 @@ static void handle_propose(struct repl *repl, struct repl_inbound *in)
     struct base_slice entry;
     struct base_err err = {0};
     uint64_t generation;
-    if (!get_proposal(&in->message, &generation, &entry)) {
-        repli_reply_failure(repl, in, BASE_E_CORRUPT, none, base_err_words(BASE_E_CORRUPT));
+    if (!decode_proposal(&in->message, &generation, &entry)) {
+        repli_reply_failure(repl, in, BASE_E_CORRUPT, none, base_err_describe(BASE_E_CORRUPT));
         return;
     }
     if (generation != repl->config.generation) {
@@ -404,9 +404,10 @@ static void handle_propose(struct repl *repl, struct repl_inbound *in)
         return;
     }
     size_t serving = 0;
-    for (const struct repli_propose_serve *s = repl->metadata->serving; s; s = s->next)
+    for (const struct repli_forwarded_proposal *s = repl->metadata->serving; s; s = s->next)
         serving++;
-    struct repli_propose_serve *serve = serving < SERVING_MAX ? calloc(1, sizeof *serve) : NULL;
+    struct repli_forwarded_proposal *serve =
+        serving < SERVING_MAX ? calloc(1, sizeof *serve) : NULL;
     if (!serve) {
         repli_reply_failure(repl, in, BASE_E_OVERLOADED, none,
                             "too many changes are queued on this node");
@@ -435,7 +436,7 @@ static void handle_propose(struct repl *repl, struct repl_inbound *in)
         .change = &serve->decoded,
         .timeout_ns = in->deadline_ns > now ? in->deadline_ns - now : 1,
         .agreed = true,
-        .done = propose_served,
+        .done = on_forwarded_change_done,
         .ctx = serve,
     };
     repli_change_submit(repl, &serve->change);
@@ -487,9 +488,9 @@ static void metadata_handle(struct repl *repl, struct repl_inbound *in)
 /* Compares the local epoch with those in gossip, in case the messages that carried a higher one
  * were lost. Also resumes a quorum recovery that this node has accepted and whose outcome it does
  * not know. */
-static void slow_fired(struct repl *repl, struct repli_timer *timer)
+static void epoch_check_fired(struct repl *repl, struct repli_timer *timer)
 {
-    repli_timer_arm_after(repl, timer, SLOW_NS);
+    repli_timer_arm_after(repl, timer, EPOCH_CHECK_INTERVAL_NS);
     if (repli_quorum_recovery_in_doubt(repl))
         repli_metadata_recover(repl);
     struct base_uuid peer_id = {0};
@@ -503,13 +504,13 @@ static void slow_fired(struct repl *repl, struct repli_timer *timer)
         }
     }
     if (greatest > repl_epoch(repl))
-        repli_metadata_behind(repl, peer_id, greatest);
+        repli_metadata_catch_up(repl, peer_id, greatest);
 }
 
 void repli_metadata_resume_recovery(struct repl *repl)
 {
     if (!proposer_of(repl)->first)
-        repli_timer_arm_after(repl, &repl->metadata->slow, 0);
+        repli_timer_arm_after(repl, &repl->metadata->epoch_check_timer, 0);
 }
 
 static int metadata_open(struct repl *repl, struct base_err *err)
@@ -520,7 +521,7 @@ static int metadata_open(struct repl *repl, struct base_err *err)
     repl->metadata = calloc(1, sizeof *repl->metadata);
     if (!repl->metadata)
         return base_err_no_memory(err, "metadata");
-    repl->metadata->slow.fired = slow_fired;
+    repl->metadata->epoch_check_timer.fired = epoch_check_fired;
     repli_proposer_open(repl);
     repli_learner_open(repl);
     return repli_acceptor_open(repl, initial->acceptor, err);
@@ -530,7 +531,7 @@ static void metadata_start(struct repl *repl)
 {
     if (repli_is_coordinator_only(repl))
         return;
-    repli_timer_arm_after(repl, &repl->metadata->slow, SLOW_NS);
+    repli_timer_arm_after(repl, &repl->metadata->epoch_check_timer, EPOCH_CHECK_INTERVAL_NS);
     repli_freshness_start(repl);
     if (!repli_quorum_recovery_in_doubt(repl))
         return;
@@ -555,7 +556,7 @@ static void metadata_close(struct repl *repl)
     repli_agreements_close(repl);
     repli_freshness_cancel_probes(repl);
     repli_quorum_recovery_close(repl);
-    repli_timer_disarm(repl, &m->slow);
+    repli_timer_disarm(repl, &m->epoch_check_timer);
     repli_acceptor_close(repl);
     repli_proposer_close(repl);
     repli_learner_close(repl);
@@ -567,7 +568,7 @@ static void metadata_on_peer_epoch(struct repl *repl, struct base_uuid peer_id, 
 {
     if (repli_is_coordinator_only(repl) || epoch <= repl_epoch(repl))
         return;
-    repli_metadata_behind(repl, peer_id, epoch);
+    repli_metadata_catch_up(repl, peer_id, epoch);
     repli_freshness_update(repl);
 }
 

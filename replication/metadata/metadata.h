@@ -17,7 +17,7 @@ struct ring_change;
 /* The metadata subsystem handles the META_* verbs except META_SEED. */
 /* Records that `peer_id` has applied `epoch`, which this node has not, and fetches the missing entries
  * from that node or another member. Repeated calls are cheap. */
-void repli_metadata_behind(struct repl *repl, struct base_uuid peer_id, uint64_t epoch);
+void repli_metadata_catch_up(struct repl *repl, struct base_uuid peer_id, uint64_t epoch);
 /* Queues a copy of a chosen entry to be applied in order, and fetches any missing predecessors.
  * `parent` is the hash of the preceding entry in the source's log, or 0 to skip that check. */
 void repli_metadata_learn(struct repl *repl, uint64_t epoch, uint32_t parent,
@@ -25,10 +25,10 @@ void repli_metadata_learn(struct repl *repl, uint64_t epoch, uint32_t parent,
 
 /* A topology change that this node proposes on its own initiative (topology.c). It holds one
  * proposal at a time. The caller owns the storage and must zero it before its first use. */
-struct repli_topology {
+struct repli_topology_proposal {
     /* Completion callback, set once. It is called from a later event, or from within
      * repli_topology_propose() if the change is rejected at once. */
-    void (*done)(struct repl *repl, struct repli_topology *topology,
+    void (*done)(struct repl *repl, struct repli_topology_proposal *topology,
                  const struct repl_outcome *outcome);
     struct repl *repl;
     struct repl_change change;
@@ -37,10 +37,10 @@ struct repli_topology {
     bool pending;
 };
 /* Proposes `what` against the current epoch. The outcome is STALE if another change comes first. */
-void repli_topology_propose(struct repl *repl, struct repli_topology *topology,
+void repli_topology_propose(struct repl *repl, struct repli_topology_proposal *topology,
                             const struct ring_change *what);
 /* Cancels a pending proposal without calling `done`, and frees the buffer. */
-void repli_topology_close(struct repl *repl, struct repli_topology *topology);
+void repli_topology_close(struct repl *repl, struct repli_topology_proposal *topology);
 
 /* Forwards a coordinator-only node's change to a member, which proposes it (coordinator_only.c). */
 void repli_coordinator_only_change_start(struct repl *repl, struct repl_change *change);
@@ -49,7 +49,7 @@ void repli_coordinator_only_change_start(struct repl *repl, struct repl_change *
 void repli_join_refuse(struct repl *repl, const char *fmt, ...) BASE_PRINTF(2, 3);
 /* Handles this member's exclusion by a quorum recovery. It becomes REFUSED, also after a
  * restart. */
-void repli_join_shut_out(struct repl *repl);
+void repli_join_handle_exclusion(struct repl *repl);
 
 /* Reachability (reachability.c). */
 
@@ -70,10 +70,10 @@ bool repli_divergence_is_rejection(const struct base_message *reply);
 bool repli_divergence_involves(const struct repl *repl, struct base_uuid host_id);
 /* Returns why this node must not serve because its log has diverged, or NULL. The text is
  * borrowed. */
-const char *repli_divergence_get_objection(const struct repl *repl);
+const char *repli_divergence_get_refusal_reason(const struct repl *repl);
 
 /* Records that the cluster has reached `epoch`, and fetches the missing entries from a contact. */
-void repli_coordinator_only_behind(struct repl *repl, uint64_t epoch);
+void repli_coordinator_only_catch_up(struct repl *repl, uint64_t epoch);
 /* Returns true while a liveness report that was requested at or after `since_ns` is awaited, and
  * requests one if necessary. Returns false once it has arrived or every contact has failed, and
  * always on a member. */

@@ -45,7 +45,7 @@ enum repli_acceptor_kind {
     REPLI_ACCEPTOR_PREPARE,
     REPLI_ACCEPTOR_ACCEPT,
     REPLI_ACCEPTOR_FOLLOW, /* records the ID of the cluster that this node will join */
-    REPLI_ACCEPTOR_END,    /* this node has left the cluster: permanently refuse all votes */
+    REPLI_ACCEPTOR_RETIRE, /* this node has left the cluster: permanently refuse all votes */
 };
 #define REPLI_ROUND_NEVER UINT64_MAX
 struct repli_acceptor_response {
@@ -85,7 +85,7 @@ struct repli_acceptor {
     struct repli_acceptor_record written; /* the record that the pending PUT writes */
     struct base_buf bytes;                /* the encoding of `written` */
     struct repl_meta_op put;              /* the durable write of the record */
-    bool putting, stepping;
+    bool is_writing, is_processing;
     /* The queue of requests. A pending `put` belongs to the first. */
     struct repli_acceptor_request *first, **last;
     size_t waiting; /* number of queued requests */
@@ -105,8 +105,8 @@ void repli_acceptor_submit(struct repl *repl, struct repli_acceptor_request *req
 void repli_acceptor_process_queue(struct repl *repl);
 /* Returns true if no value has been accepted for the next entry and no request is pending. */
 bool repli_acceptor_is_fresh(const struct repl *repl);
-/* Returns true if the acceptor has durably recorded REPLI_ACCEPTOR_END. */
-bool repli_acceptor_has_ended(const struct repl *repl);
+/* Returns true if the acceptor has durably recorded REPLI_ACCEPTOR_RETIRE. */
+bool repli_acceptor_is_retired(const struct repl *repl);
 /* Returns the cluster ID that FOLLOW recorded, or zero. */
 struct base_uuid repli_acceptor_get_followed_cluster(const struct repl *repl);
 
@@ -149,48 +149,50 @@ BASE_MUST int repli_checkpoint_put(struct repl *repl, struct repli_checkpoint *c
                                    uint64_t bytes_max, struct base_buf *body);
 
 /* A checkpoint that is being received. */
-struct repli_incoming {
+struct repli_incoming_checkpoint {
     uint64_t epoch, digest, total;
     struct base_buf bytes; /* grows only by the bytes actually received */
 };
 /* The result of receiving a piece: it is invalid, more are needed, or the checkpoint is
  * complete. */
-enum repli_piece { REPLI_PIECE_BAD, REPLI_PIECE_MORE, REPLI_PIECE_WHOLE };
-void repli_incoming_init(struct repli_incoming *incoming);
-void repli_incoming_reset(struct repli_incoming *incoming); /* frees the received bytes */
+enum repli_piece_result { REPLI_PIECE_BAD, REPLI_PIECE_MORE, REPLI_PIECE_COMPLETE };
+void repli_incoming_init(struct repli_incoming_checkpoint *incoming);
+void repli_incoming_reset(
+    struct repli_incoming_checkpoint *incoming); /* frees the received bytes */
 /* Consumes one piece. `in` is the response body after its first byte. Returns REPLI_PIECE_BAD, and
  * discards everything received, if the piece is malformed or the final digest does not match. */
-enum repli_piece repli_incoming_take(struct repli_incoming *incoming, struct base_reader *in);
+enum repli_piece_result repli_incoming_add_piece(struct repli_incoming_checkpoint *incoming,
+                                                 struct base_reader *in);
 /* Decodes a complete checkpoint into new references that the caller must release. Returns INVALID
  * if `cluster_id` is nonzero and names another cluster, or CORRUPT, VERSION or NOMEM. */
-BASE_MUST int repli_incoming_decode(const struct repli_incoming *incoming,
+BASE_MUST int repli_incoming_decode(const struct repli_incoming_checkpoint *incoming,
                                     struct base_uuid cluster_id, struct base_schema **schema,
                                     struct ring_state **ring, struct base_err *err);
 
 /* The learner (learner.c). */
 
 /* A chosen entry that has not been applied yet. */
-struct repli_learned {
+struct repli_chosen_entry {
     uint64_t epoch;
     uint32_t parent; /* as in repli_metadata_learn */
     struct base_buf entry;
-    struct repli_learned *next;
+    struct repli_chosen_entry *next;
 };
-struct repli_serve; /* a META_FETCH that is being served from the log */
+struct repli_fetch_request; /* a META_FETCH that is being served from the log */
 struct repli_learner {
-    struct repli_learned *queue; /* in ascending epoch order, all beyond the current epoch */
+    struct repli_chosen_entry *queue; /* in ascending epoch order, all beyond the current epoch */
     size_t queue_count, queue_bytes;
     /* The entry that is being made durable. An empty one stands for a checkpoint installation. */
-    struct repli_learned *current;
+    struct repli_chosen_entry *current;
     struct repli_applied applied; /* the result of applying `current` */
     struct repl_meta_op append;   /* the durable write of `current` */
     bool is_appending;            /* `append` is pending at the port */
-    bool pumping;                 /* guards apply_pending() against recursion */
+    bool is_applying;             /* guards apply_pending() against recursion */
     struct repli_timer retry;     /* after a failed `append`, or when memory ran out */
     unsigned failures;            /* failed attempts of `append` for the current entry */
     char failure[256];            /* message of the last failure */
-    uint64_t refused;             /* the last entry that failed to apply */
-    unsigned refusals;            /* consecutive failures of that entry */
+    uint64_t failed_to_apply;     /* the last entry that failed to apply */
+    unsigned apply_failures;      /* consecutive failures of that entry */
     /* Fetching missing entries. */
     uint64_t target; /* an epoch that another node is known to have reached */
     struct repli_call call;
@@ -201,34 +203,35 @@ struct repli_learner {
      * `source_address`. */
     struct repli_peer source;
     uint8_t source_address[RING_ADDRESS_LEN_MAX + 1];
-    bool source_is_new;    /* query `source` next */
+    bool prefer_source;    /* query `source` next */
     uint64_t recovered_ns; /* start of the last recovery round */
     /* The source has truncated the missing entries, so a checkpoint is being fetched. */
-    bool cut_off;
-    struct repli_incoming incoming;
+    bool needs_checkpoint;
+    struct repli_incoming_checkpoint incoming;
     struct base_schema *schema; /* the checkpoint that awaits installation, or NULL */
     struct ring_state *ring;
     /* Serving META_FETCH. */
     struct repli_checkpoint checkpoint;
-    struct repli_serve *serving;
+    struct repli_fetch_request *serving;
     size_t serving_count;
 };
 void repli_learner_open(struct repl *repl);
 void repli_learner_close(struct repl *repl);
 /* Returns why the next entry could not be made durable while it is being retried, or else NULL. */
-const char *repli_learner_failure(const struct repl *repl);
+const char *repli_learner_get_failure(const struct repl *repl);
 /* Fetches entries up to `epoch` from `source`, which need not be a known member. */
-void repli_learner_follow(struct repl *repl, struct repli_peer source, uint64_t epoch);
-/* The first byte of a META_FETCH response. REPLI_FETCH_CUT means that the entry following `after`
+void repli_learner_fetch_from(struct repl *repl, struct repli_peer source, uint64_t epoch);
+/* The first byte of a META_FETCH response. REPLI_FETCH_TRUNCATED means that the entry following `after`
  * has been truncated. In a request's flags, bit 0 (REPLI_FETCH_PIECE) requests a piece of a
  * checkpoint. */
-enum { REPLI_FETCH_ENTRIES = 0, REPLI_FETCH_PIECE = 1, REPLI_FETCH_CUT = 2 };
+enum { REPLI_FETCH_ENTRIES = 0, REPLI_FETCH_PIECE = 1, REPLI_FETCH_TRUNCATED = 2 };
 /* Handles META_FETCH. */
 void repli_fetch_handle(struct repl *repl, struct repl_inbound *in);
 /* Appends the body of a META_FETCH request for the next piece of `incoming`, or for the entries
  * following `after` if `incoming` is NULL. */
 BASE_MUST int repli_fetch_request_put(struct base_buf *out, struct base_uuid cluster_id,
-                                      uint64_t after, const struct repli_incoming *incoming);
+                                      uint64_t after,
+                                      const struct repli_incoming_checkpoint *incoming);
 
 /* The proposer (proposer.c). */
 
@@ -264,17 +267,18 @@ struct repli_proposer {
     uint64_t tag; /* changes with each phase, so that late responses are ignored */
     struct repli_voter voters[RING_VOTERS_MAX];
     size_t voter_count;
-    bool needs_all;                   /* quorum recovery: every listed voter must agree */
-    struct repli_ballot ballot, best; /* `best`: highest accepted ballot in the promises */
-    struct base_buf value;            /* this node's entry, or the value accepted at `best` */
-    uint64_t greatest_round;          /* highest round seen so far */
+    bool needs_all; /* quorum recovery: every listed voter must agree */
+    struct repli_ballot ballot,
+        highest_accepted;    /* `highest_accepted`: highest accepted ballot in the promises */
+    struct base_buf value;   /* this node's entry, or the value accepted at `highest_accepted` */
+    uint64_t greatest_round; /* highest round seen so far */
     /* Decided by a local durable write, without Paxos. The entry is announced after that write. */
     bool standalone;
     /* Rounds for this entry, and consecutive rounds in which no majority responded. */
     unsigned attempts, minority_rounds;
-    size_t responded;         /* voters that responded in the last completed round */
-    char silent[512];         /* addresses of the other voters, for error messages */
-    struct repli_timer timer; /* backoff before the next round */
+    size_t responded;           /* voters that responded in the last completed round */
+    char silent_addresses[512]; /* addresses of the other voters, for error messages */
+    struct repli_timer timer;   /* backoff before the next round */
 };
 void repli_proposer_open(struct repl *repl);
 void repli_proposer_close(struct repl *repl);
@@ -313,7 +317,7 @@ void repli_freshness_report(const struct repl *repl, struct base_degraded *repor
 /* The subsystem as a whole (metadata.c). */
 
 #define REPLI_PROPOSED_MAX 256
-struct repli_proposed { /* identifies a received META_PROPOSE, to detect duplicates */
+struct repli_proposal_message_id { /* identifies a received META_PROPOSE, to detect duplicates */
     struct base_uuid sender;
     uint32_t generation;
     uint64_t id; /* 0 if the slot is unused */
@@ -327,23 +331,24 @@ struct repli_agreement;
 bool repli_agreement_begin(struct repl *repl, struct repl_change *change);
 /* Returns true, and sets the outcome to UNAVAILABLE, if the change is a client's TRUNCATE that must
  * not be proposed because too many replicas of the table are down. */
-bool repli_agreement_refuse(struct repl *repl, struct repl_change *change);
+bool repli_agreement_reject_truncate(struct repl *repl, struct repl_change *change);
 /* Ends all waits for schema agreement immediately and calls their `done` callbacks. */
 void repli_agreements_close(struct repl *repl);
 
-struct repli_propose_serve; /* a change proposed on behalf of a coordinator-only node */
+struct repli_forwarded_proposal; /* a change proposed on behalf of a coordinator-only node */
 /* The state of a running quorum recovery (quorum_recovery.c). */
 struct repli_quorum_recovery;
 /* Stores in `acceptors` the members that must all agree if proposing `change` starts or resumes a
  * quorum recovery, and returns their number. Returns 0 for an ordinary proposal. */
-size_t repli_quorum_recovery_acceptors(const struct repl *repl, const struct repl_change *change,
-                                       struct base_uuid acceptors[RING_VOTERS_MAX]);
+size_t repli_quorum_recovery_list_acceptors(const struct repl *repl,
+                                            const struct repl_change *change,
+                                            struct base_uuid acceptors[RING_VOTERS_MAX]);
 /* Returns whether this node is in doubt: it has accepted a quorum recovery (RING_CHANGE_RECOVER)
  * for the next entry, and that may have been chosen. It must then neither accept nor apply anything
  * of the old group, that is, of the membership before the recovery (quorum_recovery.c, invariant
  * 4). */
 bool repli_quorum_recovery_in_doubt(const struct repl *repl);
-/* Reports the `value` that phase 1 among repli_quorum_recovery_acceptors() has selected. Returns
+/* Reports the `value` that phase 1 among repli_quorum_recovery_list_acceptors() has selected. Returns
  * whether that quorum may choose it. If not, the next round uses the ordinary voters. */
 bool repli_quorum_recovery_may_complete(struct repl *repl, const struct repl_change *change,
                                         struct base_slice value);
@@ -356,14 +361,15 @@ struct repli_metadata {
     struct repli_proposer proposer;
     struct repli_freshness freshness;
     struct repl_change recovery; /* placeholder change for recovery rounds; has no client */
-    struct repli_timer slow;     /* periodically compares the epoch with those in gossip */
-    struct repli_propose_serve *serving;
-    struct repli_proposed proposed[REPLI_PROPOSED_MAX]; /* ring buffer of the latest requests */
+    struct repli_timer epoch_check_timer; /* periodically compares the epoch with those in gossip */
+    struct repli_forwarded_proposal *serving;
+    struct repli_proposal_message_id
+        proposed[REPLI_PROPOSED_MAX]; /* ring buffer of the latest requests */
     size_t proposed_next;
     struct repli_agreement *agreements;
     struct repli_quorum_recovery *quorum_recovery; /* in progress, or NULL */
-    uint64_t not_recovery; /* an entry for which no RECOVER was chosen, or 0 */
-    bool stopped;          /* an entry cannot be applied, or the node has left */
+    uint64_t ordinary_entry_epoch; /* an entry for which no RECOVER was chosen, or 0 */
+    bool stopped;                  /* an entry cannot be applied, or the node has left */
     char stopped_text[256];
 };
 /* Encodes `change` as a log entry with a unique proposal ID, and appends it to `entry`. Returns
@@ -383,16 +389,16 @@ void repli_metadata_resume_recovery(struct repl *repl);
 void repli_change_cancel(struct repl *repl, struct repl_change *change);
 /* Ends a proposal that has timed out or cannot reach a majority, with the outcome from
  * repli_proposer_describe_failure(). */
-void repli_proposal_give_up(struct repl *repl, struct repli_proposal *proposal);
+void repli_proposal_abandon(struct repl *repl, struct repli_proposal *proposal);
 /* Publishes the snapshots that result from a durable entry, and takes over their references.
  * Completes the proposals that competed for the entry: OK for the chosen one, STALE for the
  * rest. */
-void repli_metadata_applied(struct repl *repl, struct base_slice entry, struct base_schema *schema,
-                            struct ring_state *ring);
+void repli_metadata_publish_entry(struct repl *repl, struct base_slice entry,
+                                  struct base_schema *schema, struct ring_state *ring);
 /* Publishes a durable checkpoint, and takes over the references. Waiting proposals end as STALE, or
  * as UNKNOWN if they may have been chosen. */
-void repli_metadata_installed(struct repl *repl, struct base_schema *schema,
-                              struct ring_state *ring);
+void repli_metadata_publish_checkpoint(struct repl *repl, struct base_schema *schema,
+                                       struct ring_state *ring);
 /* Ends all proposals with `text`: as UNKNOWN if they may still be chosen, and otherwise with `rc`.
  * Also resumes the acceptor requests that were waiting for the learner. */
 void repli_metadata_fail_proposals(struct repl *repl, int rc, const char *text);

@@ -8,7 +8,7 @@
  *     that proposer's value, and its own client gets STALE.
  *  3. A value is chosen when a majority of the voters has accepted it at one ballot. It is then
  *     sent to all members and learned locally. The proposals for that entry end when it is applied
- *     here (repli_metadata_applied()). They are matched by comparing bytes: each entry contains a
+ *     here (repli_metadata_publish_entry()). They are matched by comparing bytes: each entry contains a
  *     unique ID (base_change.proposal), so equal bytes mean the same proposal, whichever node
  *     completed it.
  *  4. A sole voter whose acceptor has accepted nothing for the entry decides by making the entry
@@ -77,7 +77,7 @@ void repli_proposer_reset(struct repl *repl)
     p->attempts = p->minority_rounds = 0;
     p->responded = p->voter_count = 0;
     p->standalone = false;
-    p->silent[0] = 0;
+    p->silent_addresses[0] = 0;
     base_buf_reset(&p->value);
 }
 
@@ -92,19 +92,19 @@ static void record_responses(struct repl *repl)
     enum repli_voter_state missing =
         count(p, REPLI_VOTER_SILENT) ? REPLI_VOTER_SILENT : REPLI_VOTER_PENDING;
     p->responded = count(p, REPLI_VOTER_YES) + count(p, REPLI_VOTER_NO);
-    p->silent[0] = 0;
+    p->silent_addresses[0] = 0;
     for (size_t i = 0; i < p->voter_count; i++) {
         int member = ring_member_find(repl->ring, p->voters[i].host_id);
         if (member < 0 || p->voters[i].state != missing)
             continue;
-        int n = snprintf(p->silent + len, sizeof p->silent - len, "%s%.*s", len ? ", " : "",
-                         BASE_SLICE_ARG(repl->ring->members[member].address));
-        if (n > 0 && len + (size_t)n < sizeof p->silent)
+        int n = snprintf(p->silent_addresses + len, sizeof p->silent_addresses - len, "%s%.*s",
+                         len ? ", " : "", BASE_SLICE_ARG(repl->ring->members[member].address));
+        if (n > 0 && len + (size_t)n < sizeof p->silent_addresses)
             len += (size_t)n;
     }
 }
 
-static size_t voters_alive(const struct repl *repl)
+static size_t count_live_voters(const struct repl *repl)
 {
     size_t n = 0;
     for (size_t i = 0; i < repl->ring->member_count; i++)
@@ -129,8 +129,9 @@ static void retry_round(struct repl *repl)
     p->minority_rounds = p->responded < majority ? p->minority_rounds + 1 : 0;
     repl->stats.metadata_conflicts += p->responded >= majority;
     if (p->minority_rounds >= MINORITY_ROUNDS_MAX && !p->first->accept_sent &&
-        repli_now(repl) - p->first->began_ns >= MINORITY_MIN_NS && voters_alive(repl) < majority) {
-        repli_proposal_give_up(repl, p->first);
+        repli_now(repl) - p->first->began_ns >= MINORITY_MIN_NS &&
+        count_live_voters(repl) < majority) {
+        repli_proposal_abandon(repl, p->first);
         return;
     }
     uint64_t span = WAIT_MIN_NS << (p->attempts < WAIT_SHIFT_MAX ? p->attempts : WAIT_SHIFT_MAX);
@@ -159,10 +160,11 @@ void repli_proposer_describe_failure(struct repl *repl, const struct repli_propo
                                    "timed out because of concurrent changes to the metadata log; "
                                    "nothing was changed, try again");
     else
-        outcome->rc = base_err_set(&outcome->err, BASE_E_UNAVAILABLE,
-                                   "a schema or membership change requires a majority (%zu of %zu) "
-                                   "of the metadata log's voters; not responding: %s",
-                                   majority, voters, p->silent[0] ? p->silent : "none");
+        outcome->rc =
+            base_err_set(&outcome->err, BASE_E_UNAVAILABLE,
+                         "a schema or membership change requires a majority (%zu of %zu) "
+                         "of the metadata log's voters; not responding: %s",
+                         majority, voters, p->silent_addresses[0] ? p->silent_addresses : "none");
 }
 
 /* Phases. */
@@ -186,7 +188,7 @@ void repli_proposer_announce(struct repl *repl, uint64_t epoch, struct base_slic
 
 /* Classifies a failed response, and records the higher round that it may carry. Only BUSY and STALE
  * are rejections; any other error counts as no response. */
-static enum repli_voter_state state_of_failure(struct repli_proposer *p, int rc,
+static enum repli_voter_state classify_failure(struct repli_proposer *p, int rc,
                                                struct base_slice detail)
 {
     struct repli_ballot promised;
@@ -199,14 +201,14 @@ static enum repli_voter_state state_of_failure(struct repli_proposer *p, int rc,
 
 /* Adopts the accepted value in a promise if its ballot is the highest so far. Returns false if the
  * value cannot be copied. */
-static bool take_promise(struct repli_proposer *p, const struct repli_ballot *accepted,
-                         struct base_slice value)
+static bool record_promise(struct repli_proposer *p, const struct repli_ballot *accepted,
+                           struct base_slice value)
 {
     if (accepted->round > p->greatest_round)
         p->greatest_round = accepted->round;
-    if (accepted->round == 0 || repli_ballot_compare(accepted, &p->best) <= 0)
+    if (accepted->round == 0 || repli_ballot_compare(accepted, &p->highest_accepted) <= 0)
         return true;
-    p->best = *accepted;
+    p->highest_accepted = *accepted;
     base_buf_reset(&p->value);
     return base_buf_put_slice(&p->value, value) == BASE_OK;
 }
@@ -221,12 +223,12 @@ static void on_voter_response(struct repl *repl, struct repli_call *call, int rc
     if (rc != BASE_OK && reply)
         rc = repli_failure_get(reply, &detail, &text);
     if (rc != BASE_OK) {
-        voter->state = state_of_failure(p, rc, detail);
+        voter->state = classify_failure(p, rc, detail);
     } else if (p->round == REPLI_ROUND_PREPARE) {
         struct base_reader in = base_reader(reply->body);
         bool good = repli_ballot_get(&in, &accepted) && base_get_bytes(&in, &value) &&
                     !base_reader_left(&in) && (accepted.round == 0) == (value.len == 0) &&
-                    take_promise(p, &accepted, value);
+                    record_promise(p, &accepted, value);
         voter->state = good ? REPLI_VOTER_YES : REPLI_VOTER_SILENT;
     } else {
         voter->state = REPLI_VOTER_YES;
@@ -253,8 +255,8 @@ static void on_local_response(struct repl *repl, struct repli_acceptor_request *
                            ? REPLI_VOTER_NO
                            : REPLI_VOTER_SILENT;
     } else if (p->round == REPLI_ROUND_PREPARE) {
-        voter->state = take_promise(p, &response->accepted, response->value) ? REPLI_VOTER_YES
-                                                                             : REPLI_VOTER_SILENT;
+        voter->state = record_promise(p, &response->accepted, response->value) ? REPLI_VOTER_YES
+                                                                               : REPLI_VOTER_SILENT;
     } else {
         voter->state = REPLI_VOTER_YES;
     }
@@ -345,7 +347,7 @@ static void advance_phase(struct repl *repl)
     struct base_slice value = base_buf_view(&p->value);
     if (p->round == REPLI_ROUND_PREPARE &&
         !value.len) { /* a recovery round that found nothing to complete */
-        repli_proposal_give_up(repl, p->first);
+        repli_proposal_abandon(repl, p->first);
         return;
     }
     if (p->round == REPLI_ROUND_PREPARE && p->needs_all &&
@@ -388,11 +390,11 @@ static void count_votes(struct repl *repl)
 static void choose_voters(struct repl *repl)
 {
     struct repli_proposer *p = proposer_of(repl);
-    struct base_uuid those[RING_VOTERS_MAX];
-    p->voter_count = repli_quorum_recovery_acceptors(repl, p->first->change, those);
+    struct base_uuid acceptors[RING_VOTERS_MAX];
+    p->voter_count = repli_quorum_recovery_list_acceptors(repl, p->first->change, acceptors);
     p->needs_all = p->voter_count > 0;
     for (size_t i = 0; i < p->voter_count; i++)
-        p->voters[i].host_id = those[i];
+        p->voters[i].host_id = acceptors[i];
     for (size_t i = 0; !p->needs_all && i < repl->ring->member_count; i++)
         if (repl->ring->members[i].voter && p->voter_count < RING_VOTERS_MAX)
             p->voters[p->voter_count++].host_id = repl->ring->members[i].host_id;
@@ -401,7 +403,7 @@ static void choose_voters(struct repl *repl)
 /* Returns true if this node may decide the entry without running Paxos (invariant 4). */
 static bool is_sole_decider(const struct repl *repl)
 {
-    int self = repli_self(repl);
+    int self = repli_self_index(repl);
     if (repl->ring->member_count == 0)
         return true;
     return self >= 0 && repl->ring->members[self].voter && ring_voter_count(repl->ring) == 1 &&
@@ -425,7 +427,7 @@ static void begin_round(struct repl *repl)
     p->greatest_round = (promised > p->greatest_round ? promised : p->greatest_round) + 1;
     p->ballot =
         (struct repli_ballot){p->greatest_round, repl->config.generation, repl->config.host_id};
-    p->best = (struct repli_ballot){0};
+    p->highest_accepted = (struct repli_ballot){0};
     choose_voters(repl);
     p->round = REPLI_ROUND_PREPARE;
     base_trace(repl->ports.log, "entry %llu: proposed in round %llu to %zu voters",
@@ -438,7 +440,7 @@ static void begin_round(struct repl *repl)
         send_phase(repl);
 }
 
-static void timer_fired(struct repl *repl, struct repli_timer *timer)
+static void backoff_fired(struct repl *repl, struct repli_timer *timer)
 {
     (void)timer;
     struct repli_proposer *p = proposer_of(repl);
@@ -457,7 +459,7 @@ void repli_proposer_open(struct repl *repl)
 {
     struct repli_proposer *p = proposer_of(repl);
     base_buf_init(&p->value, REPLI_PROPOSAL_SIZE_MAX);
-    p->timer.fired = timer_fired;
+    p->timer.fired = backoff_fired;
 }
 
 void repli_proposer_close(struct repl *repl)

@@ -37,20 +37,20 @@ struct probe {
     struct repli_call call;
     struct repli_quorum_recovery *quorum_recovery;
     struct base_uuid host_id;
-    unsigned times; /* ECHOs sent */
+    unsigned attempts; /* ECHOs sent */
     bool is_alive;
 };
 struct repli_quorum_recovery {
     struct repl *repl;
     struct repl_quorum_recovery *client; /* the operator's request */
-    struct repli_topology topology;
+    struct repli_topology_proposal topology;
     struct repli_timer timer;
     struct probe *probes; /* one for each member except this node */
     size_t count, pending;
     struct base_uuid *lost; /* in ascending order, like the ring's members */
     size_t lost_count;
-    uint64_t greatest; /* highest epoch that a member reported */
-    uint64_t group;    /* ring_group() when the recovery started */
+    uint64_t highest_epoch; /* highest epoch that a member reported */
+    uint64_t group;         /* ring_group() when the recovery started */
     unsigned polls, tries;
 };
 
@@ -144,7 +144,8 @@ static size_t list_doubt_acceptors(const struct repl *repl,
 {
     const struct repli_acceptor_record *vote = &repl->metadata->acceptor.now;
     uint64_t epoch = repl_epoch(repl);
-    if (vote->epoch != epoch + 1 || !vote->value.len || repl->metadata->not_recovery == epoch + 1)
+    if (vote->epoch != epoch + 1 || !vote->value.len ||
+        repl->metadata->ordinary_entry_epoch == epoch + 1)
         return 0;
     size_t count = list_entry_acceptors(repl, base_buf_view(&vote->value), acceptors);
     for (size_t i = 0; i < count; i++) {
@@ -163,17 +164,18 @@ bool repli_quorum_recovery_in_doubt(const struct repl *repl)
 }
 
 /* Returns whether `change` is the proposal of the recovery that was requested on this node. */
-static bool is_operators_change(const struct repl *repl, const struct repl_change *change)
+static bool is_requested_recovery(const struct repl *repl, const struct repl_change *change)
 {
     return repl->metadata->quorum_recovery &&
            change == &repl->metadata->quorum_recovery->topology.change;
 }
 
-size_t repli_quorum_recovery_acceptors(const struct repl *repl, const struct repl_change *change,
-                                       struct base_uuid acceptors[RING_VOTERS_MAX])
+size_t repli_quorum_recovery_list_acceptors(const struct repl *repl,
+                                            const struct repl_change *change,
+                                            struct base_uuid acceptors[RING_VOTERS_MAX])
 {
     const struct repli_quorum_recovery *r = repl->metadata->quorum_recovery;
-    return is_operators_change(repl, change)
+    return is_requested_recovery(repl, change)
                ? list_acceptors(repl, r->lost, r->lost_count, acceptors)
                : list_doubt_acceptors(repl, acceptors);
 }
@@ -184,13 +186,13 @@ bool repli_quorum_recovery_may_complete(struct repl *repl, const struct repl_cha
     struct base_uuid acceptors[RING_VOTERS_MAX];
     if (list_entry_acceptors(repl, value, acceptors) > 0)
         return true;
-    repl->metadata->not_recovery = repl_epoch(repl) + 1;
-    return is_operators_change(repl, change);
+    repl->metadata->ordinary_entry_epoch = repl_epoch(repl) + 1;
+    return is_requested_recovery(repl, change);
 }
 
 /* Proposing. */
 
-static void on_proposal_done(struct repl *repl, struct repli_topology *topology,
+static void on_proposal_done(struct repl *repl, struct repli_topology_proposal *topology,
                              const struct repl_outcome *outcome)
 {
     struct repli_quorum_recovery *r =
@@ -210,7 +212,7 @@ static void on_proposal_done(struct repl *repl, struct repli_topology *topology,
     finish(r);
 }
 
-static bool is_expected(const struct repli_quorum_recovery *r, struct base_uuid host_id)
+static bool is_confirmed_lost(const struct repli_quorum_recovery *r, struct base_uuid host_id)
 {
     return r->client->expected_count == 0 ||
            contains(r->client->expected, r->client->expected_count, host_id);
@@ -250,7 +252,7 @@ static void validate_and_propose(struct repli_quorum_recovery *r)
         return;
     }
     for (size_t i = 0; i < r->lost_count; i++)
-        if (!is_expected(r, r->lost[i])) {
+        if (!is_confirmed_lost(r, r->lost[i])) {
             base_uuid_print(r->lost[i], text);
             strcat(text, " is also not responding but was not listed as lost; check the list of "
                          "lost members again");
@@ -284,9 +286,9 @@ static void advance_recovery(struct repl *repl, struct repli_timer *timer)
         finish(r); /* another node has completed a recovery */
     else if (repl->metadata->stopped)
         fail(r, BASE_E_STOPPED, repl->metadata->stopped_text);
-    else if (r->greatest > repl_epoch(repl) && ++r->polls < POLLS_MAX)
+    else if (r->highest_epoch > repl_epoch(repl) && ++r->polls < POLLS_MAX)
         repli_timer_arm_after(repl, timer, POLL_NS);
-    else if (r->greatest > repl_epoch(repl))
+    else if (r->highest_epoch > repl_epoch(repl))
         fail(r, BASE_E_UNAVAILABLE,
              "another live member has newer metadata log entries, which could not be fetched; run "
              "the command again");
@@ -303,7 +305,7 @@ static void probe_member(struct repl *repl, struct probe *probe)
 {
     static const struct base_slice none;
     int member = ring_member_find(repl->ring, probe->host_id);
-    probe->times++;
+    probe->attempts++;
     probe->call.done = on_probe_response;
     if (member >= 0)
         repli_call_start(repl, &probe->call, repli_member_peer(repl, (size_t)member),
@@ -315,14 +317,14 @@ static void on_probe_response(struct repl *repl, struct repli_call *call, int rc
 {
     struct probe *probe = BASE_CONTAINER(call, struct probe, call);
     struct repli_quorum_recovery *r = probe->quorum_recovery;
-    if (rc == BASE_E_TIMEOUT && !reply && probe->times < PROBES_MAX) {
+    if (rc == BASE_E_TIMEOUT && !reply && probe->attempts < PROBES_MAX) {
         probe_member(repl, probe);
         if (probe->call.pending)
             return;
     }
     probe->is_alive = rc == BASE_OK || reply; /* an error response also proves liveness */
-    if (reply && reply->epoch > r->greatest)
-        r->greatest = reply->epoch;
+    if (reply && reply->epoch > r->highest_epoch)
+        r->highest_epoch = reply->epoch;
     BASE_ASSERT(r->pending > 0);
     if (--r->pending == 0)
         repli_timer_arm_after(repl, &r->timer, 0);
@@ -332,7 +334,7 @@ static void probe_all(struct repli_quorum_recovery *r)
 {
     struct repl *repl = r->repl;
     discard_probes(r);
-    r->greatest = repl_epoch(repl);
+    r->highest_epoch = repl_epoch(repl);
     r->probes = calloc(repl->ring->member_count + 1, sizeof *r->probes);
     if (!r->probes) {
         fail(r, BASE_E_NOMEM, "out of memory");

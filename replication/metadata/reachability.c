@@ -89,7 +89,7 @@ static void report_failure(struct repl *repl, struct base_uuid host_id, struct b
 {
     struct repli_reachability *r = repl->reachability;
     snprintf(r->failure, sizeof r->failure, "member %.*s cannot connect to this node at %.*s: %.*s",
-             BASE_SLICE_ARG(repli_name(repl, host_id)), BASE_SLICE_ARG(repl->own_address),
+             BASE_SLICE_ARG(repli_member_address(repl, host_id)), BASE_SLICE_ARG(repl->own_address),
              BASE_SLICE_ARG(cause));
     if (repli_now(repl) < r->next_report_ns)
         return;
@@ -100,8 +100,8 @@ static void report_failure(struct repl *repl, struct base_uuid host_id, struct b
               r->failure);
 }
 
-static void caller_responded(struct repl *repl, struct repli_call *call, int rc,
-                             const struct base_message *reply)
+static void on_call_back_response(struct repl *repl, struct repli_call *call, int rc,
+                                  const struct base_message *reply)
 {
     struct caller *c = BASE_CONTAINER(call, struct caller, call);
     struct base_slice detail, cause;
@@ -116,7 +116,7 @@ static void caller_responded(struct repl *repl, struct repli_call *call, int rc,
 }
 
 /* Returns whether the member may be asked to connect to this node. */
-static bool is_caller(const struct repl *repl, const struct ring_member *member)
+static bool can_call_back(const struct repl *repl, const struct ring_member *member)
 {
     return member->state == RING_MEMBER_NORMAL && !repli_is_self(repl, member->host_id);
 }
@@ -124,7 +124,7 @@ static bool is_caller(const struct repl *repl, const struct ring_member *member)
 static void request_call_back(struct repl *repl, struct caller *c)
 {
     int member = ring_member_find(repl->ring, c->host_id);
-    c->call.done = caller_responded;
+    c->call.done = on_call_back_response;
     if (member >= 0)
         repli_call_start(repl, &c->call, repli_member_peer(repl, (size_t)member), REPL_LANE_GOSSIP,
                          REPL_VERB_CALL_BACK, repl->own_address, RESPONSE_TIMEOUT_NS);
@@ -139,7 +139,7 @@ static void start_check(struct repl *repl)
     r->caller_count = 0;
     for (size_t i = 0; i < count && r->caller_count < CALLERS_MAX; i++) {
         const struct ring_member *member = &repl->ring->members[(first + i) % count];
-        if (!is_caller(repl, member) || !repl_is_alive(repl, member->host_id))
+        if (!can_call_back(repl, member) || !repl_is_alive(repl, member->host_id))
             continue;
         struct caller *c = &r->callers[r->caller_count++];
         *c = (struct caller){.host_id = member->host_id};
@@ -174,7 +174,7 @@ bool repli_reachability_confirm(struct repl *repl, struct repli_timer *wake)
     struct repli_reachability *r = repl->reachability;
     bool has_callers = false;
     for (size_t i = 0; i < repl->ring->member_count; i++)
-        has_callers |= is_caller(repl, &repl->ring->members[i]);
+        has_callers |= can_call_back(repl, &repl->ring->members[i]);
     if (!has_callers || repli_now(repl) < r->valid_until_ns)
         return true;
     size_t slot = 0;
@@ -204,7 +204,7 @@ static void call_back_ended(struct repl *repl, struct repli_call *call, int rc,
     if (reply)
         base_err_set(&err, BASE_E_UNAVAILABLE, "another node responds at that address");
     else if (repli_get_connect_error(repl, in->message.body, &err) == BASE_OK)
-        base_err_set(&err, rc, "%s", base_err_words(rc));
+        base_err_set(&err, rc, "%s", base_err_describe(rc));
     repli_reply_failure(repl, in, BASE_E_UNAVAILABLE, (struct base_slice){0}, err.text);
 }
 
@@ -223,7 +223,7 @@ static void reachability_handle(struct repl *repl, struct repl_inbound *in)
     if (rc == BASE_OK)
         back->in = in;
     else
-        repli_reply_failure(repl, in, rc, (struct base_slice){0}, base_err_words(rc));
+        repli_reply_failure(repl, in, rc, (struct base_slice){0}, base_err_describe(rc));
 }
 
 /* The subsystem. */

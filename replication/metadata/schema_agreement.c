@@ -78,15 +78,16 @@ static bool has_stale_quorum(const struct repl *repl, const struct ring_placemen
 {
     const struct ring_member *members = repl->ring->members;
     const struct base_slice *dc = placement->per_dc ? &members[member].dc : NULL;
-    struct repli_need need;
+    struct repli_requirement need;
     unsigned stale = 0;
     for (uint16_t i = 0; i < range->read.count; i++) {
         uint16_t other = range->read.members[i];
         stale += progress[other] != PROGRESS_APPLIED &&
                  (!dc || base_slice_equal(members[other].dc, *dc));
     }
-    return repli_need_of(repl, placement, BASE_CL_QUORUM, true, &need, NULL) != BASE_OK ||
-           (stale > 0 && stale >= repli_required(repl, &need, placement, range, &range->read, dc));
+    return repli_get_requirement(repl, placement, BASE_CL_QUORUM, true, &need, NULL) != BASE_OK ||
+           (stale > 0 &&
+            stale >= repli_count_required(repl, &need, placement, range, &range->read, dc));
 }
 
 /* Returns a replica that keeps the TRUNCATE from succeeding, or NULL. If there is one, fills in the
@@ -126,7 +127,7 @@ static const struct ring_member *find_blocking_replica(struct repl *repl,
     return NULL;
 }
 
-bool repli_agreement_refuse(struct repl *repl, struct repl_change *change)
+bool repli_agreement_reject_truncate(struct repl *repl, struct repl_change *change)
 {
     if (!is_truncate(change) || change->change->expected_epoch != repl_epoch(repl))
         return false;
@@ -136,7 +137,7 @@ bool repli_agreement_refuse(struct repl *repl, struct repl_change *change)
             &change->outcome.err, BASE_E_UNAVAILABLE,
             "Cannot TRUNCATE: too many replicas of the table are down, including %.*s. Nothing was "
             "truncated; start or remove them and retry",
-            BASE_SLICE_ARG(repli_name(repl, replica->host_id)));
+            BASE_SLICE_ARG(repli_member_address(repl, replica->host_id)));
     return replica != NULL;
 }
 
@@ -152,7 +153,7 @@ static void check_truncate(struct repl *repl, struct repl_change *change,
         const struct ring_member *replica = find_blocking_replica(repl, change, agreement);
         if (!replica)
             return;
-        name = repli_name(repl, replica->host_id);
+        name = repli_member_address(repl, replica->host_id);
     }
     change->outcome.rc =
         base_err_set(&change->outcome.err, BASE_E_TIMEOUT,

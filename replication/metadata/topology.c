@@ -8,12 +8,12 @@
 
 static void on_change_done(struct repl_change *change)
 {
-    struct repli_topology *t = change->ctx;
+    struct repli_topology_proposal *t = change->ctx;
     t->pending = false;
     t->done(t->repl, t, &change->outcome);
 }
 
-void repli_topology_propose(struct repl *repl, struct repli_topology *t,
+void repli_topology_propose(struct repl *repl, struct repli_topology_proposal *t,
                             const struct ring_change *what)
 {
     BASE_ASSERT(t->done && !t->pending);
@@ -32,11 +32,11 @@ void repli_topology_propose(struct repl *repl, struct repli_topology *t,
         return;
     }
     t->change.outcome.rc =
-        base_err_set(&t->change.outcome.err, rc, "membership change: %s", base_err_words(rc));
+        base_err_set(&t->change.outcome.err, rc, "membership change: %s", base_err_describe(rc));
     on_change_done(&t->change);
 }
 
-void repli_topology_close(struct repl *repl, struct repli_topology *t)
+void repli_topology_close(struct repl *repl, struct repli_topology_proposal *t)
 {
     if (t->pending)
         repli_change_cancel(repl, &t->change);

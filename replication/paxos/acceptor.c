@@ -38,8 +38,8 @@
  * only a short step is added to such a ballot, so that restarts do not push them ever further. */
 #define RESERVE_US UINT64_C(10000000)
 #define RESERVE_STEP_US UINT64_C(500000)
-#define AHEAD_US_MAX (UINT64_C(86400) * 1000000)
-#define OP_COST 1024u
+#define BALLOT_AHEAD_US_MAX (UINT64_C(86400) * 1000000)
+#define REQUEST_OVERHEAD_BYTES 1024u
 #define READ_BYTES_MAX (UINT64_C(4) << 20)
 
 /* A PREPARE or ACCEPT that this acceptor is processing. A "deep" PREPARE also asks for the last
@@ -56,15 +56,15 @@ struct repli_paxos_request {
     struct repli_paxos_request **owner; /* the local caller's handle, cleared at the end */
     struct base_shared *shared;
     struct base_slice body;
-    /* `former` is the proposer's previous ballot, and `epoch` is that of its plan. */
-    uint64_t ballot, former, deadline_ns, epoch;
-    size_t admitted; /* bytes charged by repli_admit() */
+    /* `previous_ballot` is the proposer's previous ballot, and `epoch` is that of its plan. */
+    uint64_t ballot, previous_ballot, deadline_ns, epoch;
+    size_t admitted_bytes; /* bytes charged by repli_admit() */
     /* `accept` distinguishes ACCEPT from PREPARE. The next five are the REPLI_PREPARE_ flags. The
      * last is set once the reads have advanced to the last done ballot. */
-    bool accept, deep, waits, has_reads, confirms, is_owner, reading_done;
+    bool accept, deep, waits, has_reads, is_confirmation, is_own_transaction, reading_done_ballot;
     /* PREPARE only: the encoded conditions or read commands, and the proposer's mutation. */
-    struct base_slice wanted, mutation;
-    struct base_reader wanted_left; /* the part of `wanted` that is yet to be read */
+    struct base_slice read_spec, mutation;
+    struct base_reader read_spec_left; /* the part of `read_spec` that is yet to be read */
     bool needs_summary, reading_summary;
     struct base_mutation footprint; /* `mutation`, decoded */
     struct base_schema *schema;     /* holds `table` while a summary is needed */
@@ -74,7 +74,7 @@ struct repli_paxos_request {
     struct base_slice value_bytes;
     struct base_read cmd;
     int64_t gc_before_s;
-    uint64_t stored_done;         /* the last done ballot on disk */
+    uint64_t stored_done_ballot;  /* the last done ballot on disk */
     struct repli_promise promise; /* the response being built */
     /* The rows for the response, and the mutation that stores an accepted value. */
     struct base_buf page, group;
@@ -88,8 +88,8 @@ static void request_free(struct repl *repl, struct repli_paxos_request *request)
     struct repli_instance *i = request->instance;
     if (request->owner)
         *request->owner = NULL;
-    if (request->admitted)
-        repli_leave(repl, request->admitted);
+    if (request->admitted_bytes)
+        repli_release_admission(repl, request->admitted_bytes);
     base_shared_release(request->shared);
     base_schema_release(request->schema);
     base_buf_fini(&request->page);
@@ -134,7 +134,7 @@ static void send_promise(struct repl *repl, struct repli_paxos_request *request)
     struct base_buf body;
     base_buf_init(&body, SIZE_MAX / 2);
     int rc = repli_promise_put(&body, &request->promise);
-    response(repl, request, rc, base_buf_view(&body), base_err_words(rc));
+    response(repl, request, rc, base_buf_view(&body), base_err_describe(rc));
     base_buf_fini(&body);
 }
 
@@ -151,10 +151,10 @@ static int find_newest_timestamp(struct base_slice page, int64_t *newest, struct
 {
     struct base_source *source;
     int64_t oldest;
-    int rc = base_page_source(page, false, NULL, &source, err);
+    int rc = base_page_open_source(page, false, NULL, &source, err);
     if (rc != BASE_OK)
         return rc;
-    rc = base_overwrite_find_times(source, &oldest, newest, err);
+    rc = base_overwrite_find_timestamp_range(source, &oldest, newest, err);
     source->ops->close(source);
     return rc;
 }
@@ -168,8 +168,9 @@ static int consume(struct repl_store_op *op, struct base_source *source, struct 
     struct base_page_end end;
     struct base_buf page;
     int64_t newest = BASE_TS_NONE;
-    if (request->reading_done)
-        return repli_paxos_done_get(source, request->cmd.now_s, &request->stored_done, err);
+    if (request->reading_done_ballot)
+        return repli_paxos_get_done_ballot(source, request->cmd.now_s, &request->stored_done_ballot,
+                                           err);
     if (request->reading_summary)
         return base_overwrite_summarize(request->table, &request->footprint, source,
                                         request->since_us, &request->arena,
@@ -201,14 +202,14 @@ static void on_store_done(struct repl_store_op *op)
     continue_request(request->repl, request);
 }
 
-static bool deletes_many(const struct base_mutation *m)
+static bool has_range_or_partition_deletion(const struct base_mutation *m)
 {
     return m->range_count || !base_deletion_is_none(m->deletion);
 }
 
 /* Submits the read in `cmd` or the synced write in `group` to the store. */
-static enum repl_progress submit(struct repl *repl, struct repli_paxos_request *request,
-                                 enum repl_store_kind kind)
+static enum repl_progress submit_store_op(struct repl *repl, struct repli_paxos_request *request,
+                                          enum repl_store_kind kind)
 {
     memset(&request->store_op, 0, offsetof(struct repl_store_op, err));
     base_err_clear(&request->store_op.err);
@@ -217,10 +218,11 @@ static enum repl_progress submit(struct repl *repl, struct repli_paxos_request *
     request->store_op.done = on_store_done;
     request->store_op.cmd = &request->cmd;
     request->store_op.consume = consume;
-    request->store_op.is_short = !(request->reading_summary && deletes_many(&request->footprint));
+    request->store_op.is_short =
+        !(request->reading_summary && has_range_or_partition_deletion(&request->footprint));
     request->store_op.accepted_epoch = request->epoch;
     request->store_op.salvage =
-        kind == REPL_STORE_READ && request->reading_done && repl->is_abstaining;
+        kind == REPL_STORE_READ && request->reading_done_ballot && repl->is_abstaining;
     request->store_op.group = base_buf_view(&request->group);
     request->store_op.mutation_count = 1;
     request->store_op.durability = REPL_DURABLE_SYNCED;
@@ -230,8 +232,8 @@ static enum repl_progress submit(struct repl *repl, struct repli_paxos_request *
 
 /* Builds the read for the summary, for the next read command, or for the rows that the conditions
  * and the mutation refer to. */
-static int rows_command(struct repl *repl, struct repli_paxos_request *request,
-                        struct base_err *err)
+static int build_rows_read(struct repl *repl, struct repli_paxos_request *request,
+                           struct base_err *err)
 {
     const struct repli_instance *i = request->instance;
     const struct base_table *table = base_schema_table_by_id(repl->schema, i->table_id);
@@ -244,13 +246,13 @@ static int rows_command(struct repl *repl, struct repli_paxos_request *request,
         rc = base_overwrite_find_slices(&request->footprint, 1, &request->arena,
                                         &command.cmd.slices);
     } else if (request->has_reads) {
-        rc = base_get_bytes(&request->wanted_left, &bytes)
+        rc = base_get_bytes(&request->read_spec_left, &bytes)
                  ? base_command_decode(bytes, &request->arena, &command, err)
                  : BASE_E_CORRUPT;
     } else {
-        request->wanted_left = base_reader((struct base_slice){0});
-        rc = base_conditions_slices(&request->arena, request->wanted, request->mutation,
-                                    &command.cmd.slices, err);
+        request->read_spec_left = base_reader((struct base_slice){0});
+        rc = base_conditions_compute_slices(&request->arena, request->read_spec, request->mutation,
+                                            &command.cmd.slices, err);
     }
     request->cmd = command.cmd;
     request->cmd.table_id = i->table_id;
@@ -263,12 +265,12 @@ static int rows_command(struct repl *repl, struct repli_paxos_request *request,
 
 /* Builds the next read of a PREPARE: the rows, then the summary, then the last done ballot. Sets
  * *any to false if none is left. */
-static int next_command(struct repl *repl, struct repli_paxos_request *request, bool *any,
-                        struct base_err *err)
+static int build_next_read(struct repl *repl, struct repli_paxos_request *request, bool *any,
+                           struct base_err *err)
 {
     *any = true;
-    if (base_reader_left(&request->wanted_left) > 0)
-        return rows_command(repl, request, err);
+    if (base_reader_left(&request->read_spec_left) > 0)
+        return build_rows_read(repl, request, err);
     /* The page of a lightweight transaction has covered the rows of its mutation. */
     int64_t since_us;
     request->reading_summary =
@@ -277,12 +279,12 @@ static int next_command(struct repl *repl, struct repli_paxos_request *request, 
                                                       request->promise.newest_us, &since_us));
     request->needs_summary = false;
     if (request->reading_summary)
-        return rows_command(repl, request, err);
-    *any = request->deep && !request->reading_done;
-    request->reading_done = true;
-    return *any ? repli_paxos_done_read(&request->arena, &request->instance->table_id,
-                                        repli_instance_pkey(request->instance), repli_now_s(repl),
-                                        &request->cmd)
+        return build_rows_read(repl, request, err);
+    *any = request->deep && !request->reading_done_ballot;
+    request->reading_done_ballot = true;
+    return *any ? repli_paxos_build_done_read(&request->arena, &request->instance->table_id,
+                                              repli_instance_pkey(request->instance),
+                                              repli_now_s(repl), &request->cmd)
                 : BASE_OK;
 }
 
@@ -293,10 +295,10 @@ static void continue_prepare(struct repl *repl, struct repli_paxos_request *requ
     bool any = true;
     int rc = BASE_OK;
     while (rc == BASE_OK && any) {
-        rc = next_command(repl, request, &any, &err);
+        rc = build_next_read(repl, request, &any, &err);
         if (rc != BASE_OK || !any)
             break;
-        if (submit(repl, request, REPL_STORE_READ) == REPL_PENDING)
+        if (submit_store_op(repl, request, REPL_STORE_READ) == REPL_PENDING)
             return;
         rc = request->store_op.rc;
         err = request->store_op.err;
@@ -307,32 +309,32 @@ static void continue_prepare(struct repl *repl, struct repli_paxos_request *requ
     }
     request->promise.page = base_buf_view(&request->page);
     request->promise.has_pages = request->has_reads;
-    if (request->promise.done < request->stored_done)
-        request->promise.done = request->stored_done;
+    if (request->promise.done < request->stored_done_ballot)
+        request->promise.done = request->stored_done_ballot;
     send_promise(repl, request);
 }
 
-/* Grants the promise and responds with the rows. If `read_only` is set, responds with the rows only. */
+/* Grants the promise and responds with the rows. If `without_promise` is set, responds with the rows only. */
 static void respond_with_rows(struct repl *repl, struct repli_paxos_request *request,
-                              bool read_only)
+                              bool without_promise)
 {
     struct repli_instance *i = request->instance;
     int rc = BASE_OK;
-    request->wanted_left = base_reader(request->wanted);
-    if (read_only) {
+    request->read_spec_left = base_reader(request->read_spec);
+    if (without_promise) {
         request->promise = (struct repli_promise){
             .rows_only = true, .ballot = i->promised, .newest_us = BASE_TS_NONE};
     } else {
         i->promised = request->ballot;
-        i->lease_ns = repli_now(repl) + REPLI_PAXOS_LEASE_NS;
-        repli_instance_arm(repl, i);
+        i->lease_until_ns = repli_now(repl) + REPLI_PAXOS_LEASE_NS;
+        repli_instance_arm_timer(repl, i);
         request->promise = (struct repli_promise){.agreed = true,
                                                   .done = i->done,
                                                   .accepted = i->accepted,
                                                   .written = i->written,
                                                   .newest_us = BASE_TS_NONE};
         request->promise.is_partial = BASE_UNLIKELY(repl->is_abstaining) &&
-                                      repl_has(repl, REPL_FEATURE_FENCES) &&
+                                      repl_has_feature(repl, REPL_FEATURE_FENCES) &&
                                       !repli_paxos_may_vote(repl, i, false);
         if (i->accepted)
             rc = base_arena_copy(&request->arena, i->value_bytes, &request->promise.value);
@@ -343,10 +345,10 @@ static void respond_with_rows(struct repl *repl, struct repli_paxos_request *req
         response(repl, request, rc, (struct base_slice){0}, "out of memory");
 }
 
-static bool is_given_up(const struct repli_instance *i, uint64_t ballot)
+static bool is_abandoned(const struct repli_instance *i, uint64_t ballot)
 {
-    for (size_t n = 0; n < BASE_COUNT(i->given_up); n++)
-        if (i->given_up[n] == ballot)
+    for (size_t n = 0; n < BASE_COUNT(i->abandoned_ballots); n++)
+        if (i->abandoned_ballots[n] == ballot)
             return true;
     return false;
 }
@@ -354,7 +356,7 @@ static bool is_given_up(const struct repli_instance *i, uint64_t ballot)
 void repli_instance_abandon_ballot(struct repl *repl, struct repli_instance *i, uint64_t ballot)
 {
     if (i->promised == ballot) {
-        i->lease_ns = 0;
+        i->lease_until_ns = 0;
         return;
     }
     struct repli_paxos_request **at = &i->waiting_prepares;
@@ -365,7 +367,7 @@ void repli_instance_abandon_ballot(struct repl *repl, struct repli_instance *i, 
         *at = request->next;
         reject_ballot(repl, request, i->promised);
     } else if (i->promised < ballot) {
-        i->given_up[i->given_up_count++ % BASE_COUNT(i->given_up)] = ballot;
+        i->abandoned_ballots[i->abandoned_count++ % BASE_COUNT(i->abandoned_ballots)] = ballot;
     }
 }
 
@@ -387,11 +389,11 @@ static void try_promise(struct repl *repl, struct repli_paxos_request *request);
 static void reserved(struct repl *repl, struct reserving *r)
 {
     struct repli_paxos *subsystem = repl->paxos;
-    struct repli_paxos_request *waiting_prepares = subsystem->unreserved;
+    struct repli_paxos_request *waiting_prepares = subsystem->awaiting_reservation;
     const int rc = r->store_op.rc;
     subsystem->reserving = false;
-    subsystem->unreserved = NULL;
-    subsystem->unreserved_end = &subsystem->unreserved;
+    subsystem->awaiting_reservation = NULL;
+    subsystem->awaiting_reservation_end = &subsystem->awaiting_reservation;
     if (rc == BASE_OK && r->upto > subsystem->reserved)
         subsystem->reserved = r->upto;
     for (struct repli_paxos_request *next; waiting_prepares; waiting_prepares = next) {
@@ -408,14 +410,14 @@ static void reserved(struct repl *repl, struct reserving *r)
     free(r);
 }
 
-static void reserve_done(struct repl_store_op *op)
+static void on_reservation_written(struct repl_store_op *op)
 {
     struct reserving *r = BASE_CONTAINER(op, struct reserving, store_op);
     reserved(r->repl, r);
 }
 
 /* Starts a write that raises the reservation beyond `ballot`, unless one is in flight. */
-static void reserve(struct repl *repl, uint64_t ballot)
+static void reserve_ballots(struct repl *repl, uint64_t ballot)
 {
     struct repli_paxos *subsystem = repl->paxos;
     if (subsystem->reserving)
@@ -430,7 +432,7 @@ static void reserve(struct repl *repl, uint64_t ballot)
     base_buf_init(&r->group, SIZE_MAX);
     r->store_op.rc = repli_paxos_put_reserved(&r->group, r->upto);
     r->store_op.kind = REPL_STORE_WRITE;
-    r->store_op.done = reserve_done;
+    r->store_op.done = on_reservation_written;
     r->store_op.group = base_buf_view(&r->group);
     r->store_op.mutation_count = 1;
     r->store_op.durability = REPL_DURABLE_SYNCED;
@@ -451,7 +453,7 @@ static bool lacks_write(const struct repli_instance *i)
 /* Returns whether PREPAREs must wait until the accepted value is written or its recovery starts. */
 static bool is_undecided(const struct repl *repl, const struct repli_instance *i)
 {
-    return lacks_write(i) && !i->recovering && i->recover_ns > repli_now(repl);
+    return lacks_write(i) && !i->recovering && i->recover_at_ns > repli_now(repl);
 }
 
 /* Returns whether this PREPARE must wait for an undecided value. A deep one does not, unless the
@@ -462,7 +464,7 @@ static bool is_blocked_by_undecided(const struct repl *repl, const struct repli_
                                     const struct repli_paxos_request *request)
 {
     const bool is_fresh = repli_instance_is_part(i) && i->fresh_until_ns > repli_now(repl) &&
-                          i->accepted != request->former && !request->is_owner;
+                          i->accepted != request->previous_ballot && !request->is_own_transaction;
     return is_undecided(repl, i) && (!request->deep || is_fresh);
 }
 
@@ -470,7 +472,7 @@ static bool is_blocked_by_undecided(const struct repl *repl, const struct repli_
 static bool is_lease_taken(const struct repl *repl, const struct repli_instance *i,
                            const struct repli_paxos_request *request)
 {
-    return i->lease_ns > repli_now(repl) ||
+    return i->lease_until_ns > repli_now(repl) ||
            (i->waiting_prepares && i->waiting_prepares->ballot < request->ballot);
 }
 
@@ -496,19 +498,19 @@ static void try_promise(struct repl *repl, struct repli_paxos_request *request)
     } else if (request->epoch < repl->ring->fence) { /* owners changed meanwhile */
         response(repl, request, BASE_E_STALE, (struct base_slice){0},
                  "range ownership changed after the request was planned");
-    } else if (request->ballot <= promised_ballot || is_given_up(i, request->ballot)) {
+    } else if (request->ballot <= promised_ballot || is_abandoned(i, request->ballot)) {
         reject_ballot(repl, request, promised_ballot);
     } else if (is_blocked_by_undecided(repl, i, request) ||
                (is_lease_taken(repl, i, request) &&
                 (request->waits || (!request->deep && lacks_write(i))))) {
         wait_for_lease(i, request);
-        repli_instance_arm(repl, i);
-    } else if (!request->deep && is_lease_taken(repl, i, request) && request->wanted.len) {
+        repli_instance_arm_timer(repl, i);
+    } else if (!request->deep && is_lease_taken(repl, i, request) && request->read_spec.len) {
         respond_with_rows(repl, request, true);
     } else if (request->ballot > subsystem->reserved) {
-        *subsystem->unreserved_end = request;
-        subsystem->unreserved_end = &request->next;
-        reserve(repl, request->ballot);
+        *subsystem->awaiting_reservation_end = request;
+        subsystem->awaiting_reservation_end = &request->next;
+        reserve_ballots(repl, request->ballot);
     } else {
         respond_with_rows(repl, request, false);
     }
@@ -525,7 +527,7 @@ void repli_instance_grant_next_lease(struct repl *repl, struct repli_instance *i
          request = request->next)
         left++;
     i->busy++; /* keeps the instance allocated */
-    while (*at && left > 0 && i->lease_ns <= repli_now(repl)) {
+    while (*at && left > 0 && i->lease_until_ns <= repli_now(repl)) {
         struct repli_paxos_request *request = *at;
         if (is_blocked_by_undecided(repl, i, request)) {
             at = &request->next;
@@ -548,7 +550,7 @@ void repli_instance_grant_next_lease(struct repl *repl, struct repli_instance *i
         try_promise(repl, others);
     }
     i->busy--;
-    repli_instance_arm(repl, i);
+    repli_instance_arm_timer(repl, i);
     repli_instance_free_if_idle(repl, i);
 }
 
@@ -561,7 +563,7 @@ void repli_instance_reject_waiters(struct repl *repl, struct repli_instance *i)
         waiting_prepares->next = NULL;
         reject_ballot(repl, waiting_prepares, i->promised);
     }
-    for (struct repli_wait *read = i->reads; read; read = read->next)
+    for (struct repli_paxos_waiter *read = i->reads; read; read = read->next)
         read->is_late = true;
 }
 
@@ -569,13 +571,14 @@ void repli_instance_on_timer(struct repl *repl, struct repli_timer *timer)
 {
     struct repli_instance *i = BASE_CONTAINER(timer, struct repli_instance, timer);
     i->busy++;
-    if (i->accepted && i->recover_ns <= repli_now(repl) && !repli_instance_is_ours(repl, i)) {
-        repli_instance_schedule_recovery(repl, i, 2 * i->recover_after_ns);
+    if (i->accepted && i->recover_at_ns <= repli_now(repl) &&
+        !repli_instance_is_locally_replicated(repl, i)) {
+        repli_instance_schedule_recovery(repl, i, 2 * i->recovery_delay_ns);
         repli_instance_drop_value(repl, i);
-    } else if (i->accepted && !i->recovering && i->recover_ns <= repli_now(repl)) {
-        repli_instance_schedule_recovery(repl, i, 2 * i->recover_after_ns);
+    } else if (i->accepted && !i->recovering && i->recover_at_ns <= repli_now(repl)) {
+        repli_instance_schedule_recovery(repl, i, 2 * i->recovery_delay_ns);
         i->recovering = true;
-        i->lease_ns = 0;
+        i->lease_until_ns = 0;
         if (!repli_paxos_recover_partition(repl, &i->table_id, repli_instance_pkey(i)))
             i->recovering = false;
     }
@@ -619,7 +622,7 @@ static void accept(struct repl *repl, struct repli_paxos_request *request)
     if (rc != BASE_OK) {
         request->store_op.rc = rc;
         continue_request(repl, request);
-    } else if (submit(repl, request, REPL_STORE_WRITE) == REPL_DONE) {
+    } else if (submit_store_op(repl, request, REPL_STORE_WRITE) == REPL_DONE) {
         continue_request(repl, request);
     }
 }
@@ -641,23 +644,23 @@ static void continue_request(struct repl *repl, struct repli_paxos_request *requ
 /* Entry points. */
 
 /* Decodes the rest of a PREPARE after the ballot. Returns false if it is malformed. */
-static bool read_prepare(struct repli_paxos_request *request, struct base_reader *in,
-                         struct base_uuid *table_id, struct base_slice *pkey)
+static bool decode_prepare(struct repli_paxos_request *request, struct base_reader *in,
+                           struct base_uuid *table_id, struct base_slice *pkey)
 {
     struct base_mutation m;
     uint64_t since_us = 0;
     uint8_t flags;
-    if (!base_get_u64le(in, &request->former) || !base_get_u8(in, &flags) ||
+    if (!base_get_u64le(in, &request->previous_ballot) || !base_get_u8(in, &flags) ||
         (flags & REPLI_PREPARE_SUMMARY && !base_get_u64le(in, &since_us)) ||
-        !base_get_bytes(in, &request->wanted))
+        !base_get_bytes(in, &request->read_spec))
         return false;
     request->since_us = (int64_t)since_us;
     request->needs_summary = flags & REPLI_PREPARE_SUMMARY;
     request->deep = flags & REPLI_PREPARE_DEEP;
     request->waits = flags & REPLI_PREPARE_WAITS;
     request->has_reads = flags & REPLI_PREPARE_READS;
-    request->confirms = flags & REPLI_PREPARE_CONFIRM;
-    request->is_owner = flags & REPLI_PREPARE_OWNER;
+    request->is_confirmation = flags & REPLI_PREPARE_CONFIRM;
+    request->is_own_transaction = flags & REPLI_PREPARE_OWN_TRANSACTION;
     request->mutation = base_slice(in->p, base_reader_left(in));
     if (!base_mutation_decode(in, &m) || base_reader_left(in) > 0 || !base_mutation_check(&m))
         return false;
@@ -667,8 +670,8 @@ static bool read_prepare(struct repli_paxos_request *request, struct base_reader
     return true;
 }
 
-static bool read_accept(struct repli_paxos_request *request, const struct base_reader *in,
-                        struct base_uuid *table_id, struct base_slice *pkey)
+static bool decode_accept(struct repli_paxos_request *request, const struct base_reader *in,
+                          struct base_uuid *table_id, struct base_slice *pkey)
 {
     request->value_bytes = base_slice(in->p, base_reader_left(in));
     if (!repli_value_get(request->value_bytes, &request->value))
@@ -679,17 +682,18 @@ static bool read_accept(struct repli_paxos_request *request, const struct base_r
 }
 
 /* Decodes and validates request->body, which outlives the request, and attaches the instance. */
-static int read_body(struct repl *repl, struct repli_paxos_request *request, struct base_err *err)
+static int decode_request(struct repl *repl, struct repli_paxos_request *request,
+                          struct base_err *err)
 {
     struct base_reader in = base_reader(request->body);
     struct base_uuid table_id;
     struct base_slice pkey;
     if (!base_get_u64le(&in, &request->ballot) || request->ballot == 0 ||
         request->ballot >= INT64_MAX ||
-        !(request->accept ? read_accept(request, &in, &table_id, &pkey)
-                          : read_prepare(request, &in, &table_id, &pkey)))
+        !(request->accept ? decode_accept(request, &in, &table_id, &pkey)
+                          : decode_prepare(request, &in, &table_id, &pkey)))
         return base_err_set(err, BASE_E_CORRUPT, "malformed message");
-    if (request->ballot / 1000000 > (uint64_t)repli_now_s(repl) + AHEAD_US_MAX / 1000000)
+    if (request->ballot / 1000000 > (uint64_t)repli_now_s(repl) + BALLOT_AHEAD_US_MAX / 1000000)
         return base_err_set(err, BASE_E_INVALID,
                             "the ballot is more than a day in the future: a node's clock is wrong");
     const struct base_table *table = base_schema_table_by_id(repl->schema, table_id);
@@ -700,15 +704,15 @@ static int read_body(struct repl *repl, struct repli_paxos_request *request, str
     if (request->epoch < repl->ring->fence)
         return base_err_set(err, BASE_E_STALE,
                             "range ownership changed after the request was planned");
-    if (!request->accept && repli_check_horizon(repl, request->epoch, err) != BASE_OK)
+    if (!request->accept && repli_check_purge_horizon(repl, request->epoch, err) != BASE_OK)
         return BASE_E_STALE;
     if (!request->accept && request->epoch < table->truncated_epoch)
         return base_err_set(err, BASE_E_STALE,
                             "the table was truncated after the request was planned");
     if (!repli_owns(repl, keyspace, base_token_get(pkey.data)))
         return base_err_set(err, BASE_E_STALE, "this node is not a replica of the partition");
-    int rc = request->wanted.len && !request->has_reads
-                 ? base_conditions_check(request->wanted, table, err)
+    int rc = request->read_spec.len && !request->has_reads
+                 ? base_conditions_check(request->read_spec, table, err)
                  : BASE_OK;
     if (rc != BASE_OK)
         return rc;
@@ -716,7 +720,7 @@ static int read_body(struct repl *repl, struct repli_paxos_request *request, str
         request->schema = base_schema_acquire(repl->schema);
         request->table = table;
     }
-    request->instance = repli_instance_get(repl, &table_id, pkey);
+    request->instance = repli_instance_find_or_create(repl, &table_id, pkey);
     if (!request->instance)
         return base_err_set(err, BASE_E_OVERLOADED,
                             "too many conditional writes are in flight on this node");
@@ -726,9 +730,9 @@ static int read_body(struct repl *repl, struct repli_paxos_request *request, str
 
 /* Handles a PREPARE. Answers a confirmation at once. Otherwise it releases the proposer's previous
  * ballot and tries to promise the new one. */
-static void prepare(struct repl *repl, struct repli_paxos_request *request)
+static void handle_prepare(struct repl *repl, struct repli_paxos_request *request)
 {
-    if (request->confirms) {
+    if (request->is_confirmation) {
         request->promise =
             (struct repli_promise){.agreed = request->instance->promised == request->ballot,
                                    .ballot = request->instance->promised,
@@ -736,10 +740,11 @@ static void prepare(struct repl *repl, struct repli_paxos_request *request)
         send_promise(repl, request);
         return;
     }
-    if (request->deep && request->former && request->former == request->instance->promised) {
+    if (request->deep && request->previous_ballot &&
+        request->previous_ballot == request->instance->promised) {
         request->waits = false; /* the proposer keeps its lease */
-    } else if (request->former) {
-        repli_instance_abandon_ballot(repl, request->instance, request->former);
+    } else if (request->previous_ballot) {
+        repli_instance_abandon_ballot(repl, request->instance, request->previous_ballot);
         repli_instance_grant_next_lease(repl, request->instance, false);
     }
     try_promise(repl, request);
@@ -751,12 +756,12 @@ static void start_request(struct repl *repl, struct repli_paxos_request *request
     int rc = BASE_OK;
     if (!repl->paxos->loaded || repl->is_too_old)
         rc = base_err_set(&err, BASE_E_OVERLOADED, "this node is still starting");
-    else if (!repli_admit(repl, request->body.len + OP_COST))
+    else if (!repli_admit(repl, request->body.len + REQUEST_OVERHEAD_BYTES))
         rc = base_err_set(&err, BASE_E_OVERLOADED, "too many requests are in flight on this node");
     else
-        request->admitted = request->body.len + OP_COST;
+        request->admitted_bytes = request->body.len + REQUEST_OVERHEAD_BYTES;
     if (rc == BASE_OK)
-        rc = read_body(repl, request, &err);
+        rc = decode_request(repl, request, &err);
     if (rc == BASE_OK && BASE_UNLIKELY(repl->is_abstaining) &&
         !repli_paxos_may_vote(repl, request->instance, request->accept || request->deep))
         rc =
@@ -766,7 +771,7 @@ static void start_request(struct repl *repl, struct repli_paxos_request *request
     else if (request->accept)
         accept(repl, request);
     else
-        prepare(repl, request);
+        handle_prepare(repl, request);
 }
 
 static struct repli_paxos_request *request_new(struct repl *repl, bool accepts)
@@ -782,7 +787,7 @@ static struct repli_paxos_request *request_new(struct repl *repl, bool accepts)
     return request;
 }
 
-void repli_paxos_handle(struct repl *repl, struct repl_inbound *in)
+void repli_paxos_handle_request(struct repl *repl, struct repl_inbound *in)
 {
     struct repli_paxos_request *request =
         request_new(repl, in->message.verb == REPL_VERB_PAXOS_ACCEPT);
@@ -848,7 +853,7 @@ void repli_paxos_on_written(struct repl *repl, struct base_slice group)
                               base_slice(start, (size_t)(in.p - start))))
             continue;
         i->written = true;
-        i->lease_ns = 0;
+        i->lease_until_ns = 0;
         /* DONE is expected soon, so postpone recovery. */
         repli_instance_schedule_recovery(
             repl, i, (repli_instance_is_part(i) ? 1 : 4) * REPLI_PAXOS_RECOVER_NS);
@@ -872,7 +877,8 @@ void repli_paxos_free_instances(struct repl *repl)
             request_free(repl, request);
         }
         BASE_ASSERT(!i->busy);
-        repli_instance_wake(repl, i); /* may free other instances, so `at` advances afterwards */
+        repli_instance_resume_reads(repl,
+                                    i); /* may free other instances, so `at` advances afterwards */
         at = base_hash_next(&subsystem->instances, at);
         repli_instance_free(repl, i);
     }

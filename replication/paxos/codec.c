@@ -44,7 +44,7 @@ int repli_promise_put(struct base_buf *out, const struct repli_promise *p)
     return rc == BASE_OK ? base_buf_put_slice(out, p->page) : rc;
 }
 
-static bool check_rows(const struct repli_promise *p)
+static bool has_valid_pages(const struct repli_promise *p)
 {
     struct base_reader in = base_reader(p->page);
     struct base_page_end end;
@@ -71,11 +71,11 @@ bool repli_promise_get(struct base_slice response, struct repli_promise *out)
     out->rows_only = !out->agreed && (flags & ROWS_ONLY);
     out->has_pages = flags & PAGES;
     if (!out->agreed) {
-        bool read =
+        bool is_decoded =
             base_get_u64le(&in, &out->ballot) && (!out->rows_only || base_get_u64le(&in, &newest));
         out->newest_us = (int64_t)newest;
         out->page = base_slice(in.p, base_reader_left(&in));
-        return read && (out->rows_only ? check_rows(out) : !out->page.len);
+        return is_decoded && (out->rows_only ? has_valid_pages(out) : !out->page.len);
     }
     if (!base_get_u64le(&in, &out->done) || !base_get_u64le(&in, &newest))
         return false;
@@ -91,5 +91,5 @@ bool repli_promise_get(struct base_slice response, struct repli_promise *out)
     out->written = flags & WRITTEN;
     out->is_partial = flags & PARTIAL;
     out->page = base_slice(in.p, base_reader_left(&in));
-    return out->page.len == 0 || check_rows(out);
+    return out->page.len == 0 || has_valid_pages(out);
 }

@@ -8,7 +8,7 @@
 #include "replication/write/write.h"
 
 /* The write of a chosen mutation. `hosts` lists the acceptors to notify when it succeeds. */
-struct chosen {
+struct commit_write {
     struct repl_write write;
     struct repl *repl;
     struct base_shared *bytes;
@@ -19,9 +19,9 @@ struct chosen {
     struct base_uuid hosts[];
 };
 
-static void chosen_written(struct repl_write *write)
+static void on_commit_written(struct repl_write *write)
 {
-    struct chosen *c = BASE_CONTAINER(write, struct chosen, write);
+    struct commit_write *c = BASE_CONTAINER(write, struct commit_write, write);
     /* If the write failed, the acceptors recover the round themselves. */
     if (write->outcome.rc == BASE_OK && write->outcome.received >= write->outcome.required)
         for (size_t i = 0; i < c->host_count; i++)
@@ -30,15 +30,15 @@ static void chosen_written(struct repl_write *write)
     free(c);
 }
 
-void repli_paxos_write(struct repl *repl, uint64_t ballot, struct base_shared *bytes,
-                       struct base_slice mutation, bool local, const struct base_uuid *hosts,
-                       size_t host_count)
+void repli_paxos_commit(struct repl *repl, uint64_t ballot, struct base_shared *bytes,
+                        struct base_slice mutation, bool local, const struct base_uuid *hosts,
+                        size_t host_count)
 {
-    struct chosen *c = calloc(1, sizeof *c + host_count * sizeof c->hosts[0]);
+    struct commit_write *c = calloc(1, sizeof *c + host_count * sizeof c->hosts[0]);
     struct base_reader in = base_reader(mutation);
     struct base_mutation m;
-    bool read = base_mutation_decode(&in, &m);
-    BASE_ASSERT(read);                     /* validated before it was proposed */
+    bool is_decoded = base_mutation_decode(&in, &m);
+    BASE_ASSERT(is_decoded);               /* validated before it was proposed */
     mutation.len -= base_reader_left(&in); /* strip the proposal id */
     if (!c)
         return; /* The acceptors will recover the round. */
@@ -54,6 +54,6 @@ void repli_paxos_write(struct repl *repl, uint64_t ballot, struct base_shared *b
                             .mutation_count = 1,
                             .bytes = bytes,
                             .consistency = local ? BASE_CL_LOCAL_QUORUM : BASE_CL_QUORUM};
-    c->write.done = chosen_written;
+    c->write.done = on_commit_written;
     repli_write_deliver_or_hint(repl, &c->write);
 }

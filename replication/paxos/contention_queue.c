@@ -21,8 +21,8 @@ void repli_contention_queue_enter(struct repl *repl, struct repli_round *r,
     if (r->call)
         return;
     if (!queue->first)
-        queue->moved_ns = repli_now(repl);
-    *(queue->first ? &queue->last->behind : &queue->first) = r;
+        queue->advanced_ns = repli_now(repl);
+    *(queue->first ? &queue->last->next_in_queue : &queue->first) = r;
     queue->last = r;
     r->call = call;
 }
@@ -30,7 +30,7 @@ void repli_contention_queue_enter(struct repl *repl, struct repli_round *r,
 uint64_t repli_contention_queue_wait_ns(struct repl *repl, const struct repli_round *r)
 {
     const struct repli_contention_queue *queue = find_queue(repl, r);
-    const uint64_t until_ns = queue->moved_ns + STALL_NS, now_ns = repli_now(repl);
+    const uint64_t until_ns = queue->advanced_ns + STALL_NS, now_ns = repli_now(repl);
     return r->call && queue->first->call != r->call && until_ns > now_ns ? until_ns - now_ns : 0;
 }
 
@@ -40,14 +40,14 @@ void repli_contention_queue_leave(struct repl *repl, struct repli_round *r)
         return;
     struct repli_contention_queue *queue = find_queue(repl, r);
     struct repli_round **at = &queue->first, *before = NULL;
-    for (; *at != r; at = &before->behind)
+    for (; *at != r; at = &before->next_in_queue)
         before = *at;
-    *at = r->behind;
+    *at = r->next_in_queue;
     if (queue->last == r)
         queue->last = before;
-    queue->moved_ns = repli_now(repl);
+    queue->advanced_ns = repli_now(repl);
     if (at == &queue->first && queue->first && queue->first->call != r->call && !repl->closing)
         repli_timer_arm_after(repl, queue->first->call, 0);
-    r->behind = NULL;
+    r->next_in_queue = NULL;
     r->call = NULL;
 }

@@ -53,7 +53,7 @@ static void send_page(struct repl_store_op *op)
         repli_reply(read->repl, read->in, base_buf_view(&read->reply));
     else
         repli_reply_failure(read->repl, read->in, op->rc, (struct base_slice){0}, op->err.text);
-    repli_leave(read->repl, PAGE_BYTES);
+    repli_release_admission(read->repl, PAGE_BYTES);
     base_buf_fini(&read->reply);
     free(read);
 }
@@ -63,10 +63,10 @@ static bool has_unrecorded_round(const struct repl *repl, int64_t after, int64_t
 {
     const struct repli_paxos *subsystem = repl->paxos;
     BASE_HASH_FOREACH (const struct repli_instance, i, &subsystem->instances, by_key)
-        if (repli_instance_is_older(repl, i) && base_token_get(i->pkey) > after &&
+        if (repli_instance_predates_ring_change(repl, i) && base_token_get(i->pkey) > after &&
             base_token_get(i->pkey) <= upto)
             return true;
-    return !subsystem->loaded || subsystem->older_endings > 0 || repl->older_writes > 0;
+    return !subsystem->loaded || subsystem->older_prune_writes > 0 || repl->writes_before_move > 0;
 }
 
 void repli_paxos_handle_records(struct repl *repl, struct repl_inbound *in)
@@ -125,7 +125,7 @@ int repli_paxos_decode_records(const struct repl *repl, struct base_slice keyspa
         const struct base_table *table = base_schema_table_by_id(repl->schema, table_id);
         if (!table || !base_slice_equal(table->keyspace, keyspace))
             continue;
-        rc = repli_paxos_put_record(group, &table_id, pkey, base_get_le64(ballot.data));
+        rc = repli_paxos_put_done_record(group, &table_id, pkey, base_get_le64(ballot.data));
         ++*count;
     }
     return rc;

@@ -18,8 +18,8 @@ static uint64_t hash_key(const struct base_uuid *table_id, struct base_slice pke
 
 /* Returns the slot that holds the partition's highest promised ballot while it has no instance.
  * Partitions share slots. */
-static uint64_t *promise_of(const struct repl *repl, const struct base_uuid *table_id,
-                            struct base_slice pkey)
+static uint64_t *get_promise_slot(const struct repl *repl, const struct base_uuid *table_id,
+                                  struct base_slice pkey)
 {
     uint64_t mixed =
         (base_get_be64(pkey.data) ^ base_get_le64(table_id->b + 8)) * UINT64_C(0x9e3779b97f4a7c15);
@@ -37,8 +37,9 @@ struct repli_instance *repli_instance_find(const struct repl *repl,
     return NULL;
 }
 
-struct repli_instance *repli_instance_get(struct repl *repl, const struct base_uuid *table_id,
-                                          struct base_slice pkey)
+struct repli_instance *repli_instance_find_or_create(struct repl *repl,
+                                                     const struct base_uuid *table_id,
+                                                     struct base_slice pkey)
 {
     struct repli_paxos *subsystem = repl->paxos;
     struct repli_instance *i = repli_instance_find(repl, table_id, pkey);
@@ -50,7 +51,7 @@ struct repli_instance *repli_instance_get(struct repl *repl, const struct base_u
     i->table_id = *table_id;
     i->pkey_len = pkey.len;
     memcpy(i->pkey, pkey.data, pkey.len);
-    i->promised = *promise_of(repl, table_id, pkey);
+    i->promised = *get_promise_slot(repl, table_id, pkey);
     i->timer.fired = repli_instance_on_timer;
     base_hash_insert(&subsystem->instances, &i->by_key, hash_key(table_id, pkey));
     return i;
@@ -58,10 +59,10 @@ struct repli_instance *repli_instance_get(struct repl *repl, const struct base_u
 
 static void unlist_undecided(struct repl *repl, struct repli_instance *i)
 {
-    if (!i->is_listed)
+    if (!i->is_in_undecided_list)
         return;
     LIST_REMOVE(i, undecided_link);
-    i->is_listed = false;
+    i->is_in_undecided_list = false;
     repl->undecided--;
 }
 
@@ -77,41 +78,41 @@ void repli_instance_free(struct repl *repl, struct repli_instance *i)
 void repli_instance_free_if_idle(struct repl *repl, struct repli_instance *i)
 {
     if (i->accepted || i->busy || i->waiting_prepares || i->reads || i->recovering ||
-        i->lease_ns > repli_now(repl) || i->done_until_ns > repli_now(repl))
+        i->lease_until_ns > repli_now(repl) || i->done_until_ns > repli_now(repl))
         return;
-    uint64_t *promise = promise_of(repl, &i->table_id, repli_instance_pkey(i));
+    uint64_t *promise = get_promise_slot(repl, &i->table_id, repli_instance_pkey(i));
     if (*promise < i->promised)
         *promise = i->promised;
     repli_instance_free(repl, i);
 }
 
-bool repli_instance_is_ours(struct repl *repl, const struct repli_instance *i)
+bool repli_instance_is_locally_replicated(struct repl *repl, const struct repli_instance *i)
 {
     const struct base_table *table = base_schema_table_by_id(repl->schema, i->table_id);
     return table && repli_owns(repl, base_schema_keyspace(repl->schema, table->keyspace),
                                base_token_get(i->pkey));
 }
 
-bool repli_instance_is_older(const struct repl *repl, const struct repli_instance *i)
+bool repli_instance_predates_ring_change(const struct repl *repl, const struct repli_instance *i)
 {
-    return i->accepted && (i->epoch < repl->ring->fence || i->opened_ns == 0);
+    return i->accepted && (i->epoch < repl->ring->fence || i->first_accepted_ns == 0);
 }
 
-void repli_instance_wake(struct repl *repl, struct repli_instance *i)
+void repli_instance_resume_reads(struct repl *repl, struct repli_instance *i)
 {
-    struct repli_wait *reads = i->reads;
+    struct repli_paxos_waiter *reads = i->reads;
     i->reads = NULL;
-    for (struct repli_wait *next; reads; reads = next) {
+    for (struct repli_paxos_waiter *next; reads; reads = next) {
         next = reads->next;
         reads->resume(repl, reads);
     }
 }
 
-void repli_instance_arm(struct repl *repl, struct repli_instance *i)
+void repli_instance_arm_timer(struct repl *repl, struct repli_instance *i)
 {
-    uint64_t due = i->accepted && !i->recovering ? i->recover_ns : UINT64_MAX;
-    if (i->lease_ns > repli_now(repl) && i->lease_ns < due)
-        due = i->lease_ns;
+    uint64_t due = i->accepted && !i->recovering ? i->recover_at_ns : UINT64_MAX;
+    if (i->lease_until_ns > repli_now(repl) && i->lease_until_ns < due)
+        due = i->lease_until_ns;
     if (i->waiting_prepares && repli_instance_is_part(i) && i->fresh_until_ns > repli_now(repl) &&
         i->fresh_until_ns < due)
         due = i->fresh_until_ns;
@@ -129,15 +130,15 @@ static uint64_t get_recovery_delay_ns(const struct repl *repl, const struct repl
 {
     uint64_t mixed =
         (base_get_le64(repl->config.host_id.b) ^ i->accepted) * UINT64_C(0x9e3779b97f4a7c15);
-    return i->recover_after_ns + mixed % i->recover_after_ns;
+    return i->recovery_delay_ns + mixed % i->recovery_delay_ns;
 }
 
 void repli_instance_schedule_recovery(struct repl *repl, struct repli_instance *i,
                                       uint64_t after_ns)
 {
-    i->recover_after_ns =
+    i->recovery_delay_ns =
         after_ns < REPLI_PAXOS_RECOVER_MAX_NS ? after_ns : REPLI_PAXOS_RECOVER_MAX_NS;
-    i->recover_ns = repli_now(repl) + get_recovery_delay_ns(repl, i);
+    i->recover_at_ns = repli_now(repl) + get_recovery_delay_ns(repl, i);
 }
 
 bool repli_instance_accept(struct repl *repl, struct repli_instance *i, uint64_t ballot,
@@ -145,8 +146,8 @@ bool repli_instance_accept(struct repl *repl, struct repli_instance *i, uint64_t
                            const struct repli_value *value)
 {
     struct repli_paxos *subsystem = repl->paxos;
-    struct base_shared *own = base_shared_acquire(shared);
-    if (!own) {
+    struct base_shared *value_buffer = base_shared_acquire(shared);
+    if (!value_buffer) {
         struct base_buf copy;
         base_buf_init_shared(&copy, SIZE_MAX / 2);
         if (base_buf_put_slice(&copy, bytes) != BASE_OK) {
@@ -154,36 +155,36 @@ bool repli_instance_accept(struct repl *repl, struct repli_instance *i, uint64_t
             return false;
         }
         bytes = base_buf_view(&copy);
-        own = base_buf_share(&copy);
+        value_buffer = base_buf_share(&copy);
     }
     if (!i->accepted || !base_slice_equal(i->value_bytes, bytes)) {
-        i->opened_ns = repli_now(repl);
+        i->first_accepted_ns = repli_now(repl);
         i->epoch = repl_epoch(repl);
     }
-    const bool again = i->written && base_slice_equal(i->value_bytes, bytes);
+    const bool is_already_written = i->written && base_slice_equal(i->value_bytes, bytes);
     base_shared_release(i->value);
-    i->value = own;
+    i->value = value_buffer;
     i->value_bytes = bytes;
     i->mutation_len = value->mutation.len;
     i->accepted = ballot;
     if (i->promised < ballot)
         i->promised = ballot;
-    i->written = !value->changes || again;
+    i->written = !value->has_changes || is_already_written;
     i->fresh_until_ns = repli_now(repl) + REPLI_PAXOS_RECOVER_NS;
     repli_instance_schedule_recovery(repl, i, REPLI_PAXOS_RECOVER_NS);
     if (i->written) {
         repli_instance_mark_decided(repl, i);
-    } else if (!i->is_listed) {
+    } else if (!i->is_in_undecided_list) {
         LIST_INSERT_HEAD(&subsystem->undecided, i, undecided_link);
-        i->is_listed = true;
+        i->is_in_undecided_list = true;
         repl->undecided++;
     }
-    repli_instance_arm(repl, i);
+    repli_instance_arm_timer(repl, i);
     return true;
 }
 
 void repli_instance_mark_decided(struct repl *repl, struct repli_instance *i)
 {
     unlist_undecided(repl, i);
-    repli_instance_wake(repl, i);
+    repli_instance_resume_reads(repl, i);
 }

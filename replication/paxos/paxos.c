@@ -1,5 +1,5 @@
 /* The Paxos subsystem: lifecycle, message dispatch, and the hooks for the read and write paths
- * (struct repli_decisions). Lightweight transactions use it above replication factor 1. */
+ * (struct repli_paxos_hooks). Lightweight transactions use it above replication factor 1. */
 #include "replication/paxos/paxos.h"
 
 #include <stdlib.h>
@@ -23,17 +23,18 @@ static bool reads(const struct base_read *cmd, const struct repli_instance *i)
 
 /* Queues `wait` and returns true if the acceptor's state is not loaded yet, or if the read covers a
  * value that is accepted but not yet written here. */
-static bool read_waits(struct repl *repl, const struct base_read *cmd, struct repli_wait *wait)
+static bool defer_read(struct repl *repl, const struct base_read *cmd,
+                       struct repli_paxos_waiter *wait)
 {
     struct repli_paxos *subsystem = repl->paxos;
     if (!subsystem->loaded) {
-        wait->next = subsystem->unloaded;
-        subsystem->unloaded = wait;
+        wait->next = subsystem->reads_awaiting_load;
+        subsystem->reads_awaiting_load = wait;
         return true;
     }
     struct repli_instance *i = cmd->pkey.len ? repli_instance_find(repl, &cmd->table_id, cmd->pkey)
                                              : LIST_FIRST(&subsystem->undecided);
-    while (i && !(i->is_listed && reads(cmd, i)))
+    while (i && !(i->is_in_undecided_list && reads(cmd, i)))
         i = cmd->pkey.len ? NULL : LIST_NEXT(i, undecided_link);
     if (!i)
         return false;
@@ -44,7 +45,7 @@ static bool read_waits(struct repl *repl, const struct base_read *cmd, struct re
 
 /* Returns whether a value accepted before the last change of range ownership (the ring's fence
  * epoch) may still be unresolved. */
-static bool is_older_open(const struct repl *repl)
+static bool has_unresolved_before_move(const struct repl *repl)
 {
     const struct repli_paxos *subsystem = repl->paxos;
     BASE_HASH_FOREACH (const struct repli_instance, i, &subsystem->instances, by_key)
@@ -57,21 +58,21 @@ static bool is_older_open(const struct repl *repl)
 static bool drop_accepted(struct repl *repl)
 {
     struct repli_paxos *subsystem = repl->paxos;
-    bool none = subsystem->loaded;
+    bool is_empty = subsystem->loaded;
     BASE_HASH_FOREACH (struct repli_instance, i, &subsystem->instances, by_key) {
         if (!i->accepted)
             continue;
-        none = false;
+        is_empty = false;
         repli_instance_drop_value(repl, i);
     }
-    return none;
+    return is_empty;
 }
 
-static const struct repli_decisions decisions = {
+static const struct repli_paxos_hooks decisions = {
     .decode_records = repli_paxos_decode_records,
     .drop_accepted = drop_accepted,
-    .is_older_open = is_older_open,
-    .read_waits = read_waits,
+    .has_unresolved_before_move = has_unresolved_before_move,
+    .defer_read = defer_read,
     .may_read = repli_paxos_may_read,
     .written = repli_paxos_on_written,
     .start = repli_proposal_start,
@@ -88,15 +89,15 @@ static void handle(struct repl *repl, struct repl_inbound *in)
         return;
     }
     if (in->message.verb != REPL_VERB_PAXOS_DONE) {
-        repli_paxos_handle(repl, in);
+        repli_paxos_handle_request(repl, in);
         return;
     }
     if (repl->paxos->loaded)
-        (void)repli_paxos_end(repl, in->message.body);
+        (void)repli_paxos_end_rounds(repl, in->message.body);
     repli_drop(repl, in);
 }
 
-static void load(struct repl *repl, struct repli_timer *timer)
+static void on_load_retry(struct repl *repl, struct repli_timer *timer)
 {
     (void)timer;
     repli_paxos_load(repl);
@@ -106,11 +107,11 @@ static int paxos_open(struct repl *repl, struct base_err *err)
 {
     struct repli_paxos *subsystem = repl->paxos = calloc(1, sizeof *subsystem);
     if (subsystem && !repli_is_coordinator_only(repl))
-        subsystem->promises = calloc(REPLI_PAXOS_PROMISES, sizeof *subsystem->promises);
+        subsystem->promises = calloc(REPLI_PAXOS_PROMISE_SLOTS, sizeof *subsystem->promises);
     if (!subsystem || (!repli_is_coordinator_only(repl) && !subsystem->promises))
         return base_err_no_memory(err, "cluster: conditional writes");
-    subsystem->unreserved_end = &subsystem->unreserved;
-    subsystem->load_again.fired = load;
+    subsystem->awaiting_reservation_end = &subsystem->awaiting_reservation;
+    subsystem->load_retry_timer.fired = on_load_retry;
     repl->decisions = &decisions;
     return BASE_OK;
 }
@@ -144,10 +145,10 @@ static void paxos_close(struct repl *repl)
     repli_transactions_close(repl);
     repli_paxos_notify_close(repl);
     repli_paxos_recovery_close(repl);
-    repli_timer_disarm(repl, &subsystem->load_again);
-    struct repli_wait *waits = subsystem->unloaded;
-    subsystem->unloaded = NULL;
-    for (struct repli_wait *next; waits; waits = next) {
+    repli_timer_disarm(repl, &subsystem->load_retry_timer);
+    struct repli_paxos_waiter *waits = subsystem->reads_awaiting_load;
+    subsystem->reads_awaiting_load = NULL;
+    for (struct repli_paxos_waiter *next; waits; waits = next) {
         next = waits->next;
         waits->resume(repl, waits);
     }

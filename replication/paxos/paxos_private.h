@@ -35,7 +35,7 @@ struct repli_paxos_request;
 struct repli_paxos_recovery;
 struct transaction;
 
-#define REPLI_PAXOS_PROMISES 65536u
+#define REPLI_PAXOS_PROMISE_SLOTS 65536u
 #define REPLI_PAXOS_QUEUES 1024u
 /* The lease is how long other proposers wait for the holder of a promise. The other two are the
  * initial and the maximum base delay after which an acceptor starts a recovery round for a value
@@ -57,12 +57,12 @@ struct repli_value {
     struct base_slice mutation; /* if it changes nothing, it only names the partition */
     struct base_uuid table_id;
     struct base_slice pkey;
-    bool changes;                  /* the mutation is not empty */
+    bool has_changes;              /* the mutation is not empty */
     bool is_local;                 /* it was proposed at LOCAL_SERIAL */
     struct base_slice transaction; /* empty if not a part; the fields below are then zero */
     struct base_uuid id;           /* of the transaction */
-    bool is_void;                  /* the transaction is aborted and writes nothing */
-    /* the transaction's partitions; decode with repli_value_partition() */
+    bool aborted;                  /* the transaction is aborted and writes nothing */
+    /* the transaction's partitions; decode with repli_value_next_partition() */
     struct base_reader partitions;
     size_t partition_count;
 };
@@ -75,9 +75,9 @@ struct repli_value {
 /* Validates and decodes a value. *out borrows from `bytes`. Returns false if it is malformed. */
 bool repli_value_get(struct base_slice bytes, struct repli_value *out);
 /* Decodes the next entry of repli_value.partitions. Returns false if it is malformed. */
-bool repli_value_partition(struct base_reader *in, struct base_transaction_partition *out);
+bool repli_value_next_partition(struct base_reader *in, struct base_transaction_partition *out);
 /* Appends the description of a transaction. `out` must already end with the part's mutation. */
-BASE_MUST int repli_value_put_transaction(struct base_buf *out, struct base_uuid id, bool is_void,
+BASE_MUST int repli_value_put_transaction(struct base_buf *out, struct base_uuid id, bool aborted,
                                           const struct base_transaction_partition *partitions,
                                           size_t count);
 
@@ -86,27 +86,27 @@ BASE_MUST int repli_value_put_transaction(struct base_buf *out, struct base_uuid
 struct repli_instance {
     struct base_hash_entry by_key;
     LIST_ENTRY(repli_instance) undecided_link;
-    bool is_listed; /* in repli_paxos.undecided: accepted, not yet written here */
+    bool is_in_undecided_list; /* in repli_paxos.undecided: accepted, not yet written here */
     /* The highest promised ballot, and the monotonic time at which its lease ends. */
-    uint64_t promised, lease_ns;
+    uint64_t promised, lease_until_ns;
     /* A ring buffer of recent ballots that their proposers abandoned before the PREPARE arrived,
      * and the number ever added to it. */
-    uint64_t given_up[16], given_up_count;
+    uint64_t abandoned_ballots[16], abandoned_count;
     uint64_t accepted;         /* ballot, or 0 if none */
     struct base_shared *value; /* holds the accepted value */
     struct base_slice value_bytes;
     size_t mutation_len;          /* prefix of the value; an id or a transaction may follow */
     uint64_t epoch;               /* the epoch in which this value was first accepted */
-    uint64_t opened_ns;           /* monotonic time of that; 0 if loaded from disk */
+    uint64_t first_accepted_ns;   /* monotonic time of that; 0 if loaded from disk */
     uint64_t done, done_until_ns; /* last done ballot, cached for a short time */
     bool written;                 /* the value is in the local store or changes nothing */
     unsigned busy;                /* references held by operations in progress */
     /* The monotonic time of the next recovery round, and the delay before jitter that led to it. */
-    uint64_t recover_ns, recover_after_ns;
+    uint64_t recover_at_ns, recovery_delay_ns;
     uint64_t fresh_until_ns; /* until then a part is left to its coordinator */
     bool recovering;         /* a recovery round that this acceptor started is running */
     struct repli_paxos_request *waiting_prepares; /* waiting PREPAREs, in ascending ballot order */
-    struct repli_wait *reads;                     /* reads that wait for the undecided value */
+    struct repli_paxos_waiter *reads;             /* reads that wait for the undecided value */
     struct repli_timer timer;
     struct base_uuid table_id;
     size_t pkey_len;
@@ -123,11 +123,11 @@ struct repli_paxos {
      * them. New promises may go up to `reserved`, which is on disk. */
     uint64_t floor, reserved;
     /* A FIFO of the PREPAREs that wait for `reserved` to be raised, and its last link. */
-    struct repli_paxos_request *unreserved, **unreserved_end;
-    bool reserving;              /* a write that raises `reserved` is in flight */
-    bool loaded;                 /* the acceptor's state has been read from disk */
-    struct repli_wait *unloaded; /* reads waiting for `loaded` */
-    struct repli_timer load_again;
+    struct repli_paxos_request *awaiting_reservation, **awaiting_reservation_end;
+    bool reserving; /* a write that raises `reserved` is in flight */
+    bool loaded;    /* the acceptor's state has been read from disk */
+    struct repli_paxos_waiter *reads_awaiting_load; /* reads waiting for `loaded` */
+    struct repli_timer load_retry_timer;
     struct repli_paxos_recovery *recovery; /* while repl->is_abstaining, memory permitting */
     /* The lightweight transactions and recovery rounds in progress (proposer.c). */
     struct repli_proposal *proposals;
@@ -135,7 +135,7 @@ struct repli_paxos {
     struct
         repli_contention_queue { /* contention_queue.c; shared by partitions that hash together */
         struct repli_round *first, *last;
-        uint64_t moved_ns; /* when a round last left the queue */
+        uint64_t advanced_ns; /* when a round last left the queue */
     } queues[REPLI_PAXOS_QUEUES];
     struct transaction *transactions; /* in progress (transaction.c) */
     size_t transaction_count;
@@ -143,7 +143,7 @@ struct repli_paxos {
     /* Unsent DONE notifications, one batch per member, and the timer that sends them (prune.c). */
     struct repli_paxos_done_batch *batches;
     struct repli_timer notify_done;
-    size_t older_endings; /* pending writes that record a round of earlier owners as done */
+    size_t older_prune_writes; /* pending writes that record a round of earlier owners as done */
 };
 
 /* The acceptor. */
@@ -168,7 +168,7 @@ enum {
     REPLI_PREPARE_SUMMARY = 0x10,
     /* With DEEP: a coordinator is resolving its own transaction and will end no other, so it need
      * not wait for recent parts. Older programs ignore this flag. */
-    REPLI_PREPARE_OWNER = 0x20,
+    REPLI_PREPARE_OWN_TRANSACTION = 0x20,
 };
 
 /* A decoded response to PREPARE or ACCEPT (docs/formats/messages.md). The slices borrow from it. */
@@ -201,9 +201,9 @@ void repli_paxos_submit_local(struct repl *repl, enum repl_verb verb, struct bas
 /* Cancels the callback of a local request, which may itself still complete. `request` may be NULL. */
 void repli_paxos_request_cancel(struct repli_paxos_request *request);
 /* Handles a PREPARE or ACCEPT from a peer. */
-void repli_paxos_handle(struct repl *repl, struct repl_inbound *in);
+void repli_paxos_handle_request(struct repl *repl, struct repl_inbound *in);
 /* Ends the rounds listed in `entries` (format in prune.c). Returns false if they are malformed. */
-bool repli_paxos_end(struct repl *repl, struct base_slice entries);
+bool repli_paxos_end_rounds(struct repl *repl, struct base_slice entries);
 /* Reports that the local store has applied the mutations in `group`. Marks matching accepted values
  * as written, and resumes the reads and PREPAREs that wait for them. */
 void repli_paxos_on_written(struct repl *repl, struct base_slice group);
@@ -215,11 +215,12 @@ struct repli_instance *repli_instance_find(const struct repl *repl,
                                            struct base_slice pkey);
 /* Finds or creates the partition's instance. Returns NULL if memory or the limit on instances is
  * exhausted. */
-struct repli_instance *repli_instance_get(struct repl *repl, const struct base_uuid *table_id,
-                                          struct base_slice pkey);
+struct repli_instance *repli_instance_find_or_create(struct repl *repl,
+                                                     const struct base_uuid *table_id,
+                                                     struct base_slice pkey);
 /* Returns whether this node is a replica of the partition. If not, the table was dropped and the
  * value is not needed, or the current replicas have whatever was chosen. */
-bool repli_instance_is_ours(struct repl *repl, const struct repli_instance *instance);
+bool repli_instance_is_locally_replicated(struct repl *repl, const struct repli_instance *instance);
 /* Frees the instance if it holds nothing but its promised ballot. */
 void repli_instance_free_if_idle(struct repl *repl, struct repli_instance *instance);
 static inline struct base_slice repli_instance_pkey(const struct repli_instance *instance)
@@ -237,16 +238,17 @@ static inline bool repli_instance_is_part(const struct repli_instance *instance)
     return instance->mutation_len + REPLI_PROPOSAL_ID_LEN < instance->value_bytes.len;
 }
 /* Returns whether it holds a value that may have been accepted before the owners last changed. */
-bool repli_instance_is_older(const struct repl *repl, const struct repli_instance *instance);
+bool repli_instance_predates_ring_change(const struct repl *repl,
+                                         const struct repli_instance *instance);
 /* Arms the instance's timer for its next deadline, or disarms it if there is none. */
-void repli_instance_arm(struct repl *repl, struct repli_instance *instance);
+void repli_instance_arm_timer(struct repl *repl, struct repli_instance *instance);
 void repli_instance_on_timer(struct repl *repl, struct repli_timer *timer); /* timer callback */
 /* Sets the time of the next recovery round to between one and two times `after_ns` from now.
  * `after_ns` is capped at REPLI_PAXOS_RECOVER_MAX_NS. Does not arm the timer. */
 void repli_instance_schedule_recovery(struct repl *repl, struct repli_instance *instance,
                                       uint64_t after_ns);
 /* resumes waiting reads */
-void repli_instance_wake(struct repl *repl, struct repli_instance *instance);
+void repli_instance_resume_reads(struct repl *repl, struct repli_instance *instance);
 /* Records that the proposer has abandoned `ballot`. Ends its lease, rejects its waiting PREPARE, or
  * arranges to reject a PREPARE that is still in flight (acceptor.c). */
 void repli_instance_abandon_ballot(struct repl *repl, struct repli_instance *instance,
@@ -275,8 +277,8 @@ BASE_MUST int repli_paxos_put_accepted(struct base_buf *out, const struct base_u
 BASE_MUST int repli_paxos_put_done(struct base_buf *out, const struct base_uuid *table_id,
                                    struct base_slice pkey, uint64_t ballot, int64_t now_s);
 /* Appends one mutation that records the round as done and leaves the accepted value alone. */
-BASE_MUST int repli_paxos_put_record(struct base_buf *out, const struct base_uuid *table_id,
-                                     struct base_slice pkey, uint64_t ballot);
+BASE_MUST int repli_paxos_put_done_record(struct base_buf *out, const struct base_uuid *table_id,
+                                          struct base_slice pkey, uint64_t ballot);
 /* Appends one mutation that deletes the accepted value without recording its round as done. */
 BASE_MUST int repli_paxos_put_dropped(struct base_buf *out, const struct base_uuid *table_id,
                                       struct base_slice pkey, uint64_t ballot, int64_t now_s);
@@ -284,10 +286,11 @@ BASE_MUST int repli_paxos_put_dropped(struct base_buf *out, const struct base_uu
 BASE_MUST int repli_paxos_put_reserved(struct base_buf *out, uint64_t reserved);
 /* The first function builds the read of a partition's last done ballot. The second extracts the
  * ballot from the result, or sets it to 0 if none is recorded. */
-BASE_MUST int repli_paxos_done_read(struct base_arena *arena, const struct base_uuid *table_id,
-                                    struct base_slice pkey, int64_t now_s, struct base_read *cmd);
-BASE_MUST int repli_paxos_done_get(struct base_source *source, int64_t now_s, uint64_t *ballot,
-                                   struct base_err *err);
+BASE_MUST int repli_paxos_build_done_read(struct base_arena *arena,
+                                          const struct base_uuid *table_id, struct base_slice pkey,
+                                          int64_t now_s, struct base_read *cmd);
+BASE_MUST int repli_paxos_get_done_ballot(struct base_source *source, int64_t now_s,
+                                          uint64_t *ballot, struct base_err *err);
 /* Appends the live rows of the source's current partition, `pkey`, of either Paxos table. Each is
  * the user's table id, `pkey` as bytes, and the row's value as bytes. */
 BASE_MUST int repli_paxos_collect_rows(struct base_source *source, struct base_slice pkey,
@@ -299,7 +302,7 @@ void repli_paxos_load(struct repl *repl);
  * (handover.c). */
 
 void repli_paxos_handle_records(struct repl *repl, struct repl_inbound *in);
-/* See repli_decisions.decode_records. */
+/* See repli_paxos_hooks.decode_records. */
 BASE_MUST int repli_paxos_decode_records(const struct repl *repl, struct base_slice keyspace,
                                          struct base_slice records, struct base_buf *group,
                                          size_t *count);
@@ -359,23 +362,24 @@ struct repli_round {
     const struct ring_range *range;
     uint64_t epoch; /* the epoch in which the round was planned */
     /* The responses required for a majority, and for the client's consistency level. */
-    struct repli_need serial, level;
-    uint64_t ballot, former, highest_rejected; /* current, previous, highest seen in a rejection */
-    uint64_t found;                            /* highest accepted ballot in the promises */
-    unsigned busy;                             /* nonzero while sending; suppresses `on_response` */
-    bool has_summaries;                        /* the last PREPARE requested them */
-    bool outdated;                             /* a replica has rejected the plan as stale */
-    struct base_shared *value;                 /* body of the last ACCEPT: ballot and value */
-    struct base_slice value_bytes;             /* the value within that body */
+    struct repli_requirement serial, level;
+    uint64_t ballot, previous_ballot,
+        highest_rejected;          /* current, previous, highest seen in a rejection */
+    uint64_t found;                /* highest accepted ballot in the promises */
+    unsigned busy;                 /* nonzero while sending; suppresses `on_response` */
+    bool has_summaries;            /* the last PREPARE requested them */
+    bool outdated;                 /* a replica has rejected the plan as stale */
+    struct base_shared *value;     /* body of the last ACCEPT: ballot and value */
+    struct base_slice value_bytes; /* the value within that body */
     struct repli_vote *votes;
     size_t vote_count;
-    struct repli_round *behind; /* next in the contention queue */
-    struct repli_timer *call;   /* wakes the owner; NULL if not queued */
+    struct repli_round *next_in_queue; /* next in the contention queue */
+    struct repli_timer *call;          /* wakes the owner; NULL if not queued */
 };
 #define REPLI_BALLOT_LEN 8u
 /* Selects the replicas from the current schema and ring. `level` is the client's consistency level,
  * which is required in addition to a majority. `local` selects LOCAL_SERIAL and is ignored for a
- * transactional table. Returns STALE if the table is gone, NOMEM, or the errors of repli_need_of()
+ * transactional table. Returns STALE if the table is gone, NOMEM, or the errors of repli_get_requirement()
  * and repli_check_alive(). Call repli_round_unplan() before planning again. */
 BASE_MUST int repli_round_plan(struct repl *repl, struct repli_round *round,
                                struct base_arena *arena, int level, bool local,
@@ -387,39 +391,40 @@ void repli_round_close(struct repl *repl, struct repli_round *round);
 /* Cancels the outstanding requests and discards the responses received. */
 void repli_round_stop(struct repl *repl, struct repli_round *round);
 /* Notifies the replicas that were contacted that `ballot` is done, meaning written or aborted
- * (`over`), or else that its promise is released. */
-void repli_round_notify(struct repl *repl, const struct repli_round *round, uint64_t ballot,
-                        bool over);
+ * (`is_done`), or else that its promise is released. */
+void repli_round_notify_acceptors(struct repl *repl, const struct repli_round *round,
+                                  uint64_t ballot, bool is_done);
 /* Replaces *mutation with a copy in `arena` that is stamped with the round's epoch. A proposer does
  * this to its own mutation, so that recovery after a TRUNCATE cannot restore the rows. */
-BASE_MUST int repli_round_stamp(const struct repl *repl, const struct repli_round *round,
-                                struct base_arena *arena, struct base_slice *mutation);
+BASE_MUST int repli_round_stamp_epoch(const struct repl *repl, const struct repli_round *round,
+                                      struct base_arena *arena, struct base_slice *mutation);
 /* Picks a ballot above all that this node has used and that the round has seen rejected with. */
 void repli_round_next_ballot(struct repl *repl, struct repli_round *round);
-/* These send PREPARE or ACCEPT to the live replicas. `flags` are REPLI_PREPARE_ flags, and `wanted`
+/* These send PREPARE or ACCEPT to the live replicas. `flags` are REPLI_PREPARE_ flags, and `read_spec`
  * holds the encoded conditions or read commands. `on_response` is called before they return, and
  * may close the round. On NOMEM nothing was sent. */
 BASE_MUST int repli_round_prepare(struct repl *repl, struct repli_round *round,
                                   struct base_arena *arena, unsigned flags,
-                                  struct base_slice wanted, struct base_slice mutation);
+                                  struct base_slice read_spec, struct base_slice mutation);
 BASE_MUST int repli_round_accept(struct repl *repl, struct repli_round *round,
                                  struct base_slice value);
-unsigned repli_round_count(const struct repli_round *round, enum repli_vote_state state);
-typedef bool repli_vote_counts(const struct repli_vote *vote);
-repli_vote_counts repli_vote_agreed, repli_vote_has_rows, repli_vote_may_agree, repli_vote_written;
+unsigned repli_round_count_votes(const struct repli_round *round, enum repli_vote_state state);
+typedef bool repli_vote_predicate(const struct repli_vote *vote);
+repli_vote_predicate repli_vote_agreed, repli_vote_has_rows, repli_vote_may_agree,
+    repli_vote_written;
 /* Counts a vote whose rows include the value that the acceptor has accepted, if any. Other
  * acceptors' rows may lack a chosen value. */
-repli_vote_counts repli_vote_has_current_rows;
+repli_vote_predicate repli_vote_has_current_rows;
 /* Returns whether the votes that `counts` selects satisfy `need`. For a pending range, both the old
  * and the new replicas must satisfy it. */
 bool repli_round_is_met(const struct repl *repl, const struct repli_round *round,
-                        const struct repli_need *need, repli_vote_counts *counts);
+                        const struct repli_requirement *need, repli_vote_predicate *counts);
 /* Returns whether the client's level needs every replica of the cluster or of a data centre. A read
  * at ONE or LOCAL_ONE must then see the write, although it does not wait for accepted values. */
 bool repli_round_level_needs_all(const struct repl *repl, const struct repli_round *round);
 /* Returns the promise with the highest accepted ballot, or NULL if there is none or that ballot is
  * known to be done. Sets *done to the highest done ballot in the promises, and updates `found`. */
-const struct repli_vote *repli_round_find(struct repli_round *round, uint64_t *done);
+const struct repli_vote *repli_round_find_accepted(struct repli_round *round, uint64_t *done);
 
 /* Appends the round to its contention queue (contention_queue.c) unless it is queued already.
  * `call` fires when it reaches the front. All rounds of one transaction share the same timer. */
@@ -434,9 +439,9 @@ void repli_contention_queue_leave(struct repl *repl, struct repli_round *round);
 
 /* Opens a source that merges the rows which the replicas returned for read number `read` (0 for
  * conditions). The caller closes *out. */
-BASE_MUST int repli_round_rows(const struct repli_round *round, struct base_arena *arena,
-                               size_t read, const struct base_merge_options *options,
-                               struct base_source **out, struct base_err *err);
+BASE_MUST int repli_round_merge_rows(const struct repli_round *round, struct base_arena *arena,
+                                     size_t read, const struct base_merge_options *options,
+                                     struct base_source **out, struct base_err *err);
 /* Replaces *rows, a forward source of the live rows of at most one partition, with a source that
  * returns the same rows in descending order and borrows from `arena`. The original source is always
  * closed. On failure (NOMEM, or an error from the source), *rows is NULL. */
@@ -446,9 +451,10 @@ BASE_MUST int repli_reverse_rows(struct base_arena *arena, struct base_source **
  * overwrites, as reported by the promises. `rule` selects the base time. If no summaries were
  * requested, all timestamps are raised above those of the returned rows and above rule.floor_us.
  * Returns the errors of base_overwrite_apply(). */
-BASE_MUST int repli_round_raise(const struct repli_round *round, struct base_slice mutation,
-                                struct base_overwrite rule, struct base_arena *arena,
-                                struct base_slice *out, struct base_err *err);
+BASE_MUST int repli_round_raise_timestamps(const struct repli_round *round,
+                                           struct base_slice mutation, struct base_overwrite rule,
+                                           struct base_arena *arena, struct base_slice *out,
+                                           struct base_err *err);
 
 /* The proposer. */
 
@@ -470,9 +476,9 @@ void repli_transactions_close(struct repl *repl);
 
 /* Writes a chosen mutation, which `bytes` holds, at QUORUM (LOCAL_QUORUM if `local`). On success,
  * notifies the acceptors in `hosts` that the round is done. */
-void repli_paxos_write(struct repl *repl, uint64_t ballot, struct base_shared *bytes,
-                       struct base_slice mutation, bool local, const struct base_uuid *hosts,
-                       size_t host_count);
+void repli_paxos_commit(struct repl *repl, uint64_t ballot, struct base_shared *bytes,
+                        struct base_slice mutation, bool local, const struct base_uuid *hosts,
+                        size_t host_count);
 /* Queues a DONE notification for a member; notifications are batched briefly. `written` means that
  * a majority has written the value. Otherwise only the promise is released. */
 void repli_paxos_notify_done(struct repl *repl, struct base_uuid host_id, uint64_t ballot,

@@ -39,11 +39,11 @@
 
 #define PROPOSALS_MAX 16384u
 #define RECOVERIES_MAX 256u
-#define OP_COST 2048u
+#define REQUEST_OVERHEAD_BYTES 2048u
 #define RETRY_NS (UINT64_C(5) * 1000000u)
 
-/* In PHASE_WAITS no votes are expected: a retry or the write at the client's level is pending. */
-enum phase { PHASE_PREPARE, PHASE_ACCEPT, PHASE_WAITS };
+/* In PHASE_WAITING no votes are expected: a retry or the write at the client's level is pending. */
+enum phase { PHASE_PREPARE, PHASE_ACCEPT, PHASE_WAITING };
 
 /* A lightweight transaction or a recovery round in progress. A value is "open" if it has been
  * accepted but is not known to be "done", that is, written by a majority. A "deep" round also reads
@@ -57,19 +57,19 @@ struct repli_proposal {
     struct base_arena arena;
     struct base_slice conditions, mutation;
     enum phase phase;
-    bool deep;     /* send REPLI_PREPARE_DEEP */
-    bool waits;    /* send REPLI_PREPARE_WAITS */
-    bool holds;    /* the conditions hold on the rows returned so far */
-    bool own;      /* the proposed mutation is ours */
-    bool unsure;   /* some acceptor may have accepted ours */
-    bool seals;    /* an empty value is proposed, to make the outcome of ours final */
-    bool is_final; /* ours has taken effect, or never will */
+    bool deep;            /* send REPLI_PREPARE_DEEP */
+    bool waits;           /* send REPLI_PREPARE_WAITS */
+    bool holds;           /* the conditions hold on the rows returned so far */
+    bool own;             /* the proposed mutation is ours */
+    bool may_be_accepted; /* some acceptor may have accepted ours */
+    bool is_sealing;      /* an empty value is proposed, to make the outcome of ours final */
+    bool is_final;        /* ours has taken effect, or never will */
     struct base_slice own_mutation; /* our own value, as proposed */
-    uint64_t our_ballot;            /* the last ballot under which we proposed it */
+    uint64_t last_own_ballot;       /* the last ballot under which we proposed it */
     struct level_write *level_write;
     /* The ballot under which we first proposed it, and hash_replicas at that time. */
-    uint64_t own_since, own_replicas;
-    struct repli_timer deadline, again;
+    uint64_t first_own_ballot, own_replicas_hash;
+    struct repli_timer deadline, retry_timer;
     uint64_t started_ns;
     size_t admitted; /* bytes charged by repli_admit() */
 };
@@ -96,7 +96,7 @@ static void proposal_free(struct repl *repl, struct repli_proposal *p)
 {
     BASE_ASSERT(!p->write);
     repli_timer_disarm(repl, &p->deadline);
-    repli_timer_disarm(repl, &p->again);
+    repli_timer_disarm(repl, &p->retry_timer);
     if (p->level_write)
         p->level_write->proposal = NULL;
     repli_round_close(repl, &p->round);
@@ -105,7 +105,7 @@ static void proposal_free(struct repl *repl, struct repli_proposal *p)
         p->next->prev = p->prev;
     repl->paxos->proposal_count--;
     if (p->admitted)
-        repli_leave(repl, p->admitted);
+        repli_release_admission(repl, p->admitted);
     base_arena_fini(&p->arena);
     free(p);
 }
@@ -113,7 +113,7 @@ static void proposal_free(struct repl *repl, struct repli_proposal *p)
 /* Releases our promises so that the acceptors do not keep other proposers waiting. */
 static void release_promises(struct repl *repl, struct repli_proposal *p)
 {
-    repli_round_notify(repl, &p->round, p->round.ballot, false);
+    repli_round_notify_acceptors(repl, &p->round, p->round.ballot, false);
 }
 
 static void respond_to_client(struct repl *repl, struct repli_proposal *p, int rc)
@@ -136,7 +136,7 @@ static void respond_to_client(struct repl *repl, struct repli_proposal *p, int r
 
 /* Reports `rc` to the client, if any, and frees the proposal. For a recovery round, OK means that
  * no value is left open. */
-static void end(struct repl *repl, struct repli_proposal *p, int rc)
+static void end_proposal(struct repl *repl, struct repli_proposal *p, int rc)
 {
     repli_round_stop(repl, &p->round);
     repli_contention_queue_leave(repl, &p->round);
@@ -148,16 +148,16 @@ static void end(struct repl *repl, struct repli_proposal *p, int rc)
 
 /* Ends the proposal with an error whose text states whether the write may have taken effect. If it
  * may have, any error but TIMEOUT and CLOSED becomes UNKNOWN. */
-static void fail(struct repl *repl, struct repli_proposal *p, int rc, const char *text)
+static void fail_proposal(struct repl *repl, struct repli_proposal *p, int rc, const char *text)
 {
-    if (p->write && p->unsure && rc != BASE_E_CLOSED)
+    if (p->write && p->may_be_accepted && rc != BASE_E_CLOSED)
         rc = rc == BASE_E_TIMEOUT ? rc : BASE_E_UNKNOWN;
     if (p->write)
         (void)base_err_set(&p->write->outcome.err, rc, "conditional write: %s; %s", text,
-                           !p->unsure    ? "nothing was written"
-                           : p->is_final ? REPLI_OUTCOME_FINAL
-                                         : REPLI_OUTCOME_OPEN);
-    end(repl, p, rc);
+                           !p->may_be_accepted ? "nothing was written"
+                           : p->is_final       ? REPLI_OUTCOME_FINAL
+                                               : REPLI_OUTCOME_OPEN);
+    end_proposal(repl, p, rc);
 }
 
 static void on_deadline(struct repl *repl, struct repli_timer *timer)
@@ -165,16 +165,16 @@ static void on_deadline(struct repl *repl, struct repli_timer *timer)
     struct repli_proposal *p = BASE_CONTAINER(timer, struct repli_proposal, deadline);
     if (p->write) {
         p->write->outcome.required = p->round.serial.required;
-        p->write->outcome.received = repli_round_count(&p->round, REPLI_VOTE_AGREED);
+        p->write->outcome.received = repli_round_count_votes(&p->round, REPLI_VOTE_AGREED);
     }
     if (p->phase == PHASE_PREPARE)
         release_promises(repl, p);
-    fail(repl, p, BASE_E_TIMEOUT, "timed out waiting for the replicas to agree");
+    fail_proposal(repl, p, BASE_E_TIMEOUT, "timed out waiting for the replicas to agree");
 }
 
 static void on_retry(struct repl *repl, struct repli_timer *timer)
 {
-    struct repli_proposal *p = BASE_CONTAINER(timer, struct repli_proposal, again);
+    struct repli_proposal *p = BASE_CONTAINER(timer, struct repli_proposal, retry_timer);
     const uint64_t wait_ns = repli_contention_queue_wait_ns(repl, &p->round);
     if (wait_ns)
         repli_timer_arm_after(repl, timer, wait_ns);
@@ -210,7 +210,7 @@ static bool holds_local_value(struct repl *repl, const struct repli_round *round
 }
 
 /* Validates the request and plans the round with the current schema and ring. */
-static int plan(struct repl *repl, struct repli_proposal *p, struct repl_outcome *outcome)
+static int plan_round(struct repl *repl, struct repli_proposal *p, struct repl_outcome *outcome)
 {
     struct base_reader in = base_reader(p->mutation);
     struct base_mutation m;
@@ -219,7 +219,7 @@ static int plan(struct repl *repl, struct repli_proposal *p, struct repl_outcome
             &outcome->err, BASE_E_INVALID,
             "a conditional write must consist of one valid mutation of a single partition");
     int64_t newest_us;
-    (void)base_mutation_times(&m, &p->round.since_us, &newest_us);
+    (void)base_mutation_get_timestamp_range(&m, &p->round.since_us, &newest_us);
     p->round.pkey = m.pkey;
     p->round.table_id = m.table_id;
     const int level = !p->write || p->write->spec.consistency == BASE_CL_ANY
@@ -236,18 +236,18 @@ static void begin_round(struct repl *repl, struct repli_proposal *p)
 {
     struct repl_outcome unused_outcome = {0};
     p->phase = PHASE_PREPARE;
-    p->holds = p->seals = false;
+    p->holds = p->is_sealing = false;
     if (p->round.outdated && repl_epoch(repl) <= p->round.epoch) {
-        p->phase = PHASE_WAITS;
-        repli_timer_arm_after(repl, &p->again, RETRY_NS);
+        p->phase = PHASE_WAITING;
+        repli_timer_arm_after(repl, &p->retry_timer, RETRY_NS);
         return;
     }
     if (repli_is_outdated(repl, p->round.epoch)) {
         repli_round_unplan(repl, &p->round);
-        int rc = plan(repl, p, p->write ? &p->write->outcome : &unused_outcome);
+        int rc = plan_round(repl, p, p->write ? &p->write->outcome : &unused_outcome);
         if (rc != BASE_OK) {
             const struct base_err why = p->write ? p->write->outcome.err : unused_outcome.err;
-            fail(repl, p, rc, why.text);
+            fail_proposal(repl, p, rc, why.text);
             return;
         }
     }
@@ -257,14 +257,14 @@ static void begin_round(struct repl *repl, struct repli_proposal *p)
                                 (p->waits ? REPLI_PREPARE_WAITS : 0u) |
                                 (p->write ? REPLI_PREPARE_SUMMARY : 0u),
                             p->conditions, p->mutation) != BASE_OK)
-        fail(repl, p, BASE_E_NOMEM, "out of memory");
+        fail_proposal(repl, p, BASE_E_NOMEM, "out of memory");
 }
 
-static void retry(struct repl *repl, struct repli_proposal *p, uint64_t after_ns)
+static void schedule_retry(struct repl *repl, struct repli_proposal *p, uint64_t after_ns)
 {
     repli_round_stop(repl, &p->round);
-    p->phase = PHASE_WAITS;
-    repli_timer_arm_after(repl, &p->again, after_ns);
+    p->phase = PHASE_WAITING;
+    repli_timer_arm_after(repl, &p->retry_timer, after_ns);
 }
 
 /* Starts the commit of the chosen value. An empty value needs no write, so its round is done at
@@ -273,8 +273,8 @@ static void write_chosen(struct repl *repl, struct repli_proposal *p)
 {
     const struct repli_round *r = &p->round;
     struct repli_value value;
-    if (repli_value_get(r->value_bytes, &value) && !value.changes) {
-        repli_round_notify(repl, r, r->ballot, true);
+    if (repli_value_get(r->value_bytes, &value) && !value.has_changes) {
+        repli_round_notify_acceptors(repl, r, r->ballot, true);
         return;
     }
     struct base_uuid *hosts = base_arena_alloc(&p->arena, r->vote_count * sizeof *hosts);
@@ -282,36 +282,36 @@ static void write_chosen(struct repl *repl, struct repli_proposal *p)
     for (size_t i = 0; hosts && i < r->vote_count; i++)
         if (r->votes[i].state != REPLI_VOTE_NOT_REQUESTED)
             hosts[count++] = r->votes[i].host_id;
-    repli_paxos_write(repl, r->ballot, r->value, r->value_bytes, r->serial.local_only, hosts,
-                      count);
+    repli_paxos_commit(repl, r->ballot, r->value, r->value_bytes, r->serial.local_only, hosts,
+                       count);
 }
 
 static void propose(struct repl *repl, struct repli_proposal *p, struct base_slice mutation)
 {
     p->phase = PHASE_ACCEPT;
-    p->unsure |= p->own;
+    p->may_be_accepted |= p->own;
     if (p->own)
-        p->our_ballot = p->round.ballot;
+        p->last_own_ballot = p->round.ballot;
     if (repli_round_accept(repl, &p->round, mutation) != BASE_OK) {
         release_promises(repl, p);
-        fail(repl, p, BASE_E_NOMEM, "out of memory");
+        fail_proposal(repl, p, BASE_E_NOMEM, "out of memory");
     }
 }
 
 /* Evaluating conditions. */
 
-static void respond_with_result(struct repl *repl, struct repli_proposal *p, bool hold,
+static void respond_with_result(struct repl *repl, struct repli_proposal *p, bool conditions_hold,
                                 struct base_slice current)
 {
     release_promises(repl, p);
     p->write->outcome.required = p->round.serial.required;
-    p->write->outcome.received = repli_round_count(&p->round, REPLI_VOTE_AGREED) +
-                                 repli_round_count(&p->round, REPLI_VOTE_ROWS_ONLY);
+    p->write->outcome.received = repli_round_count_votes(&p->round, REPLI_VOTE_AGREED) +
+                                 repli_round_count_votes(&p->round, REPLI_VOTE_ROWS_ONLY);
     p->write->current = current;
-    if (!hold)
+    if (!conditions_hold)
         (void)base_err_set(&p->write->outcome.err, BASE_E_CONDITION,
                            "the condition was not met; nothing was written");
-    end(repl, p, hold ? BASE_OK : BASE_E_CONDITION);
+    end_proposal(repl, p, conditions_hold ? BASE_OK : BASE_E_CONDITION);
 }
 
 /* Replaces *value, a mutation, with a copy that ends with the id of the proposal. */
@@ -319,7 +319,7 @@ static int append_id(const struct repl *repl, struct repli_proposal *p, struct b
 {
     const uint64_t scope = p->round.serial.local_only ? REPLI_PROPOSAL_ID_LOCAL : 0;
     struct base_buf copy;
-    if (!repl_has(repl, REPL_FEATURE_PROPOSAL_IDS))
+    if (!repl_has_feature(repl, REPL_FEATURE_PROPOSAL_IDS))
         return BASE_OK;
     base_buf_init_in_arena(&copy, &p->arena, SIZE_MAX / 2);
     int rc = base_buf_reserve(&copy, value->len + REPLI_PROPOSAL_ID_LEN);
@@ -337,9 +337,9 @@ static int make_value(struct repl *repl, struct repli_proposal *p, struct base_s
                       struct base_err *err)
 {
     const struct base_overwrite rule = {.time = BASE_OVERWRITE_OWN_TIME, .floor_us = BASE_TS_NONE};
-    int rc = repli_round_raise(&p->round, p->mutation, rule, &p->arena, out, err);
+    int rc = repli_round_raise_timestamps(&p->round, p->mutation, rule, &p->arena, out, err);
     if (rc == BASE_OK)
-        rc = repli_round_stamp(repl, &p->round, &p->arena, out);
+        rc = repli_round_stamp_epoch(repl, &p->round, &p->arena, out);
     return rc == BASE_OK ? append_id(repl, p, out) : rc;
 }
 
@@ -358,9 +358,9 @@ static uint64_t hash_replicas(const struct repli_round *round)
 static bool is_nothing_chosen_since(struct repli_proposal *p)
 {
     uint64_t done;
-    (void)repli_round_find(&p->round, &done);
-    return p->deep && p->own_replicas && p->own_replicas == hash_replicas(&p->round) &&
-           p->round.found < p->own_since && done < p->own_since;
+    (void)repli_round_find_accepted(&p->round, &done);
+    return p->deep && p->own_replicas_hash && p->own_replicas_hash == hash_replicas(&p->round) &&
+           p->round.found < p->first_own_ballot && done < p->first_own_ballot;
 }
 
 /* Sets *out to a mutation that names the partition and changes nothing. */
@@ -378,7 +378,8 @@ static int make_empty_mutation(struct repli_proposal *p, struct base_uuid table_
 static void fail_as_superseded(struct repl *repl, struct repli_proposal *p)
 {
     p->is_final = true;
-    fail(repl, p, BASE_E_UNKNOWN, "interrupted by a concurrent write or a change of replicas");
+    fail_proposal(repl, p, BASE_E_UNKNOWN,
+                  "interrupted by a concurrent write or a change of replicas");
 }
 
 /* Ends a proposal whose mutation may have been written and overwritten (invariant 4). Needs a
@@ -387,26 +388,26 @@ static void seal_outcome(struct repl *repl, struct repli_proposal *p)
 {
     struct base_slice empty;
     uint64_t done;
-    (void)repli_round_find(&p->round, &done);
-    if (done >= p->our_ballot || p->round.found >= p->our_ballot) {
+    (void)repli_round_find_accepted(&p->round, &done);
+    if (done >= p->last_own_ballot || p->round.found >= p->last_own_ballot) {
         release_promises(repl, p);
         fail_as_superseded(repl, p);
     } else if (make_empty_mutation(p, p->round.table_id, p->round.pkey, &empty) == BASE_OK &&
                append_id(repl, p, &empty) == BASE_OK) {
         p->own = false;
-        p->seals = true;
+        p->is_sealing = true;
         propose(repl, p, empty);
     } else {
         release_promises(repl, p);
-        fail(repl, p, BASE_E_NOMEM, "out of memory");
+        fail_proposal(repl, p, BASE_E_NOMEM, "out of memory");
     }
 }
 
 /* Evaluates the conditions on the rows of a majority, then proposes a value or responds to the
- * client. Without a majority of promises (`promised` is false) nothing can be proposed, but failed
+ * client. Without a majority of promises (`majority_promised` is false) nothing can be proposed, but failed
  * conditions are still reported. Returns true if the round must keep waiting for promises.
  * Otherwise `p` may have been freed. */
-static bool evaluate_conditions(struct repl *repl, struct repli_proposal *p, bool promised)
+static bool evaluate_conditions(struct repl *repl, struct repli_proposal *p, bool majority_promised)
 {
     const int64_t now_s = repli_now_s(repl);
     const struct base_merge_options options = {.keep_tombstones = true,
@@ -414,43 +415,45 @@ static bool evaluate_conditions(struct repl *repl, struct repli_proposal *p, boo
     struct base_err err = {0};
     struct base_source *source = NULL;
     struct base_slice mutation = {0};
-    struct repli_evaluation j = {.conditions = p->conditions,
-                                 .mutation = p->mutation,
-                                 .table = p->round.table,
-                                 .now_s = now_s};
+    struct repli_evaluation evaluation = {.conditions = p->conditions,
+                                          .mutation = p->mutation,
+                                          .table = p->round.table,
+                                          .now_s = now_s};
     struct base_reader in = base_reader(p->mutation);
     struct base_mutation m;
-    const bool nothing = base_mutation_decode(&in, &m) && base_mutation_is_empty(&m);
-    base_arena_init(&j.arena);
-    base_buf_init(&j.current, SIZE_MAX / 2);
-    int rc = repli_round_rows(&p->round, &p->arena, 0, &options, &source, &err);
+    const bool is_empty = base_mutation_decode(&in, &m) && base_mutation_is_empty(&m);
+    base_arena_init(&evaluation.arena);
+    base_buf_init(&evaluation.current, SIZE_MAX / 2);
+    int rc = repli_round_merge_rows(&p->round, &p->arena, 0, &options, &source, &err);
     if (rc == BASE_OK) {
-        rc = repli_lwt_evaluate(&j, source, &err);
+        rc = repli_lwt_evaluate(&evaluation, source, &err);
         source->ops->close(source);
     }
-    const bool proposes = j.holds && !nothing, waits = proposes && !promised && rc == BASE_OK;
-    p->holds = j.holds;
-    if (rc == BASE_OK && proposes && promised && !p->unsure)
+    const bool proposes = evaluation.holds && !is_empty,
+               waits = proposes && !majority_promised && rc == BASE_OK;
+    p->holds = evaluation.holds;
+    if (rc == BASE_OK && proposes && majority_promised && !p->may_be_accepted)
         rc = make_value(repl, p, &mutation, &err);
     if (rc != BASE_OK) {
         release_promises(repl, p);
-        fail(repl, p, rc, err.text[0] ? err.text : base_err_words(rc));
+        fail_proposal(repl, p, rc, err.text[0] ? err.text : base_err_describe(rc));
     } else if (mutation.len) {
         p->own = true;
         p->own_mutation = mutation;
-        p->own_since = p->round.ballot;
-        p->own_replicas = hash_replicas(&p->round);
+        p->first_own_ballot = p->round.ballot;
+        p->own_replicas_hash = hash_replicas(&p->round);
         propose(repl, p, mutation);
-    } else if (proposes && promised && is_nothing_chosen_since(p)) { /* our ACCEPT was lost */
+    } else if (proposes && majority_promised &&
+               is_nothing_chosen_since(p)) { /* our ACCEPT was lost */
         p->own = true;
         propose(repl, p, p->own_mutation);
-    } else if (promised && p->unsure && !nothing) {
+    } else if (majority_promised && p->may_be_accepted && !is_empty) {
         seal_outcome(repl, p);
     } else if (!proposes) {
-        respond_with_result(repl, p, j.holds, base_buf_view(&j.current));
+        respond_with_result(repl, p, evaluation.holds, base_buf_view(&evaluation.current));
     }
-    base_arena_fini(&j.arena);
-    base_buf_fini(&j.current);
+    base_arena_fini(&evaluation.arena);
+    base_buf_fini(&evaluation.current);
     return waits;
 }
 
@@ -458,23 +461,23 @@ static bool evaluate_conditions(struct repl *repl, struct repli_proposal *p, boo
 
 /* Continues after a majority has promised. Completes an open value if there is one, and otherwise
  * evaluates the client's conditions. */
-static void promised(struct repl *repl, struct repli_proposal *p)
+static void majority_promised(struct repl *repl, struct repli_proposal *p)
 {
     uint64_t done;
     struct repli_value value = {0};
-    const struct repli_vote *last = repli_round_find(&p->round, &done);
+    const struct repli_vote *last = repli_round_find_accepted(&p->round, &done);
     if (last && repli_value_get(last->promise.value, &value) && value.transaction.len) {
         repli_transaction_resolve(repl, &value);
         release_promises(repl, p);
         if (p->write)
-            retry(repl, p, RETRY_NS);
+            schedule_retry(repl, p, RETRY_NS);
         else
-            end(repl, p, BASE_OK);
+            end_proposal(repl, p, BASE_OK);
         return;
     }
     if (last && !p->write && p->round.serial.local_only && !value.is_local) {
         release_promises(repl, p); /* Its holder completes it with a global majority. */
-        end(repl, p, BASE_OK);
+        end_proposal(repl, p, BASE_OK);
         return;
     }
     const bool open =
@@ -484,9 +487,9 @@ static void promised(struct repl *repl, struct repli_proposal *p)
         begin_round(repl, p);
     } else if (open) {
         /* Without an id, equal bytes under another ballot may be another client's write. */
-        p->own =
-            p->unsure && base_slice_equal(last->promise.value, p->own_mutation) &&
-            (value.mutation.len < p->own_mutation.len || last->promise.accepted == p->our_ballot);
+        p->own = p->may_be_accepted && base_slice_equal(last->promise.value, p->own_mutation) &&
+                 (value.mutation.len < p->own_mutation.len ||
+                  last->promise.accepted == p->last_own_ballot);
         struct base_slice mutation;
         int rc = base_arena_copy(&p->arena, last->promise.value, &mutation);
         if (rc == BASE_OK && value.is_local && !p->round.serial.local_only) {
@@ -496,19 +499,19 @@ static void promised(struct repl *repl, struct repli_proposal *p)
         if (rc == BASE_OK)
             propose(repl, p, mutation);
         else
-            fail(repl, p, BASE_E_NOMEM, "out of memory");
+            fail_proposal(repl, p, BASE_E_NOMEM, "out of memory");
     } else if (!p->write) {
         const uint64_t ballot = done > p->round.found ? done : p->round.found;
         if (ballot)
-            repli_round_notify(repl, &p->round, ballot, true);
+            repli_round_notify_acceptors(repl, &p->round, ballot, true);
         release_promises(repl, p);
-        end(repl, p, BASE_OK);
+        end_proposal(repl, p, BASE_OK);
     } else {
         (void)evaluate_conditions(repl, p, true);
     }
 }
 
-static void level_write_done(struct repl_write *write)
+static void on_level_write_done(struct repl_write *write)
 {
     struct level_write *w = BASE_CONTAINER(write, struct level_write, write);
     struct repli_proposal *p = w->proposal;
@@ -517,10 +520,10 @@ static void level_write_done(struct repl_write *write)
         p->write->outcome.required = write->outcome.required;
         p->write->outcome.received = write->outcome.received;
         if (write->outcome.rc == BASE_OK)
-            end(p->repl, p, BASE_OK);
+            end_proposal(p->repl, p, BASE_OK);
         else
-            fail(p->repl, p, BASE_E_TIMEOUT,
-                 "too few replicas acknowledged the commit for the consistency level");
+            fail_proposal(p->repl, p, BASE_E_TIMEOUT,
+                          "too few replicas acknowledged the commit for the consistency level");
     }
     base_shared_release(write->spec.bytes);
     free(w);
@@ -535,20 +538,20 @@ static void write_at_level(struct repl *repl, struct repli_proposal *p)
     struct level_write *w = calloc(1, sizeof *w);
     if (!w || !repli_value_get(p->round.value_bytes, &value)) {
         free(w);
-        fail(repl, p, BASE_E_NOMEM, "out of memory");
+        fail_proposal(repl, p, BASE_E_NOMEM, "out of memory");
         return;
     }
     repli_round_stop(repl, &p->round);
     repli_contention_queue_leave(repl, &p->round);
-    repli_timer_disarm(repl, &p->again);
-    p->phase = PHASE_WAITS;
+    repli_timer_disarm(repl, &p->retry_timer);
+    p->phase = PHASE_WAITING;
     p->level_write = w;
     w->proposal = p;
     w->write.spec = (struct base_write){.mutations = value.mutation,
                                         .mutation_count = 1,
                                         .bytes = base_shared_acquire(p->round.value),
                                         .consistency = p->round.level.consistency};
-    w->write.done = level_write_done;
+    w->write.done = on_level_write_done;
     repli_write_start_plain(repl, &w->write);
 }
 
@@ -560,47 +563,48 @@ static void accepted(struct repl *repl, struct repli_proposal *p, bool level_met
     write_chosen(repl, p);
     if (p->write && p->own && level_met && !repli_round_level_needs_all(repl, &p->round)) {
         p->write->outcome.required = p->round.serial.required;
-        p->write->outcome.received = repli_round_count(&p->round, REPLI_VOTE_AGREED);
-        end(repl, p, BASE_OK);
+        p->write->outcome.received = repli_round_count_votes(&p->round, REPLI_VOTE_AGREED);
+        end_proposal(repl, p, BASE_OK);
     } else if (p->write && p->own) {
         p->is_final = true;
         write_at_level(repl, p);
-    } else if (p->seals) {
+    } else if (p->is_sealing) {
         fail_as_superseded(repl, p);
     } else if (p->write) { /* retry ours; replicas respond once they have written the other value */
         p->deep = false;
         begin_round(repl, p);
     } else {
-        end(repl, p, BASE_OK);
+        end_proposal(repl, p, BASE_OK);
     }
 }
 
 /* Handles a phase that can no longer reach a majority, usually by retrying with a higher ballot. */
 static void on_rejected(struct repl *repl, struct repli_proposal *p)
 {
-    const bool has_competitor = repli_round_count(&p->round, REPLI_VOTE_REFUSED) +
-                                    repli_round_count(&p->round, REPLI_VOTE_ROWS_ONLY) >
+    const bool has_competitor = repli_round_count_votes(&p->round, REPLI_VOTE_REFUSED) +
+                                    repli_round_count_votes(&p->round, REPLI_VOTE_ROWS_ONLY) >
                                 0;
     p->waits = true;
     if (p->phase == PHASE_ACCEPT && p->own) {
         /* Unanimous rejection rules out only this ACCEPT, not an earlier one. */
-        p->unsure = p->round.ballot != p->own_since ||
-                    repli_round_count(&p->round, REPLI_VOTE_AGREED) +
-                            repli_round_count(&p->round, REPLI_VOTE_REQUESTED) +
-                            repli_round_count(&p->round, REPLI_VOTE_FAILED) >
-                        0;
-        p->deep |= p->unsure;
+        p->may_be_accepted = p->round.ballot != p->first_own_ballot ||
+                             repli_round_count_votes(&p->round, REPLI_VOTE_AGREED) +
+                                     repli_round_count_votes(&p->round, REPLI_VOTE_REQUESTED) +
+                                     repli_round_count_votes(&p->round, REPLI_VOTE_FAILED) >
+                                 0;
+        p->deep |= p->may_be_accepted;
     }
     if (!p->write && !has_competitor && !p->round.outdated) {
         release_promises(repl, p);
-        end(repl, p, BASE_E_UNAVAILABLE);
+        end_proposal(repl, p, BASE_E_UNAVAILABLE);
     } else {
         if (p->write && has_competitor)
-            repli_contention_queue_enter(repl, &p->round, &p->again);
+            repli_contention_queue_enter(repl, &p->round, &p->retry_timer);
         const uint64_t wait_ns = repli_contention_queue_wait_ns(repl, &p->round);
         if (wait_ns)
             release_promises(repl, p);
-        retry(repl, p, wait_ns || (has_competitor && !p->round.outdated) ? wait_ns : RETRY_NS);
+        schedule_retry(repl, p,
+                       wait_ns || (has_competitor && !p->round.outdated) ? wait_ns : RETRY_NS);
     }
 }
 
@@ -608,7 +612,7 @@ static void on_rejected(struct repl *repl, struct repli_proposal *p)
  * the local acceptor. That acceptor may be the only one with the value, and also the slowest or,
  * after a restart, the only one to reject the ballot. The others would then report every time that
  * nothing is open. */
-static void take_promises(struct repl *repl, struct repli_proposal *p)
+static void check_local_promise(struct repl *repl, struct repli_proposal *p)
 {
     enum repli_vote_state own = REPLI_VOTE_NOT_REQUESTED;
     for (size_t i = 0; p->is_recovery && i < p->round.vote_count; i++)
@@ -616,24 +620,25 @@ static void take_promises(struct repl *repl, struct repli_proposal *p)
             own = p->round.votes[i].state;
     if (own == REPLI_VOTE_REFUSED) {
         release_promises(repl, p);
-        retry(repl, p, RETRY_NS);
+        schedule_retry(repl, p, RETRY_NS);
     } else if (own != REPLI_VOTE_REQUESTED) {
-        promised(repl, p);
+        majority_promised(repl, p);
     }
 }
 
 static void check_votes(struct repl *repl, struct repli_proposal *p)
 {
     const struct repli_round *r = &p->round;
-    if (p->phase == PHASE_WAITS)
+    if (p->phase == PHASE_WAITING)
         return;
     const bool met = repli_round_is_met(repl, r, &r->serial, repli_vote_agreed);
     if (p->phase == PHASE_PREPARE && met) {
-        take_promises(repl, p);
+        check_local_promise(repl, p);
         return;
     }
-    if (p->phase == PHASE_PREPARE && repli_round_count(r, REPLI_VOTE_ROWS_ONLY) && !p->holds &&
-        !p->unsure && repli_round_is_met(repl, r, &r->serial, repli_vote_has_current_rows) &&
+    if (p->phase == PHASE_PREPARE && repli_round_count_votes(r, REPLI_VOTE_ROWS_ONLY) &&
+        !p->holds && !p->may_be_accepted &&
+        repli_round_is_met(repl, r, &r->serial, repli_vote_has_current_rows) &&
         !evaluate_conditions(repl, p, false))
         return;
     if (met) {
@@ -658,7 +663,7 @@ static struct repli_proposal *proposal_new(struct repl *repl, size_t max)
     base_arena_init(&p->arena);
     p->started_ns = repli_now(repl);
     p->deadline.fired = on_deadline;
-    p->again.fired = on_retry;
+    p->retry_timer.fired = on_retry;
     p->next = subsystem->proposals;
     if (p->next)
         p->next->prev = &p->next;
@@ -671,7 +676,8 @@ static struct repli_proposal *proposal_new(struct repl *repl, size_t max)
 void repli_proposal_start(struct repl *repl, struct repl_write *write)
 {
     struct base_err *err = &write->outcome.err;
-    const size_t cost = write->spec.condition.len + write->spec.mutations.len + OP_COST;
+    const size_t cost =
+        write->spec.condition.len + write->spec.mutations.len + REQUEST_OVERHEAD_BYTES;
     struct repli_proposal *p = NULL;
     write->outcome.write_type = REPL_WRITE_CAS;
     int rc = repli_write_check_allowed(repl, true, err);
@@ -679,7 +685,7 @@ void repli_proposal_start(struct repl *repl, struct repl_write *write)
         bool admitted = repli_admit(repl, cost);
         p = admitted ? proposal_new(repl, PROPOSALS_MAX) : NULL;
         if (admitted && !p)
-            repli_leave(repl, cost);
+            repli_release_admission(repl, cost);
         if (!p)
             rc = base_err_set(err, BASE_E_OVERLOADED,
                               "write: too many requests are in flight on this node; nothing was "
@@ -690,7 +696,7 @@ void repli_proposal_start(struct repl *repl, struct repl_write *write)
         p->write = write;
         p->conditions = write->spec.condition;
         p->mutation = write->spec.mutations;
-        rc = plan(repl, p, &write->outcome);
+        rc = plan_round(repl, p, &write->outcome);
     }
     if (rc != BASE_OK) {
         if (p) {
@@ -719,7 +725,7 @@ bool repli_paxos_recover_partition(struct repl *repl, const struct base_uuid *ta
     int rc = make_empty_mutation(p, *table_id, pkey, &p->mutation);
     p->deep = true;
     if (rc == BASE_OK)
-        rc = plan(repl, p, &outcome);
+        rc = plan_round(repl, p, &outcome);
     if (rc != BASE_OK) {
         proposal_free(repl, p);
         return false;
@@ -736,6 +742,6 @@ void repli_proposals_close(struct repl *repl)
     while (repl->paxos->proposals) {
         struct repli_proposal *p = repl->paxos->proposals;
         p->is_recovery = false;
-        fail(repl, p, BASE_E_CLOSED, "this node is shutting down");
+        fail_proposal(repl, p, BASE_E_CLOSED, "this node is shutting down");
     }
 }

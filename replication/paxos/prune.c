@@ -8,10 +8,10 @@
 #include "replication/replication.h"
 #include "ring/members.h"
 
-#define GATHER_NS (UINT64_C(2) * 1000000u)
+#define BATCH_DELAY_NS (UINT64_C(2) * 1000000u)
 #define BATCH_BYTES_MAX ((size_t)64 << 10) /* bytes at which a batch is sent without delay */
 /* How long an instance caches its last done ballot. Replicas receive DONE at different times. */
-#define REMEMBER_DONE_NS (UINT64_C(200) * 1000000u)
+#define DONE_CACHE_NS (UINT64_C(200) * 1000000u)
 
 enum round_end {
     END_RELEASED, /* the promise is released */
@@ -31,7 +31,7 @@ static void notify_done(struct repl *repl, struct repli_paxos_done_batch *batche
     int member = ring_member_find(repl->ring, batches->host_id);
     if (repli_is_self(repl, batches->host_id))
         /* encoded here, so well-formed */
-        (void)repli_paxos_end(repl, base_buf_view(&batches->entries));
+        (void)repli_paxos_end_rounds(repl, base_buf_view(&batches->entries));
     else if (member >= 0)
         repli_send_one_way(repl, repli_member_peer(repl, (size_t)member), REPL_LANE_POINT,
                            REPL_VERB_PAXOS_DONE, base_buf_view(&batches->entries));
@@ -51,8 +51,9 @@ static void send_all_batches(struct repl *repl, struct repli_timer *timer)
 }
 
 /* Appends an entry to the member's batch, and arms the timer that sends the batches. */
-static void queue_end(struct repl *repl, struct base_uuid host_id, uint64_t ballot,
-                      const struct base_uuid *table_id, struct base_slice pkey, enum round_end end)
+static void queue_round_end(struct repl *repl, struct base_uuid host_id, uint64_t ballot,
+                            const struct base_uuid *table_id, struct base_slice pkey,
+                            enum round_end end)
 {
     struct repli_paxos *subsystem = repl->paxos;
     struct repli_paxos_done_batch *batches = subsystem->batches;
@@ -76,7 +77,8 @@ static void queue_end(struct repl *repl, struct base_uuid host_id, uint64_t ball
         batches->entries.len = (size_t)(base_put_bytes(p + 25, pkey) - batches->entries.data);
     }
     /* A release is sent without delay because other proposers are waiting for it. */
-    uint64_t after = end != END_RELEASED && batches->entries.len < BATCH_BYTES_MAX ? GATHER_NS : 0;
+    uint64_t after =
+        end != END_RELEASED && batches->entries.len < BATCH_BYTES_MAX ? BATCH_DELAY_NS : 0;
     subsystem->notify_done.fired = send_all_batches;
     if (!repli_timer_is_armed(&subsystem->notify_done) ||
         subsystem->notify_done.entry.due_ns > repli_now(repl) + after)
@@ -86,13 +88,13 @@ static void queue_end(struct repl *repl, struct base_uuid host_id, uint64_t ball
 void repli_paxos_notify_done(struct repl *repl, struct base_uuid host_id, uint64_t ballot,
                              const struct base_uuid *table_id, struct base_slice pkey, bool written)
 {
-    queue_end(repl, host_id, ballot, table_id, pkey, written ? END_WRITTEN : END_RELEASED);
+    queue_round_end(repl, host_id, ballot, table_id, pkey, written ? END_WRITTEN : END_RELEASED);
 }
 
 void repli_instance_drop_value(struct repl *repl, struct repli_instance *i)
 {
-    queue_end(repl, repl->config.host_id, i->accepted, &i->table_id, repli_instance_pkey(i),
-              END_DROPPED);
+    queue_round_end(repl, repl->config.host_id, i->accepted, &i->table_id, repli_instance_pkey(i),
+                    END_DROPPED);
 }
 
 void repli_paxos_notify_close(struct repl *repl)
@@ -110,74 +112,80 @@ void repli_paxos_notify_close(struct repl *repl)
 /* Receiving notifications. */
 
 /* One store write that ends a batch of rounds. */
-struct ending {
+struct prune_write {
     struct repl_store_op store_op;
     struct repl *repl;
-    struct base_buf group, late; /* late: entries to process again once `group` is written */
+    struct base_buf group,
+        deferred_entries; /* late: entries to process again once `group` is written */
     /* it ends a round that began before range ownership last changed, and counts in
-     * `older_endings` */
+     * `older_prune_writes` */
     bool is_older;
 };
 
-static void ending_free(struct ending *ending)
+static void prune_write_free(struct prune_write *prune_write)
 {
-    ending->repl->paxos->older_endings -= ending->is_older;
-    base_buf_fini(&ending->group);
-    base_buf_fini(&ending->late);
-    free(ending);
+    prune_write->repl->paxos->older_prune_writes -= prune_write->is_older;
+    base_buf_fini(&prune_write->group);
+    base_buf_fini(&prune_write->deferred_entries);
+    free(prune_write);
 }
 
-static bool end_all(struct repl *repl, struct base_slice entries, bool have_written);
+static bool end_rounds(struct repl *repl, struct base_slice entries, bool have_written);
 
 /* Completes the write. If it failed, the accepted values are loaded again after a restart and their
  * rounds are ended then. */
-static void finish_ending(struct ending *ending)
+static void finish_prune_write(struct prune_write *prune_write)
 {
-    if (ending->store_op.rc == BASE_OK && ending->late.len && !ending->repl->closing)
-        (void)end_all(ending->repl, base_buf_view(&ending->late), true);
-    ending_free(ending);
+    if (prune_write->store_op.rc == BASE_OK && prune_write->deferred_entries.len &&
+        !prune_write->repl->closing)
+        (void)end_rounds(prune_write->repl, base_buf_view(&prune_write->deferred_entries), true);
+    prune_write_free(prune_write);
 }
 
-static void ending_done(struct repl_store_op *op)
+static void on_prune_write_done(struct repl_store_op *op)
 {
-    finish_ending(BASE_CONTAINER(op, struct ending, store_op));
+    finish_prune_write(BASE_CONTAINER(op, struct prune_write, store_op));
 }
 
 /* Returns whether this node accepted a done ballot but has not written its value. It must write the
  * value before it serves waiting requests. Otherwise a read of this replica and of another one that
  * did not have the value yet would miss it. */
-static bool is_missing(struct repl *repl, const struct repli_instance *i, uint64_t ballot)
+static bool is_unwritten_here(struct repl *repl, const struct repli_instance *i, uint64_t ballot)
 {
-    return i && i->accepted == ballot && !i->written && repli_instance_is_ours(repl, i);
+    return i && i->accepted == ballot && !i->written &&
+           repli_instance_is_locally_replicated(repl, i);
 }
 
 /* Adds the instance's accepted mutation to the write, and defers `entry` until that has
  * completed. */
-static int write_late(struct ending *ending, const struct repli_instance *i,
-                      struct base_slice entry)
+static int add_missing_write(struct prune_write *prune_write, const struct repli_instance *i,
+                             struct base_slice entry)
 {
-    int rc = base_buf_put_slice(&ending->group, base_slice(i->value_bytes.data, i->mutation_len));
+    int rc =
+        base_buf_put_slice(&prune_write->group, base_slice(i->value_bytes.data, i->mutation_len));
     if (rc == BASE_OK)
-        rc = base_buf_put_slice(&ending->late, entry);
-    ending->store_op.mutation_count += rc == BASE_OK;
+        rc = base_buf_put_slice(&prune_write->deferred_entries, entry);
+    prune_write->store_op.mutation_count += rc == BASE_OK;
     return rc;
 }
 
 /* Applies one entry: adds the changes of the Paxos tables to the write, updates the instance, and
  * lets waiting PREPAREs proceed. */
-static int end_round(struct repl *repl, struct ending *ending, const struct base_uuid *table_id,
-                     struct base_slice pkey, uint64_t ballot, enum round_end end)
+static int end_round(struct repl *repl, struct prune_write *prune_write,
+                     const struct base_uuid *table_id, struct base_slice pkey, uint64_t ballot,
+                     enum round_end end)
 {
     const bool written = end == END_WRITTEN;
-    struct repli_instance *i = written ? repli_instance_get(repl, table_id, pkey)
+    struct repli_instance *i = written ? repli_instance_find_or_create(repl, table_id, pkey)
                                        : repli_instance_find(repl, table_id, pkey);
     int rc = BASE_OK;
     if (written) {
-        rc = repli_paxos_put_done(&ending->group, table_id, pkey, ballot, repli_now_s(repl));
-        ending->store_op.mutation_count += rc == BASE_OK ? 2 : 0;
+        rc = repli_paxos_put_done(&prune_write->group, table_id, pkey, ballot, repli_now_s(repl));
+        prune_write->store_op.mutation_count += rc == BASE_OK ? 2 : 0;
     } else if (end == END_DROPPED) {
-        rc = repli_paxos_put_dropped(&ending->group, table_id, pkey, ballot, repli_now_s(repl));
-        ending->store_op.mutation_count += rc == BASE_OK;
+        rc =
+            repli_paxos_put_dropped(&prune_write->group, table_id, pkey, ballot, repli_now_s(repl));
+        prune_write->store_op.mutation_count += rc == BASE_OK;
     }
     if (!i || rc != BASE_OK)
         return rc;
@@ -185,14 +193,14 @@ static int end_round(struct repl *repl, struct ending *ending, const struct base
     repli_instance_abandon_ballot(repl, i, ballot);
     if (written && i->done < ballot) {
         i->done = ballot;
-        i->done_until_ns = repli_now(repl) + REMEMBER_DONE_NS;
+        i->done_until_ns = repli_now(repl) + DONE_CACHE_NS;
     }
     if (written && i->accepted && i->accepted < ballot && !i->written)
         repli_instance_reject_waiters(repl, i);
     if (end != END_RELEASED && i->accepted && i->accepted <= ballot) {
-        if (!ending->is_older && repli_instance_is_older(repl, i)) {
-            ending->is_older = true;
-            repl->paxos->older_endings++;
+        if (!prune_write->is_older && repli_instance_predates_ring_change(repl, i)) {
+            prune_write->is_older = true;
+            repl->paxos->older_prune_writes++;
         }
         base_shared_release(i->value);
         i->value = NULL;
@@ -208,16 +216,16 @@ static int end_round(struct repl *repl, struct ending *ending, const struct base
 
 /* Ends the rounds in `entries`. `have_written` means that the values which this node lacked are now
  * in its store. Returns false if the entries are malformed. */
-static bool end_all(struct repl *repl, struct base_slice entries, bool have_written)
+static bool end_rounds(struct repl *repl, struct base_slice entries, bool have_written)
 {
     struct base_reader in = base_reader(entries);
-    struct ending *ending = calloc(1, sizeof *ending);
+    struct prune_write *prune_write = calloc(1, sizeof *prune_write);
     bool is_valid = true;
-    if (!ending)
+    if (!prune_write)
         return true;
-    ending->repl = repl;
-    base_buf_init(&ending->group, SIZE_MAX);
-    base_buf_init(&ending->late, SIZE_MAX);
+    prune_write->repl = repl;
+    base_buf_init(&prune_write->group, SIZE_MAX);
+    base_buf_init(&prune_write->deferred_entries, SIZE_MAX);
     while (is_valid && base_reader_left(&in) > 0) {
         const uint8_t *start = in.p;
         struct base_slice id, pkey;
@@ -231,27 +239,27 @@ static bool end_all(struct repl *repl, struct base_slice entries, bool have_writ
             break;
         memcpy(table_id.b, id.data, 16);
         const struct repli_instance *i = repli_instance_find(repl, &table_id, pkey);
-        int rc = end == END_WRITTEN && !have_written && is_missing(repl, i, ballot)
-                     ? write_late(ending, i, base_slice(start, (size_t)(in.p - start)))
-                     : end_round(repl, ending, &table_id, pkey, ballot, (enum round_end)end);
+        int rc = end == END_WRITTEN && !have_written && is_unwritten_here(repl, i, ballot)
+                     ? add_missing_write(prune_write, i, base_slice(start, (size_t)(in.p - start)))
+                     : end_round(repl, prune_write, &table_id, pkey, ballot, (enum round_end)end);
         if (rc != BASE_OK)
             break;
     }
-    if (ending->store_op.mutation_count == 0) {
-        ending_free(ending);
+    if (prune_write->store_op.mutation_count == 0) {
+        prune_write_free(prune_write);
         return is_valid;
     }
-    ending->store_op.kind = REPL_STORE_WRITE;
-    ending->store_op.done = ending_done;
-    ending->store_op.group = base_buf_view(&ending->group);
-    ending->store_op.durability = REPL_DURABLE_LOG;
-    ending->store_op.timeout_ns = repl->config.write_timeout_ns;
-    if (repli_store_submit(repl, &ending->store_op) == REPL_DONE)
-        finish_ending(ending);
+    prune_write->store_op.kind = REPL_STORE_WRITE;
+    prune_write->store_op.done = on_prune_write_done;
+    prune_write->store_op.group = base_buf_view(&prune_write->group);
+    prune_write->store_op.durability = REPL_DURABLE_LOG;
+    prune_write->store_op.timeout_ns = repl->config.write_timeout_ns;
+    if (repli_store_submit(repl, &prune_write->store_op) == REPL_DONE)
+        finish_prune_write(prune_write);
     return is_valid;
 }
 
-bool repli_paxos_end(struct repl *repl, struct base_slice entries)
+bool repli_paxos_end_rounds(struct repl *repl, struct base_slice entries)
 {
-    return end_all(repl, entries, false);
+    return end_rounds(repl, entries, false);
 }

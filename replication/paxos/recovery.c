@@ -100,8 +100,8 @@ static uint64_t oldest_open_ns(const struct repli_paxos *subsystem)
 {
     uint64_t oldest = UINT64_MAX;
     BASE_HASH_FOREACH (const struct repli_instance, i, &subsystem->instances, by_key)
-        if (i->accepted && i->opened_ns < oldest)
-            oldest = i->opened_ns;
+        if (i->accepted && i->first_accepted_ns < oldest)
+            oldest = i->first_accepted_ns;
     return oldest;
 }
 
@@ -109,7 +109,7 @@ static uint64_t highest_ballot(const struct repli_paxos *subsystem)
 {
     uint64_t highest =
         subsystem->floor > subsystem->last_ballot ? subsystem->floor : subsystem->last_ballot;
-    for (size_t n = 0; n < REPLI_PAXOS_PROMISES; n++)
+    for (size_t n = 0; n < REPLI_PAXOS_PROMISE_SLOTS; n++)
         highest = subsystem->promises[n] > highest ? subsystem->promises[n] : highest;
     BASE_HASH_FOREACH (const struct repli_instance, i, &subsystem->instances, by_key)
         highest = i->promised > highest ? i->promised : highest;
@@ -119,7 +119,7 @@ static uint64_t highest_ballot(const struct repli_paxos *subsystem)
 /* The reply holds is_abstaining (1 byte), the highest ballot (le64) and the age in nanoseconds of
  * the oldest open value, that is, one whose round is not yet completed (le64). It is an age because
  * monotonic clocks of different nodes are not comparable. The age is 0 if no value is open, and
- * UINT64_MAX if one was loaded from disk (opened_ns is 0), which makes it older than any loss. */
+ * UINT64_MAX if one was loaded from disk (first_accepted_ns is 0), which makes it older than any loss. */
 void repli_paxos_handle_status(struct repl *repl, struct repl_inbound *in)
 {
     const struct repli_paxos *subsystem = repl->paxos;
@@ -162,8 +162,8 @@ static void assume_status(struct repl *repl, struct peer *peer, uint64_t request
     record_status(repl, peer, requested_ns, (uint64_t)repli_now_us(repl), ASSUMED_AGE_NS);
 }
 
-static void take_status(struct repl *repl, struct repli_call *call, int rc,
-                        const struct base_message *reply)
+static void on_status_response(struct repl *repl, struct repli_call *call, int rc,
+                               const struct base_message *reply)
 {
     struct peer *peer = BASE_CONTAINER(call, struct peer, call);
     if (rc == BASE_E_VERSION)
@@ -183,12 +183,13 @@ static bool poll_member(struct repl *repl, struct repli_paxos_recovery *r, size_
     const struct repli_peer to = repli_member_peer(repl, member);
     struct peer *peer = find_peer(r, to.host_id);
     if (!peer && (peer = calloc(1, sizeof *peer)) != NULL) {
-        *peer = (struct peer){.call.done = take_status, .next = r->peers, .host_id = to.host_id};
+        *peer =
+            (struct peer){.call.done = on_status_response, .next = r->peers, .host_id = to.host_id};
         r->peers = peer;
     }
     if (!peer || peer->call.pending || !repl_is_alive(repl, to.host_id))
         return peer && peer->is_recovered;
-    if (repl_has(repl, REPL_FEATURE_FENCES))
+    if (repl_has_feature(repl, REPL_FEATURE_FENCES))
         repli_call_start(repl, &peer->call, to, REPL_LANE_POINT, REPL_VERB_PAXOS_STATUS,
                          (struct base_slice){0}, repl->config.read_timeout_ns);
     else
@@ -243,12 +244,12 @@ static void poll_members(struct repl *repl, struct repli_timer *timer)
     if (repl->draining)
         return;
     repli_timer_arm_after(repl, timer, POLL_NS);
-    bool all =
-        repl->paxos->loaded && repli_self(repl) >= 0 && oldest_open_ns(repl->paxos) >= r->quiet_ns;
+    bool all_recovered = repl->paxos->loaded && repli_self_index(repl) >= 0 &&
+                         oldest_open_ns(repl->paxos) >= r->quiet_ns;
     for (size_t member = 0; member < repl->ring->member_count; member++)
         if (!repli_is_self(repl, repl->ring->members[member].host_id))
-            all &= poll_member(repl, r, member);
-    if (all && !r->is_writing)
+            all_recovered &= poll_member(repl, r, member);
+    if (all_recovered && !r->is_writing)
         write_floor(repl, r);
 }
 
@@ -271,8 +272,8 @@ void repli_paxos_on_fences(struct repl *repl)
                   "Paxos: this node has lost acceptor state and abstains from lightweight "
                   "transactions until the other replicas have completed all earlier rounds");
     repl->is_abstaining = true;
-    if (repli_timer_is_armed(&subsystem->load_again))
-        repli_timer_arm_after(repl, &subsystem->load_again, 0);
+    if (repli_timer_is_armed(&subsystem->load_retry_timer))
+        repli_timer_arm_after(repl, &subsystem->load_retry_timer, 0);
     if (!subsystem->recovery) {
         subsystem->recovery = calloc(1, sizeof *subsystem->recovery);
         if (!subsystem->recovery) {
@@ -300,7 +301,7 @@ static bool is_only_replica(struct repl *repl, const struct base_table *table, i
     if (!placement)
         return true; /* Memory is exhausted, and a needless fence is the safe mistake. */
     for (const struct ring_range *range = ring_placement_find(placement, first);; range++) {
-        if (range->read.count == 1 && ring_set_has(&range->read, repli_self(repl)))
+        if (range->read.count == 1 && ring_set_has(&range->read, repli_self_index(repl)))
             return true;
         if (range->upto >= last)
             return false;
@@ -338,7 +339,7 @@ static bool may_be_in_transaction(const struct base_schema *schema, const struct
 
 bool repli_paxos_find_unfenced_loss(struct repl *repl, struct repl_fence *out)
 {
-    for (size_t i = 0; i < repl->fence_count && repli_self(repl) >= 0; i++) {
+    for (size_t i = 0; i < repl->fence_count && repli_self_index(repl) >= 0; i++) {
         const struct repl_fence *lost = &repl->fences[i].range;
         if (lost->is_pending || !base_uuid_equal(lost->table_id, repl_paxos_table_id))
             continue;
@@ -361,7 +362,7 @@ bool repli_paxos_find_unfenced_loss(struct repl *repl, struct repl_fence *out)
 enum progress { PROGRESS_NONE, PROGRESS_RESPONDED, PROGRESS_RECOVERED };
 
 /* Returns the step that all other replicas of the range have passed. */
-static enum progress range_progress(const struct repl *repl, const struct ring_range *range)
+static enum progress get_range_progress(const struct repl *repl, const struct ring_range *range)
 {
     enum progress least = PROGRESS_RECOVERED;
     for (uint16_t i = 0; i < range->write.count; i++) {
@@ -395,7 +396,8 @@ static bool has_intact_majority(const struct repl *repl, const struct ring_set *
 }
 
 /* Returns the placement of the table's keyspace, or NULL if it or the recovery state is missing. */
-static const struct ring_placement *placement_of(struct repl *repl, struct base_uuid table_id)
+static const struct ring_placement *get_table_placement(struct repl *repl,
+                                                        struct base_uuid table_id)
 {
     const struct base_table *table = base_schema_table_by_id(repl->schema, table_id);
     return table && repl->paxos->recovery
@@ -411,7 +413,7 @@ static const struct ring_placement *placement_of(struct repl *repl, struct base_
  *    that either the old or the new replica set lacks such a majority. */
 bool repli_paxos_may_vote(struct repl *repl, const struct repli_instance *i, bool completes)
 {
-    const struct ring_placement *placement = placement_of(repl, i->table_id);
+    const struct ring_placement *placement = get_table_placement(repl, i->table_id);
     if (!placement)
         return false;
     const int64_t token = base_token_get(i->pkey);
@@ -419,8 +421,9 @@ bool repli_paxos_may_vote(struct repl *repl, const struct repli_instance *i, boo
     /* A vote would let a transaction's other partitions abort it because this part is missing. */
     if (range->read.count == 1 && is_fenced(repl, i->table_id, token, token))
         return false;
-    const enum progress progress = range_progress(repl, range);
-    const bool holds_old_value = i->accepted && i->opened_ns < repl->paxos->recovery->quiet_ns;
+    const enum progress progress = get_range_progress(repl, range);
+    const bool holds_old_value =
+        i->accepted && i->first_accepted_ns < repl->paxos->recovery->quiet_ns;
     if (progress == PROGRESS_RECOVERED && !holds_old_value)
         return true;
     const bool is_needed = range->move ? !has_intact_majority(repl, &range->move->from) ||
@@ -433,15 +436,15 @@ bool repli_paxos_may_read(struct repl *repl, const struct base_read *cmd)
 {
     if (repl->paxos->recovery && !repl->paxos->recovery->lost_accepted)
         return true;
-    const struct ring_placement *placement = placement_of(repl, cmd->table_id);
+    const struct ring_placement *placement = get_table_placement(repl, cmd->table_id);
     if (!placement)
         return false;
     const int64_t first = cmd->pkey.len ? base_token_get(cmd->pkey.data) : cmd->token_after + 1,
                   last = cmd->pkey.len ? first : cmd->token_upto;
     const struct ring_range *range = ring_placement_find(placement, first);
-    while (range_progress(repl, range) == PROGRESS_RECOVERED && range->upto < last)
+    while (get_range_progress(repl, range) == PROGRESS_RECOVERED && range->upto < last)
         range++;
-    return range_progress(repl, range) == PROGRESS_RECOVERED;
+    return get_range_progress(repl, range) == PROGRESS_RECOVERED;
 }
 
 /* The wait applies only if accepted values were lost (`lost_accepted`), and lasts until every other

@@ -46,11 +46,13 @@ void repli_round_close(struct repl *repl, struct repli_round *r)
     r->value = NULL;
 }
 
-void repli_round_notify(struct repl *repl, const struct repli_round *r, uint64_t ballot, bool over)
+void repli_round_notify_acceptors(struct repl *repl, const struct repli_round *r, uint64_t ballot,
+                                  bool is_done)
 {
     for (size_t i = 0; i < r->vote_count; i++)
         if (r->votes[i].state != REPLI_VOTE_NOT_REQUESTED)
-            repli_paxos_notify_done(repl, r->votes[i].host_id, ballot, &r->table_id, r->pkey, over);
+            repli_paxos_notify_done(repl, r->votes[i].host_id, ballot, &r->table_id, r->pkey,
+                                    is_done);
 }
 
 /* Planning. */
@@ -74,10 +76,10 @@ int repli_round_plan(struct repl *repl, struct repli_round *r, struct base_arena
     r->placement = ring_placement_acquire(r->placement);
     r->range = ring_placement_find(r->placement, base_token_get(r->pkey.data));
     local = local && !r->table->options.transactional;
-    int rc = repli_need_of(repl, r->placement, local ? BASE_CL_LOCAL_SERIAL : BASE_CL_SERIAL, false,
-                           &r->serial, err);
+    int rc = repli_get_requirement(
+        repl, r->placement, local ? BASE_CL_LOCAL_SERIAL : BASE_CL_SERIAL, false, &r->serial, err);
     if (rc == BASE_OK)
-        rc = repli_need_of(repl, r->placement, level, true, &r->level, err);
+        rc = repli_get_requirement(repl, r->placement, level, true, &r->level, err);
     if (rc == BASE_OK)
         rc = repli_check_alive(repl, &r->level, r->placement, r->range, true, outcome);
     if (rc == BASE_OK)
@@ -99,19 +101,19 @@ int repli_round_plan(struct repl *repl, struct repli_round *r, struct base_arena
     return BASE_OK;
 }
 
-int repli_round_stamp(const struct repl *repl, const struct repli_round *r,
-                      struct base_arena *arena, struct base_slice *mutation)
+int repli_round_stamp_epoch(const struct repl *repl, const struct repli_round *r,
+                            struct base_arena *arena, struct base_slice *mutation)
 {
     struct base_buf stamped;
     base_buf_init_in_arena(&stamped, arena, SIZE_MAX / 2);
-    int rc = repli_put_stamped(repl, &stamped, *mutation, r->epoch);
+    int rc = repli_put_with_epoch(repl, &stamped, *mutation, r->epoch);
     *mutation = base_buf_view(&stamped);
     return rc;
 }
 
 /* Returns this node's number for ballots. Nodes use distinct ballots so that one does not release
  * another's promise. Nodes that share a number cost each other at most one round. */
-static uint64_t own_number(const struct repl *repl)
+static uint64_t get_ballot_node_slot(const struct repl *repl)
 {
     const int member = ring_member_find(repl->ring, repl->config.host_id);
     return member >= 0 ? (uint64_t)member : repl->config.host_id.b[0];
@@ -120,19 +122,19 @@ static uint64_t own_number(const struct repl *repl)
 void repli_round_next_ballot(struct repl *repl, struct repli_round *r)
 {
     struct repli_paxos *subsystem = repl->paxos;
-    r->former = r->ballot;
+    r->previous_ballot = r->ballot;
     r->ballot = (uint64_t)repli_now_us(repl);
     if (r->ballot <= r->highest_rejected)
         r->ballot = r->highest_rejected + 1;
     if (r->ballot <= subsystem->last_ballot)
         r->ballot = subsystem->last_ballot + 1;
-    r->ballot += (own_number(repl) - r->ballot) % BALLOT_NODE_SLOTS;
+    r->ballot += (get_ballot_node_slot(repl) - r->ballot) % BALLOT_NODE_SLOTS;
     subsystem->last_ballot = r->ballot;
 }
 
 /* Counting votes. */
 
-unsigned repli_round_count(const struct repli_round *r, enum repli_vote_state state)
+unsigned repli_round_count_votes(const struct repli_round *r, enum repli_vote_state state)
 {
     unsigned n = 0;
     for (size_t i = 0; i < r->vote_count; i++)
@@ -162,21 +164,23 @@ bool repli_vote_written(const struct repli_vote *vote)
            vote->promise.accepted == vote->of->found;
 }
 
-/* Counts the votes that `counts` selects among the replicas in `side`, which is the range's write
+/* Counts the votes that `counts` selects among the replicas in `replica_set`, which is the range's write
  * set or, while the range moves, its old or new replica set. `dc`, if not NULL, restricts them to
  * one data centre. Promises of acceptors that have lost state count only if all votes do. A
  * majority of such acceptors would otherwise overlook a chosen value that an intact one holds
  * (recovery.c). */
-static unsigned count_side(const struct repl *repl, const struct repli_round *r,
-                           const struct repli_need *need, const struct ring_set *side,
-                           const struct base_slice *dc, repli_vote_counts *counts)
+static unsigned count_set_votes(const struct repl *repl, const struct repli_round *r,
+                                const struct repli_requirement *need,
+                                const struct ring_set *replica_set, const struct base_slice *dc,
+                                repli_vote_predicate *counts)
 {
     unsigned voters = 0, counted = 0, partial = 0;
     for (size_t i = 0; i < r->vote_count; i++) {
         const struct repli_vote *vote = &r->votes[i];
-        if (!ring_set_has(side, vote->member) ||
+        if (!ring_set_has(replica_set, vote->member) ||
             !(dc ? base_slice_equal(r->placement->state->members[vote->member].dc, *dc)
-                 : repli_counts(repl, need, r->placement, r->range, side, vote->member)))
+                 : repli_counts_toward_level(repl, need, r->placement, r->range, replica_set,
+                                             vote->member)))
             continue;
         voters++;
         if (counts(vote)) {
@@ -187,30 +191,30 @@ static unsigned count_side(const struct repl *repl, const struct repli_round *r,
     return counted == voters ? counted : counted - partial;
 }
 
-static bool side_is_met(const struct repl *repl, const struct repli_round *r,
-                        const struct repli_need *need, const struct ring_set *side,
-                        repli_vote_counts *counts)
+static bool is_met_in_set(const struct repl *repl, const struct repli_round *r,
+                          const struct repli_requirement *need, const struct ring_set *replica_set,
+                          repli_vote_predicate *counts)
 {
     if (!need->each_dc)
-        return count_side(repl, r, need, side, NULL, counts) >=
-               repli_required(repl, need, r->placement, r->range, side, NULL);
+        return count_set_votes(repl, r, need, replica_set, NULL, counts) >=
+               repli_count_required(repl, need, r->placement, r->range, replica_set, NULL);
     for (size_t i = 0; i < r->placement->dc_count; i++) {
         const struct base_slice *dc = &r->placement->dcs[i].dc;
-        if (count_side(repl, r, need, side, dc, counts) <
-            repli_required(repl, need, r->placement, r->range, side, dc))
+        if (count_set_votes(repl, r, need, replica_set, dc, counts) <
+            repli_count_required(repl, need, r->placement, r->range, replica_set, dc))
             return false;
     }
     return true;
 }
 
 bool repli_round_is_met(const struct repl *repl, const struct repli_round *r,
-                        const struct repli_need *need, repli_vote_counts *counts)
+                        const struct repli_requirement *need, repli_vote_predicate *counts)
 {
     const struct ring_move *move = r->range->move;
     if (!move)
-        return side_is_met(repl, r, need, &r->range->write, counts);
-    return side_is_met(repl, r, need, &move->from, counts) &&
-           side_is_met(repl, r, need, &move->to, counts);
+        return is_met_in_set(repl, r, need, &r->range->write, counts);
+    return is_met_in_set(repl, r, need, &move->from, counts) &&
+           is_met_in_set(repl, r, need, &move->to, counts);
 }
 
 static bool is_any_vote(const struct repli_vote *vote)
@@ -219,22 +223,23 @@ static bool is_any_vote(const struct repli_vote *vote)
     return true;
 }
 
-/* Returns whether the client's level needs every replica of `side` that counts towards it. `dc` is
+/* Returns whether the client's level needs every replica of `replica_set` that counts towards it. `dc` is
  * NULL except at EACH_QUORUM. */
 static bool needs_all(const struct repl *repl, const struct repli_round *r,
-                      const struct ring_set *side, const struct base_slice *dc)
+                      const struct ring_set *replica_set, const struct base_slice *dc)
 {
-    const unsigned count = count_side(repl, r, &r->level, side, dc, is_any_vote);
-    return count > 0 && count <= repli_required(repl, &r->level, r->placement, r->range, side, dc);
+    const unsigned count = count_set_votes(repl, r, &r->level, replica_set, dc, is_any_vote);
+    return count > 0 &&
+           count <= repli_count_required(repl, &r->level, r->placement, r->range, replica_set, dc);
 }
 
-static bool side_needs_all(const struct repl *repl, const struct repli_round *r,
-                           const struct ring_set *side)
+static bool set_needs_all(const struct repl *repl, const struct repli_round *r,
+                          const struct ring_set *replica_set)
 {
     if (!r->level.each_dc)
-        return needs_all(repl, r, side, NULL);
+        return needs_all(repl, r, replica_set, NULL);
     for (size_t i = 0; i < r->placement->dc_count; i++)
-        if (needs_all(repl, r, side, &r->placement->dcs[i].dc))
+        if (needs_all(repl, r, replica_set, &r->placement->dcs[i].dc))
             return true;
     return false;
 }
@@ -243,11 +248,11 @@ bool repli_round_level_needs_all(const struct repl *repl, const struct repli_rou
 {
     const struct ring_move *move = r->range->move;
     if (!move)
-        return side_needs_all(repl, r, &r->range->write);
-    return side_needs_all(repl, r, &move->from) || side_needs_all(repl, r, &move->to);
+        return set_needs_all(repl, r, &r->range->write);
+    return set_needs_all(repl, r, &move->from) || set_needs_all(repl, r, &move->to);
 }
 
-const struct repli_vote *repli_round_find(struct repli_round *r, uint64_t *done)
+const struct repli_vote *repli_round_find_accepted(struct repli_round *r, uint64_t *done)
 {
     const struct repli_vote *last = NULL;
     *done = 0;
@@ -265,8 +270,8 @@ const struct repli_vote *repli_round_find(struct repli_round *r, uint64_t *done)
 
 /* Sending requests. */
 
-static bool is_contacted(const struct repl *repl, const struct repli_round *r,
-                         const struct repli_vote *vote)
+static bool should_contact(const struct repl *repl, const struct repli_round *r,
+                           const struct repli_vote *vote)
 {
     const struct ring_member *member = &r->placement->state->members[vote->member];
     return (repli_is_self(repl, vote->host_id) || repl_is_alive(repl, vote->host_id)) &&
@@ -316,7 +321,8 @@ static void send_requests(struct repl *repl, struct repli_round *r, enum repl_ve
     repli_round_stop(repl, r);
     for (size_t i = 0; i < r->vote_count; i++) {
         struct repli_vote *vote = &r->votes[i];
-        vote->state = is_contacted(repl, r, vote) ? REPLI_VOTE_REQUESTED : REPLI_VOTE_NOT_REQUESTED;
+        vote->state =
+            should_contact(repl, r, vote) ? REPLI_VOTE_REQUESTED : REPLI_VOTE_NOT_REQUESTED;
         if (vote->state == REPLI_VOTE_REQUESTED && repli_is_self(repl, vote->host_id)) {
             self = vote;
         } else if (vote->state == REPLI_VOTE_REQUESTED) {
@@ -336,22 +342,22 @@ static void send_requests(struct repl *repl, struct repli_round *r, enum repl_ve
 }
 
 int repli_round_prepare(struct repl *repl, struct repli_round *r, struct base_arena *arena,
-                        unsigned flags, struct base_slice wanted, struct base_slice mutation)
+                        unsigned flags, struct base_slice read_spec, struct base_slice mutation)
 {
     struct base_buf body;
-    if (!repl_has(repl, REPL_FEATURE_CELL_TIMESTAMPS))
+    if (!repl_has_feature(repl, REPL_FEATURE_CELL_TIMESTAMPS))
         flags &= ~(unsigned)REPLI_PREPARE_SUMMARY;
     r->has_summaries = flags & REPLI_PREPARE_SUMMARY;
     base_buf_init_in_arena(&body, arena, SIZE_MAX / 2);
     int rc = base_buf_put_le64(&body, r->ballot);
     if (rc == BASE_OK)
-        rc = base_buf_put_le64(&body, r->former);
+        rc = base_buf_put_le64(&body, r->previous_ballot);
     if (rc == BASE_OK)
         rc = base_buf_put_u8(&body, (uint8_t)flags);
     if (rc == BASE_OK && r->has_summaries)
         rc = base_buf_put_le64(&body, (uint64_t)r->since_us);
     if (rc == BASE_OK)
-        rc = base_buf_put_bytes(&body, wanted);
+        rc = base_buf_put_bytes(&body, read_spec);
     if (rc == BASE_OK)
         rc = base_buf_put_slice(&body, mutation);
     if (rc == BASE_OK)

@@ -6,7 +6,7 @@
 
 /* Sets *out to the page for read number `read`, or to the only page. Returns false if it is
  * absent. */
-static bool page_of(const struct repli_promise *promise, size_t read, struct base_slice *out)
+static bool find_page(const struct repli_promise *promise, size_t read, struct base_slice *out)
 {
     struct base_reader in = base_reader(promise->page);
     *out = promise->page;
@@ -16,9 +16,9 @@ static bool page_of(const struct repli_promise *promise, size_t read, struct bas
     return out->len > 0;
 }
 
-int repli_round_rows(const struct repli_round *r, struct base_arena *arena, size_t read,
-                     const struct base_merge_options *options, struct base_source **out,
-                     struct base_err *err)
+int repli_round_merge_rows(const struct repli_round *r, struct base_arena *arena, size_t read,
+                           const struct base_merge_options *options, struct base_source **out,
+                           struct base_err *err)
 {
     struct base_source **pages = base_arena_alloc(arena, r->vote_count * sizeof *pages);
     struct base_slice page;
@@ -26,9 +26,9 @@ int repli_round_rows(const struct repli_round *r, struct base_arena *arena, size
     int rc = pages ? BASE_OK : base_err_no_memory(err, "condition");
     for (size_t i = 0; rc == BASE_OK && i < r->vote_count; i++) {
         const struct repli_vote *vote = &r->votes[i];
-        if (!repli_vote_has_rows(vote) || !page_of(&vote->promise, read, &page))
+        if (!repli_vote_has_rows(vote) || !find_page(&vote->promise, read, &page))
             continue;
-        rc = base_page_source(page, false, NULL, &pages[n], err);
+        rc = base_page_open_source(page, false, NULL, &pages[n], err);
         n += rc == BASE_OK;
     }
     if (rc == BASE_OK)
@@ -88,12 +88,12 @@ int repli_reverse_rows(struct base_arena *arena, struct base_source **rows, stru
     const int rc = write_reversed_page(arena, *rows, &page, err);
     (*rows)->ops->close(*rows);
     *rows = NULL;
-    return rc == BASE_OK ? base_page_source(base_buf_view(&page), true, NULL, rows, err) : rc;
+    return rc == BASE_OK ? base_page_open_source(base_buf_view(&page), true, NULL, rows, err) : rc;
 }
 
-int repli_round_raise(const struct repli_round *r, struct base_slice mutation,
-                      struct base_overwrite rule, struct base_arena *arena, struct base_slice *out,
-                      struct base_err *err)
+int repli_round_raise_timestamps(const struct repli_round *r, struct base_slice mutation,
+                                 struct base_overwrite rule, struct base_arena *arena,
+                                 struct base_slice *out, struct base_err *err)
 {
     struct base_slice *summaries = base_arena_alloc(arena, r->vote_count * sizeof *summaries);
     if (!summaries)

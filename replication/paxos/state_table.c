@@ -18,7 +18,7 @@
 #include "replication/replication.h"
 
 #define CKEY_LEN 18u
-#define LOAD_AGAIN_NS (UINT64_C(1) * 1000000000u)
+#define LOAD_RETRY_NS (UINT64_C(1) * 1000000000u)
 /* The last done ballot is retained longer than hints are. A node that was down for longer has its
  * ranges repaired before any earlier data is purged. */
 #define DONE_TTL_S (10 * 86400)
@@ -74,8 +74,8 @@ int repli_paxos_put_dropped(struct base_buf *out, const struct base_uuid *table_
     return put_deletion(out, pkey, base_slice(ckey, sizeof ckey), ballot, now_s);
 }
 
-int repli_paxos_put_record(struct base_buf *out, const struct base_uuid *table_id,
-                           struct base_slice pkey, uint64_t ballot)
+int repli_paxos_put_done_record(struct base_buf *out, const struct base_uuid *table_id,
+                                struct base_slice pkey, uint64_t ballot)
 {
     uint8_t ckey[CKEY_LEN], value[8];
     put_ckey(ckey, table_id);
@@ -89,7 +89,7 @@ int repli_paxos_put_done(struct base_buf *out, const struct base_uuid *table_id,
                          struct base_slice pkey, uint64_t ballot, int64_t now_s)
 {
     const int rc = repli_paxos_put_dropped(out, table_id, pkey, ballot, now_s);
-    return rc == BASE_OK ? repli_paxos_put_record(out, table_id, pkey, ballot) : rc;
+    return rc == BASE_OK ? repli_paxos_put_done_record(out, table_id, pkey, ballot) : rc;
 }
 
 /* Table id of the reservation row, which belongs to no user table or partition. */
@@ -109,8 +109,8 @@ int repli_paxos_put_reserved(struct base_buf *out, uint64_t reserved)
 
 /* Reading a partition's last done ballot. */
 
-int repli_paxos_done_read(struct base_arena *arena, const struct base_uuid *table_id,
-                          struct base_slice pkey, int64_t now_s, struct base_read *cmd)
+int repli_paxos_build_done_read(struct base_arena *arena, const struct base_uuid *table_id,
+                                struct base_slice pkey, int64_t now_s, struct base_read *cmd)
 {
     struct {
         struct base_range range;
@@ -128,8 +128,8 @@ int repli_paxos_done_read(struct base_arena *arena, const struct base_uuid *tabl
     return BASE_OK;
 }
 
-int repli_paxos_done_get(struct base_source *source, int64_t now_s, uint64_t *ballot,
-                         struct base_err *err)
+int repli_paxos_get_done_ballot(struct base_source *source, int64_t now_s, uint64_t *ballot,
+                                struct base_err *err)
 {
     struct base_partition partition;
     struct base_item item;
@@ -156,8 +156,8 @@ struct load {
 };
 
 /* Appends a live row in the format of repli_paxos_collect_rows(). Skips any other item. */
-static int add_found(struct base_buf *found, const struct base_item *item, struct base_slice pkey,
-                     int64_t now_s)
+static int append_live_row(struct base_buf *found, const struct base_item *item,
+                           struct base_slice pkey, int64_t now_s)
 {
     struct base_slice value;
     if (item->kind != BASE_ITEM_ROW || item->ckey.len != CKEY_LEN ||
@@ -177,13 +177,14 @@ int repli_paxos_collect_rows(struct base_source *source, struct base_slice pkey,
     do {
         rc = source->ops->next(source, &item, err);
         if (rc == BASE_OK)
-            rc = add_found(out, &item, pkey, now_s);
+            rc = append_live_row(out, &item, pkey, now_s);
     } while (rc == BASE_OK && item.kind != BASE_ITEM_END);
     return rc;
 }
 
 /* Collects all rows. Runs where it may block, and uses only the operation's memory. */
-static int collect(struct repl_store_op *store_op, struct base_source *source, struct base_err *err)
+static int collect_all_rows(struct repl_store_op *store_op, struct base_source *source,
+                            struct base_err *err)
 {
     struct load *load = BASE_CONTAINER(store_op, struct load, store_op);
     struct base_partition partition;
@@ -216,7 +217,7 @@ static int restore_state(struct repl *repl, struct base_slice found)
             subsystem->floor = subsystem->reserved = ballot;
             continue;
         }
-        struct repli_instance *instance = repli_instance_get(repl, &table_id, pkey);
+        struct repli_instance *instance = repli_instance_find_or_create(repl, &table_id, pkey);
         if (!instance)
             return BASE_E_NOMEM;
         const struct base_slice bytes = base_slice(value.data + 8, value.len - 8);
@@ -224,15 +225,15 @@ static int restore_state(struct repl *repl, struct base_slice found)
             return BASE_E_CORRUPT;
         if (!repli_instance_accept(repl, instance, ballot, NULL, bytes, &accepted))
             return BASE_E_NOMEM;
-        instance->opened_ns = 0;
+        instance->first_accepted_ns = 0;
     }
     return BASE_OK;
 }
 
-static void load_done(struct repl_store_op *store_op);
+static void on_load_op_done(struct repl_store_op *store_op);
 
 /* Fences the range load->loss, that is, marks it in the store as possibly lost. Returns true if
- * that completed at once; otherwise load_done() is called later. */
+ * that completed at once; otherwise on_load_op_done() is called later. */
 static bool raise_fence(struct repl *repl, struct load *load)
 {
     const struct base_table *table = base_schema_table_by_id(repl->schema, load->loss.table_id);
@@ -243,7 +244,7 @@ static bool raise_fence(struct repl *repl, struct load *load)
               BASE_SLICE_ARG(table->keyspace), BASE_SLICE_ARG(table->name), load->loss.first,
               load->loss.last);
     load->store_op = (struct repl_store_op){
-        .kind = REPL_STORE_RAISE_FENCE, .done = load_done, .fence = &load->loss};
+        .kind = REPL_STORE_RAISE_FENCE, .done = on_load_op_done, .fence = &load->loss};
     return repli_store_submit(repl, &load->store_op) == REPL_DONE;
 }
 
@@ -267,22 +268,22 @@ static void loaded(struct repl *repl, struct load *load)
     if (rc == BASE_OK) {
         subsystem->loaded = true;
         repl->undecided--;
-        struct repli_wait *waits = subsystem->unloaded;
-        subsystem->unloaded = NULL;
-        for (struct repli_wait *next; waits; waits = next) {
+        struct repli_paxos_waiter *waits = subsystem->reads_awaiting_load;
+        subsystem->reads_awaiting_load = NULL;
+        for (struct repli_paxos_waiter *next; waits; waits = next) {
             next = waits->next;
             waits->resume(repl, waits);
         }
     } else if (!repl->closing) {
         base_logf(repl->ports.log, BASE_LOG_WARN, "Paxos: cannot read the accepted proposals: %s",
-                  rc == load->store_op.rc ? load->store_op.err.text : base_err_words(rc));
-        repli_timer_arm_after(repl, &subsystem->load_again, LOAD_AGAIN_NS);
+                  rc == load->store_op.rc ? load->store_op.err.text : base_err_describe(rc));
+        repli_timer_arm_after(repl, &subsystem->load_retry_timer, LOAD_RETRY_NS);
     }
     base_buf_fini(&load->found);
     free(load);
 }
 
-static void load_done(struct repl_store_op *store_op)
+static void on_load_op_done(struct repl_store_op *store_op)
 {
     struct load *load = BASE_CONTAINER(store_op, struct load, store_op);
     loaded(load->repl, load);
@@ -292,7 +293,7 @@ void repli_paxos_load(struct repl *repl)
 {
     struct load *load = calloc(1, sizeof *load);
     if (!load) {
-        repli_timer_arm_after(repl, &repl->paxos->load_again, LOAD_AGAIN_NS);
+        repli_timer_arm_after(repl, &repl->paxos->load_retry_timer, LOAD_RETRY_NS);
         return;
     }
     load->repl = repl;
@@ -304,9 +305,9 @@ void repli_paxos_load(struct repl *repl)
     load->cmd.now_s = repli_now_s(repl);
     load->store_op.kind = REPL_STORE_READ;
     load->store_op.cmd = &load->cmd;
-    load->store_op.consume = collect;
+    load->store_op.consume = collect_all_rows;
     load->store_op.salvage = repl->is_abstaining;
-    load->store_op.done = load_done;
+    load->store_op.done = on_load_op_done;
     if (repli_store_submit(repl, &load->store_op) == REPL_DONE)
         loaded(repl, load);
 }

@@ -10,7 +10,7 @@
  * If this is interrupted, a node that finds a part resolves the transaction under its own ballot.
  * If every partition has its part, the parts are proposed again and then written. If a partition
  * lacks its part, it first accepts a later value so that it can never accept the part: an abort
- * marker (`is_void`), or once more the value that it holds from another proposer. The other
+ * marker (`aborted`), or once more the value that it holds from another proposer. The other
  * partitions then accept abort markers.
  *
  * Invariants:
@@ -40,7 +40,7 @@
 #include "ring/members.h"
 
 #define TRANSACTIONS_MAX 4096u
-#define OP_COST 4096u
+#define REQUEST_OVERHEAD_BYTES 4096u
 #define RETRY_NS (UINT64_C(5) * 1000000u)
 
 enum phase {
@@ -51,7 +51,7 @@ enum phase {
     PHASE_REACCEPT,      /* resolution: propose the parts again, then write them */
     PHASE_ABORT_MISSING, /* abort, step 1: partitions without a part accept a later value */
     PHASE_ABORT_REST,    /* abort, step 2: the others accept an abort marker */
-    PHASE_WAITS,         /* no votes are expected: a retry or the commit is pending */
+    PHASE_WAITING,       /* no votes are expected: a retry or the commit is pending */
 };
 
 /* What resolution found in a partition: no value of this transaction, its part, or its abort
@@ -65,11 +65,11 @@ struct part {
     struct transaction *of;
     /* An empty mutation that names the partition, the encoded read commands, and the value to
      * propose. */
-    struct base_slice name, wanted, value;
+    struct base_slice empty_mutation, read_spec, value;
     struct base_slice footprint; /* what may be written; empty if unknown */
     enum found found;
     bool is_contacted;
-    bool is_mine; /* the value that it accepts belongs to this transaction */
+    bool holds_own_value; /* the value that it accepts belongs to this transaction */
 };
 struct transaction {
     struct repl *repl;
@@ -78,26 +78,26 @@ struct transaction {
     struct base_arena arena;
     struct base_uuid id;
     enum phase phase;
-    bool unsure;        /* some acceptor may have accepted a part */
-    bool is_final;      /* it has taken effect, or never will */
-    bool is_conclusive; /* is_resolution_conclusive() in the current round */
-    bool is_aborted;    /* aborted by a conclusive round, so it may be retried */
-    int level;          /* consistency level for invariant 6 */
-    unsigned busy;      /* send loops in progress; after the commit, a reference count */
+    bool may_be_accepted; /* some acceptor may have accepted a part */
+    bool is_final;        /* it has taken effect, or never will */
+    bool is_conclusive;   /* is_resolution_conclusive() in the current round */
+    bool is_aborted;      /* aborted by a conclusive round, so it may be retried */
+    int level;            /* consistency level for invariant 6 */
+    unsigned busy;        /* send loops in progress; after the commit, a reference count */
     struct part *parts;
     size_t part_count;
     struct base_transaction_partition *partitions;
     uint64_t started_ns, deadline_ns;
     uint64_t proposed_ns, proposed_ballot, proposed_epoch; /* of the first ACCEPT */
-    struct repli_timer deadline, again;
+    struct repli_timer deadline, retry_timer;
     size_t admitted; /* bytes charged by repli_admit() */
 };
 
 /* Starts an attempt at the client's transaction, under a new id and ballot. */
-static void begin(struct repl *repl, struct transaction *t);
+static void begin_attempt(struct repl *repl, struct transaction *t);
 /* Starts a round that finds out which partitions hold their parts. It is "deep": the acceptors also
  * report the last ballot whose value a majority has written. */
-static void resolve(struct repl *repl, struct transaction *t);
+static void begin_resolution(struct repl *repl, struct transaction *t);
 /* Counts the votes and advances the transaction if its phase has succeeded or failed. */
 static void check_votes(struct repl *repl, struct transaction *t);
 
@@ -109,10 +109,10 @@ static void on_response(struct repl *repl, struct repli_round *round)
 /* Completion. */
 
 /* Disarms the timers and removes the transaction from the list of those in progress. */
-static void unlist(struct repl *repl, struct transaction *t)
+static void unlist_transaction(struct repl *repl, struct transaction *t)
 {
     repli_timer_disarm(repl, &t->deadline);
-    repli_timer_disarm(repl, &t->again);
+    repli_timer_disarm(repl, &t->retry_timer);
     if (!t->prev)
         return;
     *t->prev = t->next;
@@ -125,22 +125,22 @@ static void unlist(struct repl *repl, struct transaction *t)
 static void transaction_free(struct repl *repl, struct transaction *t)
 {
     BASE_ASSERT(!t->client);
-    unlist(repl, t);
+    unlist_transaction(repl, t);
     for (size_t i = 0; i < t->part_count; i++)
         repli_round_close(repl, &t->parts[i].round);
     if (t->admitted)
-        repli_leave(repl, t->admitted);
+        repli_release_admission(repl, t->admitted);
     base_arena_fini(&t->arena);
     free(t);
 }
 
-/* Releases the promises. If `over` is set, the acceptors may also prune this transaction's
+/* Releases the promises. If `is_done` is set, the acceptors may also prune this transaction's
  * values. */
-static void notify_acceptors(struct repl *repl, struct transaction *t, bool over)
+static void notify_acceptors(struct repl *repl, struct transaction *t, bool is_done)
 {
     for (size_t i = 0; i < t->part_count; i++)
-        repli_round_notify(repl, &t->parts[i].round, t->parts[i].round.ballot,
-                           over && t->parts[i].is_mine);
+        repli_round_notify_acceptors(repl, &t->parts[i].round, t->parts[i].round.ballot,
+                                     is_done && t->parts[i].holds_own_value);
 }
 
 static void respond_to_client(struct repl *repl, struct transaction *t, int rc)
@@ -164,7 +164,7 @@ static void respond_to_client(struct repl *repl, struct transaction *t, int rc)
     client->done(client);
 }
 
-static void end(struct repl *repl, struct transaction *t, int rc)
+static void end_transaction(struct repl *repl, struct transaction *t, int rc)
 {
     for (size_t i = 0; i < t->part_count; i++)
         repli_round_stop(repl, &t->parts[i].round);
@@ -173,24 +173,24 @@ static void end(struct repl *repl, struct transaction *t, int rc)
 }
 
 /* Ends the transaction with an error whose text states whether it may have taken effect. */
-static void fail(struct repl *repl, struct transaction *t, int rc, const char *text)
+static void fail_transaction(struct repl *repl, struct transaction *t, int rc, const char *text)
 {
-    if (t->unsure && rc != BASE_E_CLOSED && rc != BASE_E_TIMEOUT)
+    if (t->may_be_accepted && rc != BASE_E_CLOSED && rc != BASE_E_TIMEOUT)
         rc = BASE_E_UNKNOWN;
     if (t->client)
         (void)base_err_set(&t->client->outcome.err, rc, "transaction: %s; %s", text,
-                           !t->unsure    ? "nothing was written"
-                           : t->is_final ? REPLI_OUTCOME_FINAL
-                                         : REPLI_OUTCOME_OPEN);
+                           !t->may_be_accepted ? "nothing was written"
+                           : t->is_final       ? REPLI_OUTCOME_FINAL
+                                               : REPLI_OUTCOME_OPEN);
     if (t->phase == PHASE_PREPARE || t->phase == PHASE_CONFIRM)
         notify_acceptors(repl, t, false);
-    end(repl, t, rc);
+    end_transaction(repl, t, rc);
 }
 
 static void on_deadline(struct repl *repl, struct repli_timer *timer)
 {
-    fail(repl, BASE_CONTAINER(timer, struct transaction, deadline), BASE_E_TIMEOUT,
-         "timed out waiting for the replicas to agree");
+    fail_transaction(repl, BASE_CONTAINER(timer, struct transaction, deadline), BASE_E_TIMEOUT,
+                     "timed out waiting for the replicas to agree");
 }
 
 /* Returns the longest remaining wait in the partitions' contention queues, in nanoseconds. */
@@ -206,27 +206,27 @@ static uint64_t get_queue_wait_ns(struct repl *repl, const struct transaction *t
 
 static void on_retry(struct repl *repl, struct repli_timer *timer)
 {
-    struct transaction *t = BASE_CONTAINER(timer, struct transaction, again);
-    const uint64_t wait_ns = t->unsure ? 0 : get_queue_wait_ns(repl, t);
+    struct transaction *t = BASE_CONTAINER(timer, struct transaction, retry_timer);
+    const uint64_t wait_ns = t->may_be_accepted ? 0 : get_queue_wait_ns(repl, t);
     if (wait_ns)
         repli_timer_arm_after(repl, timer, wait_ns);
     else
-        (t->unsure ? resolve : begin)(repl, t);
+        (t->may_be_accepted ? begin_resolution : begin_attempt)(repl, t);
 }
 
 static void schedule_retry(struct repl *repl, struct transaction *t, uint64_t after_ns)
 {
     for (size_t i = 0; i < t->part_count; i++)
         repli_round_stop(repl, &t->parts[i].round);
-    t->phase = PHASE_WAITS;
-    repli_timer_arm_after(repl, &t->again, after_ns);
+    t->phase = PHASE_WAITING;
+    repli_timer_arm_after(repl, &t->retry_timer, after_ns);
 }
 
 /* Rounds in lockstep. */
 
 /* Plans each round that has no current plan. Returns false if a retry was scheduled instead, or if
  * the transaction failed and was freed. */
-static bool plan(struct repl *repl, struct transaction *t)
+static bool plan_rounds(struct repl *repl, struct transaction *t)
 {
     struct repl_outcome unused_outcome = {0},
                         *outcome = t->client ? &t->client->outcome : &unused_outcome;
@@ -245,7 +245,7 @@ static bool plan(struct repl *repl, struct transaction *t)
         int rc = repli_round_plan(repl, r, &t->arena, level, false, outcome);
         if (rc != BASE_OK) {
             const struct base_err why = outcome->err;
-            fail(repl, t, rc, why.text);
+            fail_transaction(repl, t, rc, why.text);
             return false;
         }
     }
@@ -263,7 +263,7 @@ static void next_ballot(struct repl *repl, struct transaction *t)
     t->parts[0].round.highest_rejected = highest_rejected;
     repli_round_next_ballot(repl, &t->parts[0].round);
     for (size_t i = 1; i < t->part_count; i++) {
-        t->parts[i].round.former = t->parts[i].round.ballot;
+        t->parts[i].round.previous_ballot = t->parts[i].round.ballot;
         t->parts[i].round.ballot = t->parts[0].round.ballot;
     }
 }
@@ -282,14 +282,14 @@ static void prepare_all(struct repl *repl, struct transaction *t, enum phase pha
         part->round.since_us = since_us;
         rc = repli_round_prepare(repl, &part->round, &t->arena,
                                  flags | (summarizes ? REPLI_PREPARE_SUMMARY : 0u),
-                                 phase == PHASE_PREPARE ? part->wanted : (struct base_slice){0},
-                                 summarizes ? part->footprint : part->name);
+                                 phase == PHASE_PREPARE ? part->read_spec : (struct base_slice){0},
+                                 summarizes ? part->footprint : part->empty_mutation);
     }
     t->busy--;
     if (rc == BASE_OK)
         check_votes(repl, t);
     else
-        fail(repl, t, rc, "out of memory");
+        fail_transaction(repl, t, rc, "out of memory");
 }
 
 /* Sends an ACCEPT with its `value` to each partition that has `is_contacted` set. */
@@ -297,7 +297,7 @@ static void accept_all(struct repl *repl, struct transaction *t, enum phase phas
 {
     int rc = BASE_OK;
     t->phase = phase;
-    t->unsure = true;
+    t->may_be_accepted = true;
     t->busy++;
     for (size_t i = 0; i < t->part_count && rc == BASE_OK; i++)
         if (t->parts[i].is_contacted)
@@ -306,14 +306,14 @@ static void accept_all(struct repl *repl, struct transaction *t, enum phase phas
     if (rc == BASE_OK)
         check_votes(repl, t);
     else
-        fail(repl, t, rc, "out of memory");
+        fail_transaction(repl, t, rc, "out of memory");
 }
 
-static void begin(struct repl *repl, struct transaction *t)
+static void begin_attempt(struct repl *repl, struct transaction *t)
 {
     base_put_le64(t->id.b, base_random_u64(repl->ports.random));
     base_put_le64(t->id.b + 8, base_random_u64(repl->ports.random));
-    if (!plan(repl, t))
+    if (!plan_rounds(repl, t))
         return;
     next_ballot(repl, t);
     prepare_all(repl, t, PHASE_PREPARE, REPLI_PREPARE_WAITS | REPLI_PREPARE_READS);
@@ -321,7 +321,7 @@ static void begin(struct repl *repl, struct transaction *t)
 
 /* Committing. */
 
-struct happened {
+struct commit {
     struct repl_write write;
     struct repl *repl;
     struct base_buf group;
@@ -335,7 +335,7 @@ static void release_transaction(struct repl *repl, struct transaction *t)
 }
 
 /* Frees a commit write and drops its reference to the transaction. */
-static void free_happened(struct happened *h)
+static void free_commit_write(struct commit *h)
 {
     release_transaction(h->repl, h->of);
     base_buf_fini(&h->group);
@@ -344,10 +344,10 @@ static void free_happened(struct happened *h)
 
 static void on_majority_written(struct repl_write *write)
 {
-    struct happened *h = BASE_CONTAINER(write, struct happened, write);
+    struct commit *h = BASE_CONTAINER(write, struct commit, write);
     if (write->outcome.rc == BASE_OK) /* otherwise the acceptors resolve it themselves */
         notify_acceptors(h->repl, h->of, true);
-    free_happened(h);
+    free_commit_write(h);
 }
 
 static void respond_committed(struct repl *repl, struct transaction *t, bool is_level_met)
@@ -362,9 +362,9 @@ static void respond_committed(struct repl *repl, struct transaction *t, bool is_
 
 static void on_level_written(struct repl_write *write)
 {
-    struct happened *h = BASE_CONTAINER(write, struct happened, write);
+    struct commit *h = BASE_CONTAINER(write, struct commit, write);
     respond_committed(h->repl, h->of, write->outcome.rc == BASE_OK);
-    free_happened(h);
+    free_commit_write(h);
 }
 
 /* Returns whether a read that overlaps the client's level could miss the accepted part. */
@@ -386,18 +386,18 @@ static int write_parts(struct repl *repl, struct transaction *t, bool at_level)
     base_buf_init(&group, SIZE_MAX / 2);
     for (size_t i = 0; i < t->part_count && rc == BASE_OK; i++) {
         const struct part *part = &t->parts[i];
-        if (!part->is_mine || (at_level && !needs_level_write(repl, &part->round)) ||
-            !repli_value_get(part->value, &value) || !value.changes)
+        if (!part->holds_own_value || (at_level && !needs_level_write(repl, &part->round)) ||
+            !repli_value_get(part->value, &value) || !value.has_changes)
             continue;
         rc = base_buf_put_slice(&group, value.mutation);
         count++;
     }
-    struct happened *h = rc == BASE_OK && count ? calloc(1, sizeof *h) : NULL;
+    struct commit *h = rc == BASE_OK && count ? calloc(1, sizeof *h) : NULL;
     if (!h) {
         base_buf_fini(&group);
         return count ? BASE_E_NOMEM : BASE_E_NOTFOUND;
     }
-    *h = (struct happened){.repl = repl, .group = group, .of = t};
+    *h = (struct commit){.repl = repl, .group = group, .of = t};
     h->write.spec = (struct base_write){.mutations = base_buf_view(&h->group),
                                         .mutation_count = count,
                                         .consistency = at_level ? t->level : BASE_CL_QUORUM};
@@ -411,14 +411,14 @@ static int write_parts(struct repl *repl, struct transaction *t, bool at_level)
 }
 
 /* Commits after every part has been accepted: responds to the client and writes the mutations. */
-static void happened(struct repl *repl, struct transaction *t)
+static void commit(struct repl *repl, struct transaction *t)
 {
-    t->phase = PHASE_WAITS;
+    t->phase = PHASE_WAITING;
     for (size_t i = 0; i < t->part_count; i++) {
         repli_round_stop(repl, &t->parts[i].round);
         repli_contention_queue_leave(repl, &t->parts[i].round);
     }
-    unlist(repl, t);
+    unlist_transaction(repl, t);
     t->busy++;
     int rc = t->client ? write_parts(repl, t, true) : BASE_E_NOTFOUND;
     if (rc != BASE_OK)
@@ -434,9 +434,9 @@ static void happened(struct repl *repl, struct transaction *t)
 /* Encodes the read commands for this partition into part->wanted. */
 static int put_reads(struct transaction *t, const struct base_transaction *spec, struct part *part)
 {
-    struct base_buf wanted, command;
+    struct base_buf read_spec, command;
     int rc = BASE_OK;
-    base_buf_init_in_arena(&wanted, &t->arena, SIZE_MAX / 2);
+    base_buf_init_in_arena(&read_spec, &t->arena, SIZE_MAX / 2);
     base_buf_init(&command, SIZE_MAX / 2);
     for (size_t i = 0; i < spec->read_count && rc == BASE_OK; i++) {
         const struct base_transaction_read *read = &spec->reads[i];
@@ -448,15 +448,15 @@ static int put_reads(struct transaction *t, const struct base_transaction *spec,
         base_buf_reset(&command);
         rc = base_command_encode(&bytes, &command);
         if (rc == BASE_OK)
-            rc = base_buf_put_bytes(&wanted, base_buf_view(&command));
+            rc = base_buf_put_bytes(&read_spec, base_buf_view(&command));
     }
-    part->wanted = base_buf_view(&wanted);
+    part->read_spec = base_buf_view(&read_spec);
     base_buf_fini(&command);
     return rc;
 }
 
-static struct part *part_of(struct transaction *t, const struct base_uuid *table_id,
-                            struct base_slice pkey)
+static struct part *find_partition_part(struct transaction *t, const struct base_uuid *table_id,
+                                        struct base_slice pkey)
 {
     for (size_t i = 0; i < t->part_count; i++)
         if (base_uuid_equal(t->parts[i].round.table_id, *table_id) &&
@@ -473,7 +473,8 @@ static int put_footprints(struct transaction *t, const struct base_transaction *
     int rc = BASE_OK;
     while (rc == BASE_OK && !spec->keeps_timestamps && base_reader_left(&in)) {
         struct base_mutation m;
-        struct part *part = base_mutation_decode(&in, &m) ? part_of(t, &m.table_id, m.pkey) : NULL;
+        struct part *part =
+            base_mutation_decode(&in, &m) ? find_partition_part(t, &m.table_id, m.pkey) : NULL;
         rc = part ? base_overwrite_make_footprint(
                         base_schema_table_by_id(t->repl->schema, m.table_id), &m,
                         spec->footprint_lacks_cells, &t->arena, &part->footprint)
@@ -492,11 +493,12 @@ static int open_read_rows(struct repl *repl, struct transaction *t, struct base_
     int rc = BASE_OK;
     for (size_t i = 0; i < spec->read_count && rc == BASE_OK; i++) {
         struct base_transaction_read *read = &spec->reads[i];
-        const struct part *part = part_of(t, &read->table->id, read->cmd->pkey);
+        const struct part *part = find_partition_part(t, &read->table->id, read->cmd->pkey);
         size_t number = 0;
         for (size_t k = 0; k < i; k++)
-            number += part_of(t, &spec->reads[k].table->id, spec->reads[k].cmd->pkey) == part;
-        rc = repli_round_rows(&part->round, &t->arena, number, &options, &read->rows, err);
+            number +=
+                find_partition_part(t, &spec->reads[k].table->id, spec->reads[k].cmd->pkey) == part;
+        rc = repli_round_merge_rows(&part->round, &t->arena, number, &options, &read->rows, err);
         if (rc == BASE_OK && read->cmd->reversed)
             rc = repli_reverse_rows(&t->arena, &read->rows, err);
     }
@@ -513,7 +515,8 @@ static int assign_timestamps(struct transaction *t, struct part *part, int64_t c
                                                     : BASE_OVERWRITE_LATER_OF_BOTH,
                                         .commit_us = commit_us,
                                         .floor_us = (int64_t)part->round.ballot - 1};
-    return repli_round_raise(&part->round, part->value, rule, &t->arena, &part->value, err);
+    return repli_round_raise_timestamps(&part->round, part->value, rule, &t->arena, &part->value,
+                                        err);
 }
 
 /* Sets the value of each part: its mutation and the list of all partitions. */
@@ -526,13 +529,14 @@ static int build_part_values(struct transaction *t, const struct base_transactio
     (void)ports->timestamp(ports->ctx); /* a commit uses two timestamps */
     const int64_t commit_us = ports->timestamp(ports->ctx);
     for (size_t i = 0; i < t->part_count; i++) {
-        t->parts[i].value = t->parts[i].name;
-        t->parts[i].is_contacted = t->parts[i].is_mine = true;
+        t->parts[i].value = t->parts[i].empty_mutation;
+        t->parts[i].is_contacted = t->parts[i].holds_own_value = true;
     }
     for (size_t i = 0; i < spec->mutation_count && rc == BASE_OK; i++) {
         const uint8_t *start = in.p;
         struct base_mutation m;
-        struct part *part = base_mutation_decode(&in, &m) ? part_of(t, &m.table_id, m.pkey) : NULL;
+        struct part *part =
+            base_mutation_decode(&in, &m) ? find_partition_part(t, &m.table_id, m.pkey) : NULL;
         if (!part)
             return base_err_set(err, BASE_E_INVALID,
                                 "the transaction writes to a partition that it did not declare");
@@ -545,21 +549,21 @@ static int build_part_values(struct transaction *t, const struct base_transactio
     for (size_t i = 0; i < t->part_count && rc == BASE_OK; i++) {
         struct base_buf value;
         base_buf_init_in_arena(&value, &t->arena, SIZE_MAX / 2);
-        rc = repli_put_stamped(t->repl, &value, t->parts[i].value, t->parts[i].round.epoch);
+        rc = repli_put_with_epoch(t->repl, &value, t->parts[i].value, t->parts[i].round.epoch);
         if (rc == BASE_OK)
             rc = repli_value_put_transaction(&value, t->id, false, t->partitions, t->part_count);
         t->parts[i].value = base_buf_view(&value);
     }
-    return rc == BASE_OK ? rc : base_err_set(err, rc, "%s", base_err_words(rc));
+    return rc == BASE_OK ? rc : base_err_set(err, rc, "%s", base_err_describe(rc));
 }
 
 /* Returns whether the partition has another proposer's unfinished value, and if so starts a
  * recovery round for it. */
-static bool is_open(struct repl *repl, struct part *part)
+static bool recover_if_unfinished(struct repl *repl, struct part *part)
 {
     uint64_t done;
     struct repli_value value;
-    const struct repli_vote *last = repli_round_find(&part->round, &done);
+    const struct repli_vote *last = repli_round_find_accepted(&part->round, &done);
     if (!last || !repli_value_get(last->promise.value, &value) ||
         (!value.transaction.len &&
          repli_round_is_met(repl, &part->round, &part->round.serial, repli_vote_written)))
@@ -576,7 +580,7 @@ static void on_all_promised(struct repl *repl, struct transaction *t)
     struct base_err err = {0};
     bool open = false;
     for (size_t i = 0; i < t->part_count; i++)
-        open |= is_open(repl, &t->parts[i]);
+        open |= recover_if_unfinished(repl, &t->parts[i]);
     if (open) {
         notify_acceptors(repl, t, false);
         schedule_retry(repl, t, RETRY_NS);
@@ -591,7 +595,7 @@ static void on_all_promised(struct repl *repl, struct transaction *t)
     if (rc == BASE_OK && spec->mutation_count)
         rc = build_part_values(t, spec, &err);
     if (rc != BASE_OK) {
-        fail(repl, t, rc, err.text[0] ? err.text : base_err_words(rc));
+        fail_transaction(repl, t, rc, err.text[0] ? err.text : base_err_describe(rc));
     } else if (spec->mutation_count) {
         t->proposed_ns = repli_now(repl);
         t->proposed_ballot = t->parts[0].round.ballot;
@@ -601,37 +605,37 @@ static void on_all_promised(struct repl *repl, struct transaction *t)
         prepare_all(repl, t, PHASE_CONFIRM, REPLI_PREPARE_CONFIRM);
     } else {
         notify_acceptors(repl, t, false);
-        end(repl, t, BASE_OK);
+        end_transaction(repl, t, BASE_OK);
     }
 }
 
 /* Resolving an interrupted transaction. */
 
-static void resolve(struct repl *repl, struct transaction *t)
+static void begin_resolution(struct repl *repl, struct transaction *t)
 {
-    if (!plan(repl, t))
+    if (!plan_rounds(repl, t))
         return;
     next_ballot(repl, t);
     prepare_all(repl, t, PHASE_RESOLVE,
-                REPLI_PREPARE_DEEP | (t->client ? REPLI_PREPARE_OWNER : 0u));
+                REPLI_PREPARE_DEEP | (t->client ? REPLI_PREPARE_OWN_TRANSACTION : 0u));
 }
 
-/* Sets the part's `found`, `is_mine` and `value` from the promises. Sets *is_written if an acceptor
+/* Sets the part's `found`, `holds_own_value` and `value` from the promises. Sets *is_written if an acceptor
  * has already written the part to its table. */
-static int find_part(struct transaction *t, struct part *part, bool *is_written)
+static int classify_promises(struct transaction *t, struct part *part, bool *is_written)
 {
     uint64_t done;
     struct repli_value value;
-    const struct repli_vote *last = repli_round_find(&part->round, &done);
+    const struct repli_vote *last = repli_round_find_accepted(&part->round, &done);
     part->found = FOUND_NOTHING;
-    part->is_mine = !last;
+    part->holds_own_value = !last;
     part->value = (struct base_slice){0};
     if (!last || !repli_value_get(last->promise.value, &value))
         return BASE_OK;
-    part->is_mine = value.transaction.len && base_uuid_equal(value.id, t->id);
-    if (part->is_mine)
-        part->found = value.is_void ? FOUND_ABORT : FOUND_PART;
-    *is_written |= part->found == FOUND_PART && value.changes && last->promise.written;
+    part->holds_own_value = value.transaction.len && base_uuid_equal(value.id, t->id);
+    if (part->holds_own_value)
+        part->found = value.aborted ? FOUND_ABORT : FOUND_PART;
+    *is_written |= part->found == FOUND_PART && value.has_changes && last->promise.written;
     return base_arena_copy(&t->arena, last->promise.value, &part->value);
 }
 
@@ -647,7 +651,7 @@ static bool is_resolution_conclusive(struct repl *repl, struct transaction *t)
     for (size_t i = 0; i < t->part_count && !repli_is_outdated(repl, t->proposed_epoch); i++) {
         struct repli_round *round = &t->parts[i].round;
         uint64_t done;
-        (void)repli_round_find(round, &done);
+        (void)repli_round_find_accepted(round, &done);
         if (!round->range->move && round->found < t->proposed_ballot && done < t->proposed_ballot)
             return true;
     }
@@ -656,17 +660,18 @@ static bool is_resolution_conclusive(struct repl *repl, struct transaction *t)
 
 /* Completes an abort. Retries the client's transaction if it certainly did not commit, and
  * otherwise reports an unknown outcome. */
-static void is_void(struct repl *repl, struct transaction *t)
+static void aborted(struct repl *repl, struct transaction *t)
 {
     notify_acceptors(repl, t, true);
     if (!t->client) {
-        end(repl, t, BASE_OK);
+        end_transaction(repl, t, BASE_OK);
     } else if (t->is_aborted) {
-        t->unsure = t->is_aborted = false;
+        t->may_be_accepted = t->is_aborted = false;
         schedule_retry(repl, t, 0);
     } else {
         t->is_final = true;
-        fail(repl, t, BASE_E_UNKNOWN, "interrupted by a concurrent write or a change of replicas");
+        fail_transaction(repl, t, BASE_E_UNKNOWN,
+                         "interrupted by a concurrent write or a change of replicas");
     }
 }
 
@@ -674,7 +679,7 @@ static int put_abort_marker(struct transaction *t, struct part *part)
 {
     struct base_buf value;
     base_buf_init_in_arena(&value, &t->arena, SIZE_MAX / 2);
-    int rc = base_buf_put_slice(&value, part->name);
+    int rc = base_buf_put_slice(&value, part->empty_mutation);
     if (rc == BASE_OK)
         rc = repli_value_put_transaction(&value, t->id, true, t->partitions, t->part_count);
     part->value = base_buf_view(&value);
@@ -689,7 +694,7 @@ static void commit_or_abort(struct repl *repl, struct transaction *t)
     bool is_written = false;
     int rc = BASE_OK;
     for (size_t i = 0; i < t->part_count && rc == BASE_OK; i++) {
-        rc = find_part(t, &t->parts[i], &is_written);
+        rc = classify_promises(t, &t->parts[i], &is_written);
         parts += t->parts[i].found == FOUND_PART;
     }
     const bool is_committed = parts == t->part_count || is_written;
@@ -697,13 +702,13 @@ static void commit_or_abort(struct repl *repl, struct transaction *t)
     for (size_t i = 0; i < t->part_count && rc == BASE_OK; i++) {
         struct part *part = &t->parts[i];
         part->is_contacted = (part->found == FOUND_PART) == is_committed;
-        if (part->is_contacted && part->is_mine && part->found == FOUND_NOTHING)
+        if (part->is_contacted && part->holds_own_value && part->found == FOUND_NOTHING)
             rc = put_abort_marker(t, part);
     }
     if (rc == BASE_OK)
         accept_all(repl, t, is_committed ? PHASE_REACCEPT : PHASE_ABORT_MISSING);
     else
-        fail(repl, t, rc, "out of memory");
+        fail_transaction(repl, t, rc, "out of memory");
 }
 
 /* Proposes abort markers in the partitions that have a part, after the others have ruled out
@@ -719,17 +724,17 @@ static void abort_remaining_parts(struct repl *repl, struct transaction *t)
         count += t->parts[i].is_contacted;
     }
     if (rc != BASE_OK)
-        fail(repl, t, rc, "out of memory");
+        fail_transaction(repl, t, rc, "out of memory");
     else if (count)
         accept_all(repl, t, PHASE_ABORT_REST);
     else
-        is_void(repl, t);
+        aborted(repl, t);
 }
 
 /* State transitions. */
 
 /* Advances the transaction once a majority has agreed in every contacted partition. */
-static void all_agreed(struct repl *repl, struct transaction *t)
+static void on_all_agreed(struct repl *repl, struct transaction *t)
 {
     switch (t->phase) {
     case PHASE_PREPARE:
@@ -737,11 +742,11 @@ static void all_agreed(struct repl *repl, struct transaction *t)
         break;
     case PHASE_CONFIRM:
         notify_acceptors(repl, t, false);
-        end(repl, t, BASE_OK);
+        end_transaction(repl, t, BASE_OK);
         break;
     case PHASE_ACCEPT:
     case PHASE_REACCEPT:
-        happened(repl, t);
+        commit(repl, t);
         break;
     case PHASE_RESOLVE:
         commit_or_abort(repl, t);
@@ -751,9 +756,9 @@ static void all_agreed(struct repl *repl, struct transaction *t)
         abort_remaining_parts(repl, t);
         break;
     case PHASE_ABORT_REST:
-        is_void(repl, t);
+        aborted(repl, t);
         break;
-    case PHASE_WAITS:
+    case PHASE_WAITING:
         break;
     }
 }
@@ -764,14 +769,14 @@ static void on_rejected(struct repl *repl, struct transaction *t)
     bool by_ballot = false, outdated = false;
     for (size_t i = 0; i < t->part_count; i++) {
         const struct repli_round *r = &t->parts[i].round;
-        by_ballot |= repli_round_count(r, REPLI_VOTE_REFUSED) > 0;
+        by_ballot |= repli_round_count_votes(r, REPLI_VOTE_REFUSED) > 0;
         outdated |= r->outdated;
     }
     if (t->phase == PHASE_ACCEPT)
-        resolve(repl, t);
+        begin_resolution(repl, t);
     else
         schedule_retry(repl, t,
-                       by_ballot && !outdated && !t->unsure
+                       by_ballot && !outdated && !t->may_be_accepted
                            ? 0
                            : RETRY_NS + base_random_u64(repl->ports.random) % RETRY_NS);
 }
@@ -779,7 +784,7 @@ static void on_rejected(struct repl *repl, struct transaction *t)
 static void check_votes(struct repl *repl, struct transaction *t)
 {
     bool all = true;
-    if (t->busy || t->phase == PHASE_WAITS)
+    if (t->busy || t->phase == PHASE_WAITING)
         return;
     for (size_t i = 0; i < t->part_count; i++) {
         const struct repli_round *r = &t->parts[i].round;
@@ -792,7 +797,7 @@ static void check_votes(struct repl *repl, struct transaction *t)
         }
     }
     if (all)
-        all_agreed(repl, t);
+        on_all_agreed(repl, t);
 }
 
 /* Starting a transaction. */
@@ -815,7 +820,7 @@ static struct transaction *transaction_new(struct repl *repl, size_t part_count)
     }
     t->started_ns = repli_now(repl);
     t->deadline.fired = on_deadline;
-    t->again.fired = on_retry;
+    t->retry_timer.fired = on_retry;
     t->next = part->transactions;
     if (t->next)
         t->next->prev = &t->next;
@@ -828,16 +833,16 @@ static struct transaction *transaction_new(struct repl *repl, size_t part_count)
 static int add_part(struct transaction *t, const struct base_transaction_partition *partition)
 {
     struct part *part = &t->parts[t->part_count];
-    struct base_buf name;
+    struct base_buf empty_mutation;
     struct base_slice pkey;
     int rc = base_arena_copy(&t->arena, partition->pkey, &pkey);
     if (rc != BASE_OK)
         return rc;
-    base_buf_init_in_arena(&name, &t->arena, SIZE_MAX / 2);
-    rc = base_mutation_put(&name, partition->table_id, pkey, BASE_DELETION_NONE,
+    base_buf_init_in_arena(&empty_mutation, &t->arena, SIZE_MAX / 2);
+    rc = base_mutation_put(&empty_mutation, partition->table_id, pkey, BASE_DELETION_NONE,
                            (struct base_slice){0}, NULL, 0, NULL, 0);
     *part = (struct part){.of = t,
-                          .name = base_buf_view(&name),
+                          .empty_mutation = base_buf_view(&empty_mutation),
                           .round = {.table_id = partition->table_id,
                                     .pkey = pkey,
                                     .deadline_ns = t->deadline_ns,
@@ -847,7 +852,8 @@ static int add_part(struct transaction *t, const struct base_transaction_partiti
 }
 
 /* Validates and admits a client's transaction, and creates its state in *out. */
-static int open_client(struct repl *repl, struct repl_transaction *client, struct transaction **out)
+static int admit_client_transaction(struct repl *repl, struct repl_transaction *client,
+                                    struct transaction **out)
 {
     struct base_err *err = &client->outcome.err;
     const struct base_transaction *spec = client->spec;
@@ -859,12 +865,12 @@ static int open_client(struct repl *repl, struct repl_transaction *client, struc
             err, BASE_E_LIMIT,
             "a transaction must involve 1 to %d partitions, but this one involves %zu",
             BASE_TRANSACTION_PARTITIONS_MAX, spec->partition_count);
-    const size_t cost = OP_COST * (1 + spec->partition_count);
+    const size_t cost = REQUEST_OVERHEAD_BYTES * (1 + spec->partition_count);
     bool admitted = rc == BASE_OK && repli_admit(repl, cost);
     if (admitted)
         t = transaction_new(repl, spec->partition_count);
     if (admitted && !t)
-        repli_leave(repl, cost);
+        repli_release_admission(repl, cost);
     if (rc != BASE_OK || !t)
         return rc != BASE_OK ? rc
                              : base_err_set(err, BASE_E_OVERLOADED,
@@ -882,7 +888,7 @@ static int open_client(struct repl *repl, struct repl_transaction *client, struc
         rc = put_footprints(t, spec);
     if (rc != BASE_OK) {
         transaction_free(repl, t);
-        return base_err_set(err, rc, "transaction: %s", base_err_words(rc));
+        return base_err_set(err, rc, "transaction: %s", base_err_describe(rc));
     }
     *out = t;
     return rc;
@@ -894,18 +900,18 @@ void repl_transaction_start(struct repl *repl, struct repl_transaction *client)
     BASE_ASSERT(client->done && client->spec->decide);
     repli_event_begin(repl);
     client->outcome = (struct repl_outcome){0};
-    int rc = repl_need(repl, REPL_FEATURE_TRANSACTIONS, &client->outcome.err);
+    int rc = repl_require_feature(repl, REPL_FEATURE_TRANSACTIONS, &client->outcome.err);
     if (rc == BASE_OK)
-        rc = open_client(repl, client, &t);
+        rc = admit_client_transaction(repl, client, &t);
     if (rc == BASE_OK) {
         t->client = client;
         repl->client_requests++;
         repl->stats.conditional_writes++;
         repli_timer_arm(repl, &t->deadline, t->deadline_ns);
-        t->phase = PHASE_WAITS;
+        t->phase = PHASE_WAITING;
         for (size_t i = 0; i < t->part_count; i++)
-            repli_contention_queue_enter(repl, &t->parts[i].round, &t->again);
-        on_retry(repl, &t->again);
+            repli_contention_queue_enter(repl, &t->parts[i].round, &t->retry_timer);
+        on_retry(repl, &t->retry_timer);
     } else {
         client->outcome.rc = rc;
         client->outcome.write_type = REPL_WRITE_CAS;
@@ -925,21 +931,22 @@ void repli_transaction_resolve(struct repl *repl, const struct repli_value *valu
     if (!t)
         return; /* in progress already, or retried later */
     t->id = value->id;
-    t->unsure = true;
+    t->may_be_accepted = true;
     t->deadline_ns = t->started_ns + repl->config.conditional_timeout_ns;
     int rc = BASE_OK;
     for (size_t i = 0; i < value->partition_count && rc == BASE_OK; i++)
-        rc = repli_value_partition(&in, &partition) ? add_part(t, &partition) : BASE_E_CORRUPT;
+        rc = repli_value_next_partition(&in, &partition) ? add_part(t, &partition) : BASE_E_CORRUPT;
     if (rc != BASE_OK) {
         transaction_free(repl, t);
         return;
     }
     repli_timer_arm(repl, &t->deadline, t->deadline_ns);
-    resolve(repl, t);
+    begin_resolution(repl, t);
 }
 
 void repli_transactions_close(struct repl *repl)
 {
     while (repl->paxos->transactions)
-        fail(repl, repl->paxos->transactions, BASE_E_CLOSED, "this node is shutting down");
+        fail_transaction(repl, repl->paxos->transactions, BASE_E_CLOSED,
+                         "this node is shutting down");
 }

@@ -4,9 +4,9 @@
 #include "base/row/transaction.h"
 #include "replication/paxos/paxos_private.h"
 
-enum { IS_VOID = 0x01 };
+enum { FLAG_ABORTED = 0x01 };
 
-bool repli_value_partition(struct base_reader *in, struct base_transaction_partition *out)
+bool repli_value_next_partition(struct base_reader *in, struct base_transaction_partition *out)
 {
     struct base_slice id;
     if (!base_get_raw(in, sizeof out->table_id.b, &id) || !base_get_bytes(in, &out->pkey) ||
@@ -30,36 +30,36 @@ bool repli_value_get(struct base_slice bytes, struct repli_value *out)
     out->mutation = base_slice(bytes.data, (size_t)(in.p - bytes.data));
     out->table_id = m.table_id;
     out->pkey = m.pkey;
-    out->changes = !base_mutation_is_empty(&m);
+    out->has_changes = !base_mutation_is_empty(&m);
     out->is_local = base_reader_left(&in) == REPLI_PROPOSAL_ID_LEN &&
                     (base_get_le64(in.p) & REPLI_PROPOSAL_ID_LOCAL);
     if (base_reader_left(&in) == 0 || base_reader_left(&in) == REPLI_PROPOSAL_ID_LEN)
         return true;
     out->transaction = base_slice(in.p, base_reader_left(&in));
     if (!base_get_raw(&in, sizeof out->id.b, &id) || !base_get_u8(&in, &flags) ||
-        (flags & ~IS_VOID) || !base_get_varint(&in, &count) || count == 0 ||
+        (flags & ~FLAG_ABORTED) || !base_get_varint(&in, &count) || count == 0 ||
         count > BASE_TRANSACTION_PARTITIONS_MAX)
         return false;
     memcpy(out->id.b, id.data, id.len);
-    out->is_void = flags & IS_VOID;
+    out->aborted = flags & FLAG_ABORTED;
     out->partitions = in;
     out->partition_count = (size_t)count;
-    bool mine = false;
+    bool lists_own_partition = false;
     while (count-- > 0) {
-        if (!repli_value_partition(&in, &partition))
+        if (!repli_value_next_partition(&in, &partition))
             return false;
-        mine |= base_uuid_equal(partition.table_id, m.table_id) &&
-                base_slice_equal(partition.pkey, m.pkey);
+        lists_own_partition |= base_uuid_equal(partition.table_id, m.table_id) &&
+                               base_slice_equal(partition.pkey, m.pkey);
     }
-    return mine && base_reader_left(&in) == 0;
+    return lists_own_partition && base_reader_left(&in) == 0;
 }
 
-int repli_value_put_transaction(struct base_buf *out, struct base_uuid id, bool is_void,
+int repli_value_put_transaction(struct base_buf *out, struct base_uuid id, bool aborted,
                                 const struct base_transaction_partition *partitions, size_t count)
 {
     int rc = base_buf_put(out, id.b, sizeof id.b);
     if (rc == BASE_OK)
-        rc = base_buf_put_u8(out, is_void ? IS_VOID : 0);
+        rc = base_buf_put_u8(out, aborted ? FLAG_ABORTED : 0);
     if (rc == BASE_OK)
         rc = base_buf_put_varint(out, count);
     for (size_t i = 0; i < count && rc == BASE_OK; i++) {

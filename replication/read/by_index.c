@@ -24,13 +24,13 @@
 
 /* Choosing the filters. */
 
-static bool is_key(const struct base_column *column)
+static bool is_key_column(const struct base_column *column)
 {
     return column->kind == BASE_COLUMN_PARTITION_KEY || column->kind == BASE_COLUMN_CLUSTERING;
 }
 
 /* Returns how many of the command's filters can be served by an index. */
-static size_t indexed_count(const struct base_table *table, const struct base_read *cmd)
+static size_t count_indexed_filters(const struct base_table *table, const struct base_read *cmd)
 {
     size_t n = 0;
     for (size_t i = 0; i < cmd->filter_count && !cmd->no_index; i++)
@@ -44,23 +44,24 @@ static bool reserve_filters(struct repli_fetch *f)
                               sizeof *f->filters) == BASE_OK;
 }
 
-/* Returns whether the replicas may evaluate `filter` in addition to `driver`, the filter whose
+/* Returns whether the replicas may evaluate `filter` in addition to `index_filter`, the filter whose
  * index is used. */
-static bool can_push_with(const struct repli_fetch *f, const struct base_filter *driver,
+static bool can_push_with(const struct repli_fetch *f, const struct base_filter *index_filter,
                           const struct base_filter *filter)
 {
     const struct base_column *column = base_table_column_by_id(f->table, filter->column),
-                             *of = base_table_column_by_id(f->table, driver->column);
-    if (filter == driver || f->required == 1)
+                             *index_column =
+                                 base_table_column_by_id(f->table, index_filter->column);
+    if (filter == index_filter || f->required == 1)
         return true;
-    return column && is_key(column) &&
-           (of->kind != BASE_COLUMN_STATIC || column->kind == BASE_COLUMN_PARTITION_KEY);
+    return column && is_key_column(column) &&
+           (index_column->kind != BASE_COLUMN_STATIC || column->kind == BASE_COLUMN_PARTITION_KEY);
 }
 
 bool repli_can_push_all_filters(const struct base_table *table, const struct base_read *cmd,
                                 unsigned required)
 {
-    return (cmd->filter_count == 1 || required == 1) && indexed_count(table, cmd) > 0;
+    return (cmd->filter_count == 1 || required == 1) && count_indexed_filters(table, cmd) > 0;
 }
 
 int repli_select_replica_filters(struct repli_fetch *f)
@@ -69,16 +70,16 @@ int repli_select_replica_filters(struct repli_fetch *f)
     const struct base_read *cmd = &r->cmd;
     r->by_index = r->count = false;
     r->index_count = 0;
-    if (!indexed_count(f->table, cmd))
+    if (!count_indexed_filters(f->table, cmd))
         return BASE_OK;
     if (!reserve_filters(f))
         return BASE_E_NOMEM;
-    const struct base_filter *driver = base_index_filter(f->table, cmd);
-    if (f->choice < cmd->filter_count &&
-        base_index_can_narrow(f->table, cmd, &cmd->filters[f->choice]))
-        driver = &cmd->filters[f->choice];
+    const struct base_filter *index_filter = base_index_choose_filter(f->table, cmd);
+    if (f->index_choice < cmd->filter_count &&
+        base_index_can_narrow(f->table, cmd, &cmd->filters[f->index_choice]))
+        index_filter = &cmd->filters[f->index_choice];
     for (size_t i = 0; i < cmd->filter_count; i++)
-        if (can_push_with(f, driver, &cmd->filters[i]))
+        if (can_push_with(f, index_filter, &cmd->filters[i]))
             f->filters[r->index_count++] = cmd->filters[i];
     r->by_index = true;
     r->index = f->filters;
@@ -89,8 +90,8 @@ int repli_select_replica_filters(struct repli_fetch *f)
 
 bool repli_needs_index_choice(const struct repli_fetch *f)
 {
-    return f->choice == SIZE_MAX && f->required > 1 && f->member_count &&
-           f->request.cmd.filter_count > 1 && indexed_count(f->table, &f->request.cmd) > 1;
+    return f->index_choice == SIZE_MAX && f->required > 1 && f->member_count &&
+           f->request.cmd.filter_count > 1 && count_indexed_filters(f->table, &f->request.cmd) > 1;
 }
 
 int repli_index_choice_encode_request(struct repli_fetch *f)
@@ -114,7 +115,7 @@ void repli_index_choice_apply_counts(struct repli_fetch *f, const struct base_sl
     const struct base_read *cmd = &f->request.cmd;
     struct base_reader in = base_reader(response ? *response : (struct base_slice){0});
     uint64_t least = UINT64_MAX, count;
-    f->choice = (size_t)(base_index_filter(f->table, cmd) - cmd->filters);
+    f->index_choice = (size_t)(base_index_choose_filter(f->table, cmd) - cmd->filters);
     for (size_t i = 0; i < cmd->filter_count; i++) {
         if (!base_index_can_narrow(f->table, cmd, &cmd->filters[i]))
             continue;
@@ -122,7 +123,7 @@ void repli_index_choice_apply_counts(struct repli_fetch *f, const struct base_sl
             break; /* use the counts received so far */
         if (count < least) {
             least = count;
-            f->choice = i;
+            f->index_choice = i;
         }
     }
 }
@@ -141,68 +142,73 @@ struct key_collector {
 
 /* Adds a key; an empty `ckey` selects the whole partition. *pkey_at is the offset of the copy of
  * `pkey` that the partition's keys share, or SIZE_MAX if there is none yet. */
-static int add_row_key(struct key_collector *g, struct base_slice pkey, size_t *pkey_at,
+static int add_row_key(struct key_collector *collector, struct base_slice pkey, size_t *pkey_at,
                        struct base_slice ckey)
 {
-    int rc = base_array_reserve((void **)&g->row_keys, &g->cap, g->count + 1, sizeof *g->row_keys);
+    int rc = base_array_reserve((void **)&collector->row_keys, &collector->cap,
+                                collector->count + 1, sizeof *collector->row_keys);
     if (rc != BASE_OK)
         return rc;
     if (*pkey_at == SIZE_MAX) {
-        *pkey_at = g->bytes.len;
-        rc = base_buf_put_slice(&g->bytes, pkey);
+        *pkey_at = collector->bytes.len;
+        rc = base_buf_put_slice(&collector->bytes, pkey);
     }
-    g->row_keys[g->count++] = (struct row_key){*pkey_at, pkey.len, g->bytes.len, ckey.len};
-    return rc == BASE_OK ? base_buf_put_slice(&g->bytes, ckey) : rc;
+    collector->row_keys[collector->count++] =
+        (struct row_key){*pkey_at, pkey.len, collector->bytes.len, ckey.len};
+    return rc == BASE_OK ? base_buf_put_slice(&collector->bytes, ckey) : rc;
 }
 
 /* Adds the keys of one partition of a read of unrepaired data. Data that is unrepaired on one
  * replica may be among the repaired data of another. The partition's deletion and static row are
  * returned with any of its keys. */
-static int add_unrepaired(struct key_collector *g, struct base_source *source,
-                          const struct base_partition *p)
+static int add_unrepaired_keys(struct key_collector *collector, struct base_source *source,
+                               const struct base_partition *p)
 {
     static const uint8_t before[] = {BASE_KEY_BEFORE};
     size_t pkey_at = SIZE_MAX;
-    bool whole = false;
+    bool has_whole_partition = false;
     struct base_item item;
     int rc = BASE_OK;
     if (!base_deletion_is_none(p->deletion) || p->static_row.len)
-        rc = add_row_key(g, p->pkey, &pkey_at, base_slice(before, sizeof before));
+        rc = add_row_key(collector, p->pkey, &pkey_at, base_slice(before, sizeof before));
     while (rc == BASE_OK && (rc = source->ops->next(source, &item, NULL)) == BASE_OK &&
            item.kind != BASE_ITEM_END) {
         if (item.kind == BASE_ITEM_ROW)
-            rc = add_row_key(g, p->pkey, &pkey_at, item.ckey);
-        else if (!whole) /* a range tombstone may cover any row */
-            rc = add_row_key(g, p->pkey, &pkey_at, (struct base_slice){0});
-        whole |= item.kind == BASE_ITEM_MARKER;
+            rc = add_row_key(collector, p->pkey, &pkey_at, item.ckey);
+        else if (!has_whole_partition) /* a range tombstone may cover any row */
+            rc = add_row_key(collector, p->pkey, &pkey_at, (struct base_slice){0});
+        has_whole_partition |= item.kind == BASE_ITEM_MARKER;
     }
     return rc;
 }
 
-/* Adds the keys in the contact's page up to `end`: those of its rows if `of_rows` is set, and
+/* Adds the keys in the contact's page up to `end`: those of its rows if `by_row` is set, and
  * otherwise those of its partitions. */
-static int add_page(struct key_collector *g, const struct repli_fetch *f,
-                    const struct repli_contact *c, const struct base_page_end *end, bool of_rows)
+static int add_page_keys(struct key_collector *collector, const struct repli_fetch *f,
+                         const struct repli_contact *c, const struct base_page_end *end,
+                         bool by_row)
 {
     struct base_source *source;
     struct base_partition p;
-    int rc = base_page_source(base_buf_view(&c->page), f->request.cmd.reversed, end, &source, NULL);
+    int rc =
+        base_page_open_source(base_buf_view(&c->page), f->request.cmd.reversed, end, &source, NULL);
     if (rc != BASE_OK)
         return rc;
     while ((rc = source->ops->partition(source, &p, NULL)) == BASE_OK && p.pkey.len) {
         struct base_item item;
         size_t pkey_at = SIZE_MAX;
         if (f->request.cmd.unrepaired_s) {
-            if ((rc = add_unrepaired(g, source, &p)) != BASE_OK)
+            if ((rc = add_unrepaired_keys(collector, source, &p)) != BASE_OK)
                 break;
             continue;
         }
-        if (!of_rows)
-            rc = add_row_key(g, p.pkey, &pkey_at, (struct base_slice){0});
-        while (rc == BASE_OK && of_rows &&
+        if (!by_row)
+            rc = add_row_key(collector, p.pkey, &pkey_at, (struct base_slice){0});
+        while (rc == BASE_OK && by_row &&
                (rc = source->ops->next(source, &item, NULL)) == BASE_OK &&
                item.kind != BASE_ITEM_END)
-            rc = item.kind == BASE_ITEM_ROW ? add_row_key(g, p.pkey, &pkey_at, item.ckey) : BASE_OK;
+            rc = item.kind == BASE_ITEM_ROW ? add_row_key(collector, p.pkey, &pkey_at, item.ckey)
+                                            : BASE_OK;
         if (rc != BASE_OK)
             break;
     }
@@ -212,52 +218,54 @@ static int add_page(struct key_collector *g, const struct repli_fetch *f,
 
 static int compare_row_keys(const void *a, const void *b, void *ctx)
 {
-    const struct key_collector *g = ctx;
+    const struct key_collector *collector = ctx;
     const struct row_key *x = a, *y = b;
-    int c = base_slice_compare(base_slice(g->bytes.data + x->pkey_at, x->pkey_len),
-                               base_slice(g->bytes.data + y->pkey_at, y->pkey_len));
+    int c = base_slice_compare(base_slice(collector->bytes.data + x->pkey_at, x->pkey_len),
+                               base_slice(collector->bytes.data + y->pkey_at, y->pkey_len));
     return c ? c
-             : base_slice_compare(base_slice(g->bytes.data + x->ckey_at, x->ckey_len),
-                                  base_slice(g->bytes.data + y->ckey_at, y->ckey_len));
+             : base_slice_compare(base_slice(collector->bytes.data + x->ckey_at, x->ckey_len),
+                                  base_slice(collector->bytes.data + y->ckey_at, y->ckey_len));
 }
 
 /* Replaces `out` with the collected keys, sorted and without duplicates. */
-static int put_row_keys(struct key_collector *g, struct base_buf *out)
+static int put_row_keys(struct key_collector *collector, struct base_buf *out)
 {
     int rc = BASE_OK;
-    if (g->count)
-        qsort_r(g->row_keys, g->count, sizeof *g->row_keys, compare_row_keys, g);
+    if (collector->count)
+        qsort_r(collector->row_keys, collector->count, sizeof *collector->row_keys,
+                compare_row_keys, collector);
     base_buf_reset(out);
-    for (size_t i = 0; i < g->count && rc == BASE_OK; i++) {
-        const struct row_key *p = &g->row_keys[i];
-        if (i && compare_row_keys(p - 1, p, g) == 0)
+    for (size_t i = 0; i < collector->count && rc == BASE_OK; i++) {
+        const struct row_key *p = &collector->row_keys[i];
+        if (i && compare_row_keys(p - 1, p, collector) == 0)
             continue;
-        rc = base_buf_put_bytes(out, base_slice(g->bytes.data + p->pkey_at, p->pkey_len));
+        rc = base_buf_put_bytes(out, base_slice(collector->bytes.data + p->pkey_at, p->pkey_len));
         if (rc == BASE_OK)
-            rc = base_buf_put_bytes(out, base_slice(g->bytes.data + p->ckey_at, p->ckey_len));
+            rc = base_buf_put_bytes(out,
+                                    base_slice(collector->bytes.data + p->ckey_at, p->ckey_len));
     }
     return rc;
 }
 
 int repli_collect_row_keys(struct repli_fetch *f)
 {
-    bool of_rows = false;
+    bool by_row = false;
     for (size_t i = 0; i < f->request.index_count; i++) {
         const struct base_column *column =
             base_table_column_by_id(f->table, f->request.index[i].column);
-        of_rows |= column &&
-                   (column->kind == BASE_COLUMN_REGULAR || column->kind == BASE_COLUMN_CLUSTERING);
+        by_row |= column &&
+                  (column->kind == BASE_COLUMN_REGULAR || column->kind == BASE_COLUMN_CLUSTERING);
     }
-    struct key_collector g = {0};
+    struct key_collector collector = {0};
     size_t n;
-    struct base_page_end end = repli_smallest_end(f, &n);
+    struct base_page_end end = repli_find_smallest_page_end(f, &n);
     int rc = BASE_OK;
-    base_buf_init(&g.bytes, ROW_KEYS_BYTES_MAX);
+    base_buf_init(&collector.bytes, ROW_KEYS_BYTES_MAX);
     for (struct repli_contact *c = f->contacts; rc == BASE_OK && c; c = c->next)
         if (c->state == REPLI_CONTACT_RESPONDED && c->has_page)
-            rc = add_page(&g, f, c, &end, of_rows);
+            rc = add_page_keys(&collector, f, c, &end, by_row);
     if (rc == BASE_OK)
-        rc = put_row_keys(&g, &f->row_keys);
+        rc = put_row_keys(&collector, &f->row_keys);
     base_buf_reset(&f->row_keys_end);
     f->row_keys_more = end.more;
     f->row_keys_end_pkey_len = end.pkey.len;
@@ -265,7 +273,7 @@ int repli_collect_row_keys(struct repli_fetch *f)
         rc = base_buf_put_slice(&f->row_keys_end, end.pkey);
     if (rc == BASE_OK)
         rc = base_buf_put_slice(&f->row_keys_end, end.ckey);
-    free(g.row_keys);
-    base_buf_fini(&g.bytes);
+    free(collector.row_keys);
+    base_buf_fini(&collector.bytes);
     return rc;
 }

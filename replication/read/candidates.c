@@ -21,8 +21,9 @@ bool repli_fetch_reserve_members(struct repli_fetch *f, size_t count)
 }
 
 /* Moves the best quorum of each data centre ahead of all other candidates, for EACH_QUORUM. */
-static void quorums_first(struct repli_fetch *f, const struct repli_need *need,
-                          const struct ring_placement *placement, const struct ring_range *range)
+static void move_quorums_to_front(struct repli_fetch *f, const struct repli_requirement *need,
+                                  const struct ring_placement *placement,
+                                  const struct ring_range *range)
 {
     const struct ring_member *members = f->repl->ring->members;
     size_t front = 0;
@@ -31,7 +32,7 @@ static void quorums_first(struct repli_fetch *f, const struct repli_need *need,
         unsigned have = 0;
         for (size_t j = 0; j < front; j++)
             have += base_slice_equal(members[f->members[j]].dc, dc);
-        if (have >= repli_required(f->repl, need, placement, range, &range->read, &dc))
+        if (have >= repli_count_required(f->repl, need, placement, range, &range->read, &dc))
             continue;
         uint16_t member = f->members[i];
         memmove(f->members + front + 1, f->members + front, (i - front) * sizeof *f->members);
@@ -39,8 +40,9 @@ static void quorums_first(struct repli_fetch *f, const struct repli_need *need,
     }
 }
 
-int repli_fetch_candidates(struct repli_fetch *f, const struct repli_need *need,
-                           const struct ring_placement *placement, const struct ring_range *range)
+int repli_fetch_select_candidates(struct repli_fetch *f, const struct repli_requirement *need,
+                                  const struct ring_placement *placement,
+                                  const struct ring_range *range)
 {
     const struct ring_set *set = &range->read;
     struct repl *repl = f->repl;
@@ -57,11 +59,11 @@ int repli_fetch_candidates(struct repli_fetch *f, const struct repli_need *need,
     }
     repli_snitch_sort(repl, f->members, f->member_count);
     if (need->each_dc)
-        quorums_first(f, need, placement, range);
+        move_quorums_to_front(f, need, placement, range);
     return BASE_OK;
 }
 
-void repli_fetch_keep_dc(struct repli_fetch *f, struct base_uuid host_id)
+void repli_fetch_restrict_to_dc(struct repli_fetch *f, struct base_uuid host_id)
 {
     const struct ring_member *members = f->ring->members;
     const struct base_slice dc = members[ring_member_find(f->ring, host_id)].dc;

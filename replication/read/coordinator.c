@@ -18,7 +18,7 @@
  *  1. A read is idle, in progress (admitted and counted in `client_requests`) or finished. `done`
  *     is called once for each repl_read_start() and repl_read_next().
  *  2. Each round uses the metadata snapshot that is current when it begins. After STALE it is
- *     retried when the local epoch advances, or after AGAIN_NS, because the replica may only have
+ *     retried when the local epoch advances, or after RETRY_NS, because the replica may only have
  *     lacked a write. After UNAVAILABLE it is retried once, because the missing replica may have
  *     left the cluster without a coordinator-only node knowing. BUSY means that a required replica
  *     is healing, and the round is repeated until the deadline.
@@ -33,8 +33,8 @@
 #include "replication/replication.h"
 #include "ring/members.h"
 
-#define AGAIN_NS (UINT64_C(20) * 1000000u)
-#define HEALING_NS (UINT64_C(50) * 1000000u)
+#define RETRY_NS (UINT64_C(20) * 1000000u)
+#define HEALING_RETRY_NS (UINT64_C(50) * 1000000u)
 #define LIVENESS_WAIT_NS (UINT64_C(1000) * 1000000u)
 #define ADMIT_BYTES ((size_t)16 << 10)
 
@@ -45,18 +45,18 @@ struct read_state {
     struct repli_fetch *fetch; /* for a single-partition read */
     struct repli_range *range; /* for a range read */
     uint64_t began_ns, deadline_ns;
-    bool busy; /* a page is in progress (invariant 1) */
+    bool is_page_in_progress; /* a page is in progress (invariant 1) */
     bool has_position;
-    struct base_buf position; /* pkey and ckey of the last position returned */
-    size_t pkey_len;          /* length of the pkey within `position` */
-    uint64_t rows_before;     /* live rows of the position's partition so far */
-    uint64_t rows;            /* live rows returned so far */
-    uint64_t epoch;           /* the epoch of the current round */
-    size_t choice;            /* the filter whose index is used; passed from fetch to fetch */
-    struct repli_timer timer; /* delays the retry of a round */
-    bool waiting;             /* the retry also starts as soon as the epoch advances */
-    uint64_t unavailable_ns;  /* when this page first found too few replicas; 0: it has not */
-    bool stepping, again;     /* round_begin() is running; it must start another round. */
+    struct base_buf position;     /* pkey and ckey of the last position returned */
+    size_t pkey_len;              /* length of the pkey within `position` */
+    uint64_t rows_before;         /* live rows of the position's partition so far */
+    uint64_t rows;                /* live rows returned so far */
+    uint64_t epoch;               /* the epoch of the current round */
+    size_t index_choice;          /* the filter whose index is used; passed from fetch to fetch */
+    struct repli_timer timer;     /* delays the retry of a round */
+    bool waiting;                 /* the retry also starts as soon as the epoch advances */
+    uint64_t unavailable_ns;      /* when this page first found too few replicas; 0: it has not */
+    bool is_stepping, needs_step; /* round_begin() is running; it must start another round. */
     bool has_merged; /* SERIAL: the last round's page was merged, and `merged` is its digest */
     uint8_t merged[BASE_PAGE_DIGEST_LEN];
 };
@@ -77,7 +77,7 @@ static bool is_client_read(const struct repl_read *read)
     return !read->copies && !read->repair_bytes;
 }
 
-static void count_outcome(struct repl *repl, const struct read_state *s, int rc)
+static void record_outcome_stats(struct repl *repl, const struct read_state *s, int rc)
 {
     struct repl_stats *stats = &repl->stats;
     uint64_t us = (repli_now(repl) - s->began_ns) / 1000;
@@ -95,16 +95,16 @@ static void page_end(struct read_state *s, int rc)
 {
     struct repl *repl = s->repl;
     struct repl_read *read = s->read;
-    BASE_ASSERT(s->busy);
-    s->busy = false;
+    BASE_ASSERT(s->is_page_in_progress);
+    s->is_page_in_progress = false;
     repl->client_requests--;
-    repli_leave(repl, ADMIT_BYTES);
+    repli_release_admission(repl, ADMIT_BYTES);
     repli_timer_disarm(repl, &s->timer);
     s->waiting = false;
     if (is_client_read(read))
-        count_outcome(repl, s, rc);
+        record_outcome_stats(repl, s, rc);
     read->outcome.rc = rc;
-    base_trace(repl->ports.log, "read: %s, %zu bytes%s", base_err_words(rc), read->page.len,
+    base_trace(repl->ports.log, "read: %s, %zu bytes%s", base_err_describe(rc), read->page.len,
                read->more ? ", more pages follow" : "");
     if (rc != BASE_OK) {
         read->page = read->end_pkey = read->end_ckey = (struct base_slice){0};
@@ -113,7 +113,7 @@ static void page_end(struct read_state *s, int rc)
     read->done(read); /* may close the read or request the next page */
 }
 
-static void page_refuse(struct read_state *s, int rc, const char *text)
+static void page_fail(struct read_state *s, int rc, const char *text)
 {
     base_err_set(&s->read->outcome.err, rc, "%s", text);
     page_end(s, rc);
@@ -131,7 +131,7 @@ static bool is_filtered_by_replicas(const struct read_state *s)
 {
     const struct repl_read *read = s->read;
     const struct ring_placement *placement;
-    struct repli_need need;
+    struct repli_requirement need;
     struct base_err err;
     base_err_clear(&err);
     int rc = repli_read_plan(s->repl, read->table, read->consistency, &placement, &need, &err);
@@ -155,14 +155,14 @@ static uint64_t rows_wanted(const struct read_state *s)
 
 /* Returns the per-partition row limit for the replicas. There is none if rows are filtered
  * later. */
-static uint64_t partition_limit(const struct read_state *s)
+static uint64_t get_partition_row_limit(const struct read_state *s)
 {
     uint64_t limit = s->read->cmd->partition_row_limit;
     return is_filtered(s) ? UINT64_MAX : limit ? limit : 1;
 }
 
 /* Returns whether the command's row limits have been reached. */
-static bool is_satisfied(const struct read_state *s)
+static bool has_reached_limits(const struct read_state *s)
 {
     const struct base_read *cmd = s->read->cmd;
     if (is_filtered(s))
@@ -190,7 +190,7 @@ static int diagnose_missing_placement(struct repl *repl, const struct base_keysp
 }
 
 int repli_read_plan(struct repl *repl, const struct base_table *table, int consistency,
-                    const struct ring_placement **placement, struct repli_need *need,
+                    const struct ring_placement **placement, struct repli_requirement *need,
                     struct base_err *err)
 {
     const struct base_keyspace *keyspace = base_schema_keyspace(repl->schema, table->keyspace);
@@ -201,24 +201,24 @@ int repli_read_plan(struct repl *repl, const struct base_table *table, int consi
     *placement = repl_placement(repl, keyspace);
     if (!*placement)
         return diagnose_missing_placement(repl, keyspace, err);
-    return repli_need_of(repl, *placement, consistency, false, need, err);
+    return repli_get_requirement(repl, *placement, consistency, false, need, err);
 }
 
 void repli_limit_repair_need(const struct repl *repl, const struct repl_read *read,
                              const struct ring_placement *placement, const struct ring_range *range,
-                             struct repli_need *need)
+                             struct repli_requirement *need)
 {
     unsigned replicas = 0;
     if (!read->repair_bytes)
         return;
     for (uint16_t i = 0; i < range->read.count; i++)
-        replicas +=
-            repli_counts(repl, need, placement, range, &range->read, range->read.members[i]);
+        replicas += repli_counts_toward_level(repl, need, placement, range, &range->read,
+                                              range->read.members[i]);
     if (replicas && replicas < need->required)
         need->required = replicas;
 }
 
-static bool keep_position(struct read_state *s, struct base_slice pkey, struct base_slice ckey,
+static bool save_position(struct read_state *s, struct base_slice pkey, struct base_slice ckey,
                           uint64_t partition_rows)
 {
     base_buf_reset(&s->position);
@@ -245,13 +245,13 @@ static struct base_slice position_ckey(const struct read_state *s)
 
 /* Selects the candidate replicas and the required number of responses for a single-partition
  * fetch. */
-static int partition_plan(struct read_state *s)
+static int plan_partition_fetch(struct read_state *s)
 {
     struct repl *repl = s->repl;
     struct repl_read *read = s->read;
     struct repli_fetch *f = s->fetch;
     const struct ring_placement *placement;
-    struct repli_need need;
+    struct repli_requirement need;
     int rc = repli_read_plan(repl, read->table, read->consistency, &placement, &need,
                              &read->outcome.err);
     if (rc != BASE_OK)
@@ -262,9 +262,9 @@ static int partition_plan(struct read_state *s)
     rc = repli_check_alive(repl, &need, placement, range, false, &read->outcome);
     if (rc != BASE_OK)
         return rc;
-    if ((rc = repli_fetch_candidates(f, &need, placement, range)) != BASE_OK)
+    if ((rc = repli_fetch_select_candidates(f, &need, placement, range)) != BASE_OK)
         return base_err_set(&read->outcome.err, rc, "read: out of memory");
-    need.required = repli_read_required(repl, &need, placement, range);
+    need.required = repli_count_required_for_read(repl, &need, placement, range);
     if (f->member_count < need.required)
         rc = base_err_set(&read->outcome.err, BASE_E_UNAVAILABLE,
                           "Cannot achieve consistency level %s: %u required, %zu alive",
@@ -273,14 +273,14 @@ static int partition_plan(struct read_state *s)
     return rc;
 }
 
-static void partition_done(struct repli_fetch *f);
+static void on_partition_fetched(struct repli_fetch *f);
 
-static void partition_round(struct read_state *s)
+static void start_partition_fetch(struct read_state *s)
 {
     struct repl_read *read = s->read;
     const struct base_read *cmd = read->cmd;
     struct repli_fetch *f = s->fetch;
-    int rc = partition_plan(s);
+    int rc = plan_partition_fetch(s);
     if (rc != BASE_OK) {
         page_end(s, rc);
         return;
@@ -289,7 +289,7 @@ static void partition_round(struct read_state *s)
     f->table = read->table;
     f->request = (struct base_command){
         .cmd = *cmd,
-        .limits = {rows_wanted(s), partition_limit(s),
+        .limits = {rows_wanted(s), get_partition_row_limit(s),
                    cmd->size_bytes_max < bytes ? cmd->size_bytes_max : bytes,
                    base_page_counts_static_only(cmd)},
         .skip_paxos_wait =
@@ -298,12 +298,12 @@ static void partition_round(struct read_state *s)
         .after_ckey = position_ckey(s),
         .rows_before = s->has_position ? s->rows_before : 0,
     };
-    f->choice = s->choice;
+    f->index_choice = s->index_choice;
     f->deadline_ns = s->deadline_ns;
     f->lane = REPL_LANE_POINT;
     f->copies = false;
     f->repair_bytes = 0;
-    f->done = partition_done;
+    f->done = on_partition_fetched;
     f->ctx = s;
     repli_fetch_start(f);
 }
@@ -316,7 +316,7 @@ static bool await_liveness(struct read_state *s)
     const uint64_t now = repli_now(s->repl);
     bool pending = false;
     if (!s->unavailable_ns || now - s->unavailable_ns >= LIVENESS_WAIT_NS ||
-        now + 2 * AGAIN_NS >= s->deadline_ns)
+        now + 2 * RETRY_NS >= s->deadline_ns)
         return false;
     REPLI_EACH_SUBSYSTEM(s->repl, subsystem, await_liveness)
     pending |= subsystem->await_liveness(s->repl, s->unavailable_ns);
@@ -342,7 +342,7 @@ static void retry_timer_fired(struct repl *repl, struct repli_timer *timer)
     struct read_state *s = BASE_CONTAINER(timer, struct read_state, timer);
     s->waiting = await_liveness(s);
     if (s->waiting)
-        repli_timer_arm_after(repl, timer, AGAIN_NS);
+        repli_timer_arm_after(repl, timer, RETRY_NS);
     else if (repli_now(repl) >= s->deadline_ns)
         end_stale_page(s);
     else
@@ -357,7 +357,7 @@ static bool retry_unavailable(struct read_state *s, int rc)
     const bool may_be_outdated =
         repli_is_coordinator_only(s->repl)
             ? rc == BASE_E_UNAVAILABLE ||
-                  (rc == BASE_E_TIMEOUT && repli_now(s->repl) + 2 * AGAIN_NS < s->deadline_ns)
+                  (rc == BASE_E_TIMEOUT && repli_now(s->repl) + 2 * RETRY_NS < s->deadline_ns)
             : rc == BASE_E_UNAVAILABLE && repl_epoch(s->repl) != s->epoch;
     if (s->unavailable_ns || !may_be_outdated)
         return false;
@@ -370,8 +370,8 @@ static bool retry_unavailable(struct read_state *s, int rc)
 static void wait_for_healing(struct read_state *s)
 {
     struct repl_read *read = s->read;
-    if (repli_now(s->repl) + 2 * HEALING_NS < s->deadline_ns)
-        repli_timer_arm_after(s->repl, &s->timer, HEALING_NS);
+    if (repli_now(s->repl) + 2 * HEALING_RETRY_NS < s->deadline_ns)
+        repli_timer_arm_after(s->repl, &s->timer, HEALING_RETRY_NS);
     else if (is_client_read(read))
         page_end(s, base_err_wrap(&read->outcome.err, BASE_E_TIMEOUT,
                                   "Operation timed out while a replica was healing"));
@@ -381,7 +381,7 @@ static void wait_for_healing(struct read_state *s)
 
 /* Retries a failed round or ends the page (invariant 2). STALE means that another node has newer
  * metadata than the round was planned with. */
-static void round_failed(struct read_state *s, int rc)
+static void on_round_failed(struct read_state *s, int rc)
 {
     struct repl *repl = s->repl;
     if (rc == BASE_E_BUSY) {
@@ -404,7 +404,7 @@ static void round_failed(struct read_state *s, int rc)
         return;
     }
     s->waiting = true;
-    const uint64_t again_ns = repli_now(repl) + AGAIN_NS;
+    const uint64_t again_ns = repli_now(repl) + RETRY_NS;
     repli_timer_arm(repl, &s->timer, again_ns < s->deadline_ns ? again_ns : s->deadline_ns);
 }
 
@@ -436,18 +436,18 @@ static bool is_consistent_snapshot(struct read_state *s, const struct repli_fetc
     return same;
 }
 
-static void partition_done(struct repli_fetch *f)
+static void on_partition_fetched(struct repli_fetch *f)
 {
     struct read_state *s = f->ctx;
     struct repl_read *read = s->read;
-    s->choice = f->choice;
+    s->index_choice = f->index_choice;
     read->outcome.received = f->received;
     read->outcome.failures = f->failures;
     memcpy(read->outcome.failed, f->failed, sizeof read->outcome.failed);
     read->outcome.data_present = f->data_present;
     if (f->rc != BASE_OK) {
         read->outcome.err = f->err;
-        round_failed(s, f->rc);
+        on_round_failed(s, f->rc);
         return;
     }
     if (!is_consistent_snapshot(s, f)) {
@@ -456,12 +456,12 @@ static void partition_done(struct repli_fetch *f)
     }
     s->has_merged = false;
     s->rows += f->end.rows;
-    if (f->end.more && !keep_position(s, f->end.pkey, f->end.ckey, f->end.partition_rows)) {
-        page_refuse(s, BASE_E_NOMEM, "read: out of memory");
+    if (f->end.more && !save_position(s, f->end.pkey, f->end.ckey, f->end.partition_rows)) {
+        page_fail(s, BASE_E_NOMEM, "read: out of memory");
         return;
     }
     /* An empty ckey marks the end of the partition, and thus of the read. */
-    read->more = f->end.more && !is_satisfied(s) && f->end.ckey.len > 0;
+    read->more = f->end.more && !has_reached_limits(s) && f->end.ckey.len > 0;
     if (needs_another_round(s, f->end.rows, read->more)) {
         round_begin(s);
         return;
@@ -472,7 +472,7 @@ static void partition_done(struct repli_fetch *f)
     page_end(s, BASE_OK);
 }
 
-static void range_done(struct repli_range *range, void *ctx)
+static void on_range_page(struct repli_range *range, void *ctx)
 {
     struct read_state *s = ctx;
     struct repl_read *read = s->read;
@@ -481,16 +481,16 @@ static void range_done(struct repli_range *range, void *ctx)
     read->outcome.consistency = read->consistency;
     if (page->rc != BASE_OK) {
         read->outcome.err = page->err;
-        round_failed(s, page->rc);
+        on_round_failed(s, page->rc);
         return;
     }
     s->rows += page->rows;
-    read->more = page->more && !is_satisfied(s);
+    read->more = page->more && !has_reached_limits(s);
     if (needs_another_round(s, page->rows, read->more)) {
         round_begin(s);
         return;
     }
-    read->page = repli_range_view(range);
+    read->page = repli_range_get_page_bytes(range);
     read->end_pkey = read->more ? page->end_pkey : (struct base_slice){0};
     read->end_ckey = read->more ? page->end_ckey : (struct base_slice){0};
     page_end(s, BASE_OK);
@@ -500,20 +500,20 @@ static void range_done(struct repli_range *range, void *ctx)
  * recursing. */
 static void round_begin(struct read_state *s)
 {
-    s->again = true;
-    if (s->stepping)
+    s->needs_step = true;
+    if (s->is_stepping)
         return;
-    s->stepping = true;
+    s->is_stepping = true;
     struct repl *repl = s->repl;
-    while (s->again) {
-        s->again = false;
+    while (s->needs_step) {
+        s->needs_step = false;
         s->epoch = repl_epoch(repl);
         if (is_range(s))
-            repli_range_page(s->range, rows_wanted(s), partition_limit(s), s->deadline_ns);
+            repli_range_page(s->range, rows_wanted(s), get_partition_row_limit(s), s->deadline_ns);
         else
-            partition_round(s);
+            start_partition_fetch(s);
     }
-    s->stepping = false;
+    s->is_stepping = false;
     if (!s->read) /* a callback closed the read */
         free(s);
 }
@@ -526,18 +526,18 @@ static void state_free(struct read_state *s)
     if (s->next)
         s->next->prev = s->prev;
     if (s->fetch)
-        repli_fetch_put(s->fetch);
+        repli_fetch_release(s->fetch);
     repli_range_free(s->range);
     repli_timer_disarm(s->repl, &s->timer);
     base_buf_fini(&s->position);
-    if (s->busy) {
+    if (s->is_page_in_progress) {
         s->repl->client_requests--;
-        repli_leave(s->repl, ADMIT_BYTES);
+        repli_release_admission(s->repl, ADMIT_BYTES);
     }
-    s->again = s->busy = false;
+    s->needs_step = s->is_page_in_progress = false;
     s->read->state = NULL;
     s->read = NULL;
-    if (!s->stepping)
+    if (!s->is_stepping)
         free(s);
 }
 
@@ -546,8 +546,10 @@ static struct read_state *state_new(struct repl *repl, struct repl_read *read)
     struct read_state *s = calloc(1, sizeof *s);
     if (!s)
         return NULL;
-    *s = (struct read_state){
-        .repl = repl, .read = read, .timer = {.fired = retry_timer_fired}, .choice = SIZE_MAX};
+    *s = (struct read_state){.repl = repl,
+                             .read = read,
+                             .timer = {.fired = retry_timer_fired},
+                             .index_choice = SIZE_MAX};
     base_buf_init(&s->position, BASE_PKEY_LEN_MAX + BASE_CKEY_LEN_MAX);
     s->prev = &repl->reads->states;
     s->next = *s->prev;
@@ -556,9 +558,9 @@ static struct read_state *state_new(struct repl *repl, struct repl_read *read)
     *s->prev = s;
     read->state = s;
     if (is_range(s))
-        s->range = repli_range_new(repl, read, range_done, s);
+        s->range = repli_range_new(repl, read, on_range_page, s);
     else
-        s->fetch = repli_fetch_get(repl);
+        s->fetch = repli_fetch_acquire(repl);
     if (s->range || s->fetch)
         return s;
     state_free(s);
@@ -566,7 +568,7 @@ static struct read_state *state_new(struct repl *repl, struct repl_read *read)
 }
 
 /* Fails a page that has not been admitted. */
-static void refuse(struct repl_read *read, int rc, const char *text)
+static void reject_page(struct repl_read *read, int rc, const char *text)
 {
     read->outcome.rc = base_err_set(&read->outcome.err, rc, "%s", text);
     read->page = read->end_pkey = read->end_ckey = (struct base_slice){0};
@@ -581,22 +583,22 @@ static void page_begin(struct repl *repl, struct repl_read *read)
     read->outcome = (struct repl_outcome){.consistency = read->consistency, .repeat_safe = true};
     read->page = read->end_pkey = read->end_ckey = (struct base_slice){0};
     if (repl->draining || repl->closing) {
-        refuse(read, BASE_E_CLOSED, "this node is shutting down");
+        reject_page(read, BASE_E_CLOSED, "this node is shutting down");
         return;
     }
     if (!s) {
-        refuse(read, BASE_E_NOMEM, "read: out of memory");
+        reject_page(read, BASE_E_NOMEM, "read: out of memory");
         return;
     }
-    BASE_ASSERT(!s->busy);
+    BASE_ASSERT(!s->is_page_in_progress);
     if (!repli_admit(repl, ADMIT_BYTES)) {
-        refuse(read, BASE_E_OVERLOADED, "too many requests are in flight on this node");
+        reject_page(read, BASE_E_OVERLOADED, "too many requests are in flight on this node");
         return;
     }
     uint64_t configured =
         is_range(s) ? repl->config.range_timeout_ns : repl->config.read_timeout_ns;
     repl->client_requests++;
-    s->busy = true;
+    s->is_page_in_progress = true;
     s->unavailable_ns = 0;
     s->began_ns = repli_now(repl);
     s->deadline_ns = s->began_ns + (read->timeout_ns ? read->timeout_ns : configured);
@@ -669,9 +671,9 @@ static void reads_close(struct repl *repl)
     while (reads->states) {
         struct read_state *s = reads->states;
         struct repl_read *read = s->read;
-        bool busy = s->busy;
+        bool is_page_in_progress = s->is_page_in_progress;
         state_free(s);
-        if (busy) {
+        if (is_page_in_progress) {
             read->outcome.rc =
                 base_err_set(&read->outcome.err, BASE_E_CLOSED, "this node is shutting down");
             read->page = read->end_pkey = read->end_ckey = (struct base_slice){0};
@@ -679,7 +681,7 @@ static void reads_close(struct repl *repl)
             read->done(read);
         }
     }
-    repli_replica_copies_drop(repl);
+    repli_replica_drop_deferred_copies(repl);
     repli_fetches_free(repl);
     repli_replica_reads_free(repl);
     repli_local_writes_free(repl);

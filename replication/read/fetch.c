@@ -36,15 +36,15 @@
 #include "replication/read/read_private.h"
 #include "ring/members.h"
 
-#define CHOOSE_SHARE 8 /* CHOOSE waits for at most 1/8 of the remaining time */
+#define CHOOSE_TIMEOUT_DIVISOR 8 /* CHOOSE waits for at most 1/8 of the remaining time */
 
 static void fetch_step(struct repli_fetch *f);
 
-static void speculate(struct repl *repl, struct repli_timer *timer)
+static void on_speculation_timer(struct repl *repl, struct repli_timer *timer)
 {
     struct repli_fetch *f = BASE_CONTAINER(timer, struct repli_fetch, speculation);
     (void)repl;
-    f->speculating = true; /* in CHOOSE, this ends the wait for the counts */
+    f->is_speculation_due = true; /* in CHOOSE, this ends the wait for the counts */
     base_trace(f->repl->ports.log, "read: a replica is slow, sending a speculative retry");
     fetch_step(f);
 }
@@ -62,7 +62,7 @@ enum failure_rank {
     RANK_STALE
 };
 
-static enum failure_rank rank_of(int rc)
+static enum failure_rank get_failure_rank(int rc)
 {
     return rc == BASE_E_STALE         ? RANK_STALE
            : rc == BASE_E_BUSY        ? RANK_BUSY
@@ -73,7 +73,7 @@ static enum failure_rank rank_of(int rc)
 }
 
 /* Marks the contact as failed, and records its error if it outranks the earlier ones. */
-static void contact_failed(struct repli_contact *c, int rc, const char *text)
+static void mark_contact_failed(struct repli_contact *c, int rc, const char *text)
 {
     struct repli_fetch *f = c->fetch;
     c->state = REPLI_CONTACT_FAILED;
@@ -81,17 +81,17 @@ static void contact_failed(struct repli_contact *c, int rc, const char *text)
     /* At EACH_QUORUM a replica that has lost data in the range can be replaced only by another of
      * its own data centre. */
     if (f->each_dc && (rc == BASE_E_CORRUPT || rc == BASE_E_BUSY))
-        repli_fetch_keep_dc(f, c->peer.host_id);
+        repli_fetch_restrict_to_dc(f, c->peer.host_id);
     if (rc != BASE_E_TIMEOUT && f->failures < REPL_FAILED_MAX)
-        f->failed[f->failures] = (struct repl_failed){c->peer.host_id, rc};
+        f->failed[f->failures] = (struct repl_replica_failure){c->peer.host_id, rc};
     f->failures += rc != BASE_E_TIMEOUT;
-    int rank = (int)rank_of(rc);
+    int rank = (int)get_failure_rank(rc);
     if (rank <= f->failure_rank)
         return;
     f->failure_rank = rank;
     f->failure_rc = rc;
     base_err_set(&f->err, rc, "node %.*s: %s", BASE_SLICE_ARG(c->peer.address),
-                 text && *text ? text : base_err_words(rc));
+                 text && *text ? text : base_err_describe(rc));
 }
 
 /* Copies the error text of a peer's reply to `out`, truncated to fit, and returns `out`. */
@@ -110,7 +110,7 @@ static const char *copy_error_text(const struct base_message *reply, int rc, cha
 
 /* Returns whether the page stays within the requested keys and ends after the position that the
  * request resumed from. */
-static bool page_fits(const struct repli_fetch *f, const struct base_page_end *end)
+static bool is_page_in_bounds(const struct repli_fetch *f, const struct base_page_end *end)
 {
     const struct base_command *r = &f->request;
     struct base_page_end after = {.more = true, .pkey = r->after_pkey, .ckey = r->after_ckey};
@@ -131,24 +131,25 @@ static bool page_fits(const struct repli_fetch *f, const struct base_page_end *e
 static void on_contact_response(struct repli_contact *c, struct base_slice body)
 {
     struct repli_fetch *f = c->fetch;
-    if (f->phase == REPLI_FETCH_CHOOSE) {
+    if (f->phase == REPLI_FETCH_CHOOSE_INDEX) {
         repli_index_choice_apply_counts(f, &body);
     } else if (f->phase == REPLI_FETCH_COMPARE) {
         if (body.len != sizeof c->digests) {
-            contact_failed(c, BASE_E_CORRUPT, "malformed subrange digests");
+            mark_contact_failed(c, BASE_E_CORRUPT, "malformed subrange digests");
             return;
         }
         memcpy(c->digests, body.data, sizeof c->digests);
     } else if (c->digest_requested) {
         if (body.len != sizeof c->digest) {
-            contact_failed(c, BASE_E_CORRUPT, "malformed digest");
+            mark_contact_failed(c, BASE_E_CORRUPT, "malformed digest");
             return;
         }
         memcpy(c->digest, body.data, sizeof c->digest);
         c->has_digest = true;
     } else {
-        if (!base_page_check(body, f->request.cmd.reversed, &c->end) || !page_fits(f, &c->end)) {
-            contact_failed(c, BASE_E_CORRUPT, "malformed page");
+        if (!base_page_check(body, f->request.cmd.reversed, &c->end) ||
+            !is_page_in_bounds(f, &c->end)) {
+            mark_contact_failed(c, BASE_E_CORRUPT, "malformed page");
             return;
         }
         c->has_page = true;
@@ -158,8 +159,8 @@ static void on_contact_response(struct repli_contact *c, struct base_slice body)
     c->state = REPLI_CONTACT_RESPONDED;
 }
 
-static void call_done(struct repl *repl, struct repli_call *call, int rc,
-                      const struct base_message *reply)
+static void on_peer_read_done(struct repl *repl, struct repli_call *call, int rc,
+                              const struct base_message *reply)
 {
     struct repli_contact *c = BASE_CONTAINER(call, struct repli_contact, call);
     struct repli_fetch *f = c->fetch;
@@ -168,12 +169,12 @@ static void call_done(struct repl *repl, struct repli_call *call, int rc,
     if (rc == BASE_OK) {
         base_buf_reset(&c->page);
         if (!c->digest_requested && base_buf_put_slice(&c->page, reply->body) != BASE_OK)
-            contact_failed(c, BASE_E_NOMEM, "out of memory for the response page");
+            mark_contact_failed(c, BASE_E_NOMEM, "out of memory for the response page");
         else
             on_contact_response(c, c->digest_requested ? reply->body : base_buf_view(&c->page));
     } else {
-        char words[512];
-        contact_failed(c, rc, copy_error_text(reply, rc, words, sizeof words));
+        char error_text[512];
+        mark_contact_failed(c, rc, copy_error_text(reply, rc, error_text, sizeof error_text));
     }
     fetch_step(f);
 }
@@ -182,7 +183,7 @@ static void take_local_result(struct repli_contact *c, struct repli_replica_read
 {
     struct repli_fetch *f = c->fetch;
     if (r->rc != BASE_OK) {
-        contact_failed(c, r->rc, r->err.text);
+        mark_contact_failed(c, r->rc, r->err.text);
     } else if (f->phase == REPLI_FETCH_COMPARE) {
         on_contact_response(c, base_buf_view(&r->page));
     } else if (c->digest_requested) {
@@ -193,10 +194,10 @@ static void take_local_result(struct repli_contact *c, struct repli_replica_read
         r->page = swap;
         on_contact_response(c, base_buf_view(&c->page));
     }
-    repli_replica_read_put(f->repl, r);
+    repli_replica_read_release(f->repl, r);
 }
 
-static void local_done(struct repl *repl, struct repli_replica_read *r)
+static void on_local_read_done(struct repl *repl, struct repli_replica_read *r)
 {
     struct repli_contact *c = r->ctx;
     (void)repl;
@@ -218,7 +219,7 @@ static void send_request(struct repli_contact *c, bool digest)
     c->sent_ns = now;
     c->has_page = c->has_digest = false;
     if (!c->self) {
-        c->call.done = call_done;
+        c->call.done = on_peer_read_done;
         repli_call_start(repl, &c->call, c->peer, f->lane,
                          c->salvage  ? REPL_VERB_SALVAGE
                          : f->copies ? REPL_VERB_COPY
@@ -227,14 +228,15 @@ static void send_request(struct repli_contact *c, bool digest)
         return;
     }
     struct repli_replica_read *r;
-    if (repli_replica_read_start(repl, body, c->salvage, local_done, c, &r) == REPL_PENDING) {
+    if (repli_replica_read_start(repl, body, c->salvage, on_local_read_done, c, &r) ==
+        REPL_PENDING) {
         c->local = r;
     } else if (r) {
         take_local_result(c, r);
-        f->again = true;
+        f->needs_step = true;
     } else {
-        contact_failed(c, BASE_E_NOMEM, NULL);
-        f->again = true;
+        mark_contact_failed(c, BASE_E_NOMEM, NULL);
+        f->needs_step = true;
     }
 }
 
@@ -243,7 +245,7 @@ static void send_request(struct repli_contact *c, bool digest)
 static struct repli_contact *contact_new(struct repli_fetch *f, size_t at)
 {
     struct repl *repl = f->repl;
-    struct repli_contact *c = repli_contact_take(repl);
+    struct repli_contact *c = repli_contact_acquire(repl);
     if (!c) {
         f->failure_rank = RANK_ERROR;
         f->failure_rc = base_err_no_memory(&f->err, "read");
@@ -292,7 +294,7 @@ struct tally {
     unsigned responded, pending, pages, page_pending;
 };
 
-static struct tally count(const struct repli_fetch *f)
+static struct tally count_contacts(const struct repli_fetch *f)
 {
     struct tally t = {0};
     for (const struct repli_contact *c = f->contacts; c; c = c->next) {
@@ -306,14 +308,14 @@ static struct tally count(const struct repli_fetch *f)
 
 static void finish(struct repli_fetch *f, int rc)
 {
-    struct tally t = count(f);
+    struct tally t = count_contacts(f);
     f->received = t.responded;
     f->rc = rc;
     repli_fetch_stop(f);
     f->done(f); /* may release or restart the fetch */
 }
 
-static void give_up(struct repli_fetch *f)
+static void finish_with_failure(struct repli_fetch *f)
 {
     if (f->failure_rank == 0)
         base_err_set(&f->err, f->failure_rc = BASE_E_UNAVAILABLE, "no replica could be contacted");
@@ -322,7 +324,7 @@ static void give_up(struct repli_fetch *f)
 
 static void finish_with_timeout(struct repli_fetch *f)
 {
-    struct tally t = count(f);
+    struct tally t = count_contacts(f);
     base_err_set(&f->err, BASE_E_TIMEOUT, "%s - received only %u responses of %u.",
                  f->phase == REPLI_FETCH_REPAIR ? "Operation timed out (read repair)"
                                                 : "Operation timed out",
@@ -330,7 +332,7 @@ static void finish_with_timeout(struct repli_fetch *f)
     finish(f, BASE_E_TIMEOUT);
 }
 
-static void timed_out(struct repl *repl, struct repli_timer *timer)
+static void on_deadline(struct repl *repl, struct repli_timer *timer)
 {
     (void)repl;
     finish_with_timeout(BASE_CONTAINER(timer, struct repli_fetch, timer));
@@ -378,7 +380,7 @@ static void request_pages(struct repli_fetch *f, bool all, bool resend_pending)
             send_request(c, false);
         }
     }
-    f->again = true;
+    f->needs_step = true;
 }
 
 /* Falls back to reading all rows from the replicas, without an index or a key list. */
@@ -402,7 +404,7 @@ static void request_subrange_digests(struct repli_fetch *f)
         return;
     for (struct repli_contact *c = f->contacts; c; c = c->next)
         send_request(c, true);
-    f->again = true;
+    f->needs_step = true;
 }
 
 /* Handles a digest mismatch by requesting pages from the same replicas. */
@@ -415,7 +417,7 @@ static void begin_full(struct repli_fetch *f)
     f->repl->stats.digest_mismatches++;
     base_trace(f->repl->ports.log, "read: digest mismatch, requesting full pages");
     repli_timer_disarm(f->repl, &f->speculation);
-    f->speculating = false;
+    f->is_speculation_due = false;
     f->request.limits.partition_rows_max = UINT64_MAX;
     request_pages(f, skipped, false);
 }
@@ -458,20 +460,21 @@ static void on_repair_response(struct repli_contact *c, int rc, const char *text
     c->repair_count = 0;
     c->repair_failed = rc != BASE_OK;
     if (rc != BASE_OK)
-        contact_failed(c, rc, text);
+        mark_contact_failed(c, rc, text);
 }
 
-static void repair_done(struct repl *repl, struct repli_call *call, int rc,
-                        const struct base_message *reply)
+static void on_peer_repair_done(struct repl *repl, struct repli_call *call, int rc,
+                                const struct base_message *reply)
 {
     struct repli_contact *c = BASE_CONTAINER(call, struct repli_contact, call);
-    char words[512];
+    char error_text[512];
     (void)repl;
-    on_repair_response(c, rc, copy_error_text(reply, rc, words, sizeof words));
+    on_repair_response(c, rc, copy_error_text(reply, rc, error_text, sizeof error_text));
     fetch_step(c->fetch);
 }
 
-static void repair_written(struct repl *repl, struct repli_contact *c, int rc, const char *text)
+static void on_local_repair_done(struct repl *repl, struct repli_contact *c, int rc,
+                                 const char *text)
 {
     (void)repl;
     c->local_write = NULL;
@@ -492,7 +495,7 @@ static void send_repair(struct repli_fetch *f, struct repli_contact *c)
     repl->stats.read_repairs++;
     f->repaired += c->repair_count;
     if (!c->self) {
-        c->call.done = repair_done;
+        c->call.done = on_peer_repair_done;
         repli_call_start(repl, &c->call, c->peer, f->lane, REPL_VERB_REPAIR,
                          base_buf_view(&c->repair),
                          f->deadline_ns > now ? f->deadline_ns - now : 0);
@@ -500,8 +503,8 @@ static void send_repair(struct repli_fetch *f, struct repli_contact *c)
     }
     struct base_err err = {0};
     int written;
-    if (repli_local_write_start(repl, f->table, &c->repair, c->repair_count, repair_written, c,
-                                &c->local_write, &written, &err) == REPL_DONE)
+    if (repli_local_write_start(repl, f->table, &c->repair, c->repair_count, on_local_repair_done,
+                                c, &c->local_write, &written, &err) == REPL_DONE)
         on_repair_response(c, written, err.text);
 }
 
@@ -534,7 +537,7 @@ static void begin_repair(struct repli_fetch *f)
     f->phase = REPLI_FETCH_REPAIR;
     base_trace(f->repl->ports.log, "read: sending read repair to outdated replicas");
     f->failure_rank = 0;
-    f->again = true;
+    f->needs_step = true;
     for (struct repli_contact *c = f->contacts; c; c = c->next) {
         c->is_repair_target = c->state == REPLI_CONTACT_RESPONDED;
         if (c->is_repair_target && c->repair_count)
@@ -562,7 +565,7 @@ static struct repli_contact *take_spare_contact(struct repli_fetch *f)
 /* Finds a substitute for each replica whose repair failed, for example on a full disk, and sends it
  * the whole merged page. The data that was read must still reach the same number of replicas.
  * Returns false if there is no spare replica or memory is exhausted. */
-static bool repair_elsewhere(struct repli_fetch *f)
+static bool repair_substitutes(struct repli_fetch *f)
 {
     for (struct repli_contact *c = f->contacts; c; c = c->next) {
         if (!c->repair_failed)
@@ -573,13 +576,13 @@ static bool repair_elsewhere(struct repli_fetch *f)
         c->repair_failed = false;
         other->is_repair_target = true;
         other->state = REPLI_CONTACT_RESPONDED;
-        if (repli_repair_all(f, other, &f->err) != BASE_OK)
+        if (repli_repair_put_merged_page(f, other, &f->err) != BASE_OK)
             return false;
         if (other->repair_count)
             send_repair(f, other);
     }
     f->failure_rank = 0;
-    f->again = true;
+    f->needs_step = true;
     return true;
 }
 
@@ -593,7 +596,7 @@ static void step_repair(struct repli_fetch *f)
         if (c->state == REPLI_CONTACT_RESPONDED && c->repair_count)
             return; /* a repair is still in flight */
     }
-    if (f->failure_rank > 0 && f->failure_rc != BASE_E_STALE && repair_elsewhere(f))
+    if (f->failure_rank > 0 && f->failure_rc != BASE_E_STALE && repair_substitutes(f))
         return;
     if (f->failure_rank >
         /* The repair may have been written. A retry is safe, but the consistency level was not
@@ -628,14 +631,14 @@ static void contact_more_replicas(struct repli_fetch *f, struct tally *t)
         bool page = full || t->pages + t->page_pending == 0;
         if (!send_to_next(f, !page)) {
             if (t->pending == 0 || t->responded + t->pending < f->required)
-                give_up(f);
+                finish_with_failure(f);
             return;
         }
         t->pending++;
         t->page_pending += page;
     }
-    if (f->speculating) {
-        f->speculating = false;
+    if (f->is_speculation_due) {
+        f->is_speculation_due = false;
         if (send_to_next(f, !full && t->pages > 0))
             f->repl->stats.speculative_retries++;
     }
@@ -644,11 +647,11 @@ static void contact_more_replicas(struct repli_fetch *f, struct tally *t)
 /* Narrows the request once all subrange digests have arrived. */
 static void step_compare(struct repli_fetch *f)
 {
-    struct tally t = count(f);
+    struct tally t = count_contacts(f);
     if (t.pending)
         return;
     if (t.responded < f->required) {
-        give_up(f);
+        finish_with_failure(f);
         return;
     }
     if (repli_compare_next(f))
@@ -661,7 +664,7 @@ static void step_compare(struct repli_fetch *f)
  * otherwise compares or merges the responses. */
 static void step_requests(struct repli_fetch *f)
 {
-    struct tally t = count(f);
+    struct tally t = count_contacts(f);
     bool full = f->phase != REPLI_FETCH_FIRST;
     if ((full ? t.pages : t.responded) < f->required || t.pages == 0) {
         contact_more_replicas(f, &t);
@@ -692,7 +695,7 @@ static void begin_first(struct repli_fetch *f)
 {
     uint64_t now = repli_now(f->repl), left = f->deadline_ns > now ? f->deadline_ns - now : 0;
     f->phase = REPLI_FETCH_FIRST;
-    f->again = true;
+    f->needs_step = true;
     f->failure_rank = 0;
     f->failures = 0;
     base_err_clear(&f->err);
@@ -700,8 +703,8 @@ static void begin_first(struct repli_fetch *f)
         return;
     uint64_t after = UINT64_MAX;
     if (f->member_count > f->required)
-        after = repli_speculate_after(f->repl, f->table->options.speculative_retry, left);
-    f->speculating = after == 0;
+        after = repli_get_speculation_delay_ns(f->repl, f->table->options.speculative_retry, left);
+    f->is_speculation_due = after == 0;
     if (after > 0 && after < left)
         repli_timer_arm_after(f->repl, &f->speculation, after);
 }
@@ -713,38 +716,38 @@ static void begin_choose(struct repli_fetch *f, uint64_t left_ns)
     size_t at = f->member_count - 1;
     while (at && !repli_is_self(f->repl, f->ring->members[f->members[at]].host_id))
         at--;
-    f->phase = REPLI_FETCH_CHOOSE;
-    f->again = true;
+    f->phase = REPLI_FETCH_CHOOSE_INDEX;
+    f->needs_step = true;
     if (repli_index_choice_encode_request(f) != BASE_OK || !send_to_member(f, at, false))
         repli_index_choice_apply_counts(f, NULL);
     else
-        repli_timer_arm_after(f->repl, &f->speculation, left_ns / CHOOSE_SHARE);
+        repli_timer_arm_after(f->repl, &f->speculation, left_ns / CHOOSE_TIMEOUT_DIVISOR);
 }
 
 /* Enters phase FIRST once the index counts have arrived, failed or taken too long. */
 static void step_choose(struct repli_fetch *f)
 {
-    if (f->contacts && f->contacts->state == REPLI_CONTACT_PENDING && !f->speculating)
+    if (f->contacts && f->contacts->state == REPLI_CONTACT_PENDING && !f->is_speculation_due)
         return;
-    if (f->choice == SIZE_MAX)
+    if (f->index_choice == SIZE_MAX)
         repli_index_choice_apply_counts(f, NULL);
     repli_timer_disarm(f->repl, &f->speculation);
-    repli_contacts_put(f);
+    repli_fetch_release_contacts(f);
     begin_first(f);
 }
 
 static void fetch_step(struct repli_fetch *f)
 {
-    f->again = true;
-    if (f->stepping)
+    f->needs_step = true;
+    if (f->is_stepping)
         return; /* invariant 4 */
-    f->stepping = true;
-    while (f->again && f->phase != REPLI_FETCH_OVER && f->phase != REPLI_FETCH_IDLE) {
-        f->again = false;
+    f->is_stepping = true;
+    while (f->needs_step && f->phase != REPLI_FETCH_FINISHED && f->phase != REPLI_FETCH_IDLE) {
+        f->needs_step = false;
         if (f->ring->epoch < f->repl->ring->fence)
             finish(f, base_err_set(&f->err, BASE_E_STALE,
                                    "range ownership changed during the request"));
-        else if (f->phase == REPLI_FETCH_CHOOSE)
+        else if (f->phase == REPLI_FETCH_CHOOSE_INDEX)
             step_choose(f);
         else if (f->phase == REPLI_FETCH_REPAIR)
             step_repair(f);
@@ -753,7 +756,7 @@ static void fetch_step(struct repli_fetch *f)
         else
             step_requests(f);
     }
-    f->stepping = false;
+    f->is_stepping = false;
     if (!f->done) { /* a callback released the fetch */
         f->next = f->repl->reads->fetches;
         f->repl->reads->fetches = f;
@@ -769,17 +772,17 @@ void repli_fetch_start(struct repli_fetch *f)
     f->received = 0;
     f->repaired = f->equal_bytes = 0;
     f->data_present = f->differed = f->by_row_keys = f->narrowed = false;
-    f->timer.fired = timed_out;
-    f->speculation.fired = speculate;
+    f->timer.fired = on_deadline;
+    f->speculation.fired = on_speculation_timer;
     f->next_member = 0;
     f->partition_rows_max = f->request.limits.partition_rows_max;
     f->ring = ring_state_acquire(repl->ring);
     const struct base_table *table = base_schema_table_by_id(repl->schema, f->table->id);
     f->request.truncated_us = table ? table->truncated_us : f->table->truncated_us;
     f->request.gc_before_s =
-        ring_gc_before(base_gc_repaired(&f->table->options, f->repaired_s),
-                       base_gc_grace(&f->table->options), f->request.cmd.now_s);
-    f->speculating = false;
+        ring_gc_before(base_gc_get_repair_limit_s(&f->table->options, f->repaired_s),
+                       base_gc_get_grace_s(&f->table->options), f->request.cmd.now_s);
+    f->is_speculation_due = false;
     repli_timer_arm(repl, &f->timer, f->deadline_ns);
     if (repli_needs_index_choice(f))
         begin_choose(f, left);

@@ -7,14 +7,14 @@
 #define MERGED_MAX ((size_t)1 << 30)
 
 /* Empties the buffer, and frees its memory if that is too large to keep in the free list. */
-static void buf_idle(struct base_buf *buf)
+static void reset_idle_buf(struct base_buf *buf)
 {
     base_buf_reset(buf);
     if (buf->cap > KEEP_BYTES_MAX)
         base_buf_fini(buf);
 }
 
-struct repli_contact *repli_contact_take(struct repl *repl)
+struct repli_contact *repli_contact_acquire(struct repl *repl)
 {
     struct repli_contact *c = repl->reads->contacts;
     if (c) {
@@ -43,21 +43,21 @@ void repli_contact_cancel(struct repl *repl, struct repli_contact *c)
     c->local_write = NULL;
 }
 
-void repli_contacts_put(struct repli_fetch *f)
+void repli_fetch_release_contacts(struct repli_fetch *f)
 {
     struct repl *repl = f->repl;
     while (f->contacts) {
         struct repli_contact *c = f->contacts;
         f->contacts = c->next;
         repli_contact_cancel(repl, c);
-        buf_idle(&c->page);
-        buf_idle(&c->repair);
+        reset_idle_buf(&c->page);
+        reset_idle_buf(&c->repair);
         c->next = repl->reads->contacts;
         repl->reads->contacts = c;
     }
 }
 
-struct repli_fetch *repli_fetch_get(struct repl *repl)
+struct repli_fetch *repli_fetch_acquire(struct repl *repl)
 {
     struct repli_fetch *f = repl->reads->fetches;
     if (f) {
@@ -79,29 +79,29 @@ struct repli_fetch *repli_fetch_get(struct repl *repl)
 
 void repli_fetch_stop(struct repli_fetch *f)
 {
-    repli_contacts_put(f);
+    repli_fetch_release_contacts(f);
     repli_timer_disarm(f->repl, &f->timer);
     repli_timer_disarm(f->repl, &f->speculation);
     if (f->ring)
         ring_state_release(f->ring);
     f->ring = NULL;
     base_buf_reset(&f->body);
-    f->phase = REPLI_FETCH_OVER;
+    f->phase = REPLI_FETCH_FINISHED;
 }
 
-void repli_fetch_put(struct repli_fetch *f)
+void repli_fetch_release(struct repli_fetch *f)
 {
     repli_fetch_stop(f);
     f->phase = REPLI_FETCH_IDLE;
-    f->again = false;
+    f->needs_step = false;
     f->done = NULL;
     f->compare = NULL;
     f->salvage_count = 0;
     f->each_dc = false;
-    buf_idle(&f->page);
-    buf_idle(&f->merged);
-    buf_idle(&f->row_keys);
-    if (f->stepping)
+    reset_idle_buf(&f->page);
+    reset_idle_buf(&f->merged);
+    reset_idle_buf(&f->row_keys);
+    if (f->is_stepping)
         return; /* fetch_step() adds it to the free list before returning */
     f->next = f->repl->reads->fetches;
     f->repl->reads->fetches = f;

@@ -32,7 +32,7 @@ void repli_keyspace_scan_close(struct repli_keyspace_scan *scan)
         repli_timer_disarm(scan->repl, &scan->timer);
 }
 
-static void retry_fired(struct repl *repl, struct repli_timer *timer)
+static void on_retry_timer(struct repl *repl, struct repli_timer *timer)
 {
     struct repli_keyspace_scan *scan = BASE_CONTAINER(timer, struct repli_keyspace_scan, timer);
     (void)repl;
@@ -59,7 +59,7 @@ void repli_keyspace_scan_skip(struct repli_keyspace_scan *scan, int64_t upto)
 void repli_keyspace_scan_retry(struct repli_keyspace_scan *scan, int rc, const char *text)
 {
     base_trace(scan->repl->ports.log, "scan of keyspace %.*s: %s: %s",
-               BASE_SLICE_ARG(scan->keyspace), base_err_words(rc), text);
+               BASE_SLICE_ARG(scan->keyspace), base_err_describe(rc), text);
     end_read(scan);
     scan->failure = rc;
     /* BUSY does not count as an attempt, because a replica that is restoring lost data will
@@ -74,12 +74,12 @@ void repli_keyspace_scan_retry(struct repli_keyspace_scan *scan, int rc, const c
         return;
     }
     uint64_t wait = scan->retry_ns ? scan->retry_ns : RETRY_NS;
-    scan->timer.fired = retry_fired;
+    scan->timer.fired = on_retry_timer;
     repli_timer_arm_after(scan->repl, &scan->timer, wait);
     scan->retry_ns = wait * 2 < RETRY_MAX_NS ? wait * 2 : RETRY_MAX_NS;
 }
 
-static void page_done(struct repl_read *read)
+static void on_page_done(struct repl_read *read)
 {
     struct repli_keyspace_scan *scan = read->ctx;
     if (read->outcome.rc == BASE_OK)
@@ -88,7 +88,7 @@ static void page_done(struct repl_read *read)
         repli_keyspace_scan_retry(scan, read->outcome.rc, read->outcome.err.text);
 }
 
-static bool is_wanted(const struct repli_keyspace_scan *scan, struct base_uuid id)
+static bool is_table_selected(const struct repli_keyspace_scan *scan, struct base_uuid id)
 {
     size_t i = 0;
     while (i < scan->table_count && !base_uuid_equal(scan->tables[i], id))
@@ -103,7 +103,8 @@ static const struct base_table *next_table(const struct repli_keyspace_scan *sca
     const struct base_schema *schema = scan->repl->schema;
     for (size_t i = 0; i < schema->table_count; i++) {
         const struct base_table *table = schema->tables_by_id[i];
-        if (base_slice_equal(table->keyspace, scan->keyspace) && is_wanted(scan, table->id) &&
+        if (base_slice_equal(table->keyspace, scan->keyspace) &&
+            is_table_selected(scan, table->id) &&
             memcmp(table->id.b, scan->table_id.b, sizeof table->id.b) > 0)
             return table;
     }
@@ -136,7 +137,7 @@ static void start_next_read(struct repli_keyspace_scan *scan)
     scan->cmd.slices = base_slices_all;
     scan->cmd.now_s = repli_now_s(repl);
     scan->read =
-        (struct repl_read){.cmd = &scan->cmd, .table = table, .done = page_done, .ctx = scan};
+        (struct repl_read){.cmd = &scan->cmd, .table = table, .done = on_page_done, .ctx = scan};
     scan->prepare(scan);
     scan->is_open = true;
     repl_read_start(repl, &scan->read);

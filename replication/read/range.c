@@ -23,7 +23,7 @@
 
 #define SUBRANGES_MAX 32
 #define PAGES_MAX 8
-#define OUT_MAX ((size_t)1 << 30)
+#define PAGE_BYTES_MAX ((size_t)1 << 30)
 
 /* Whether a subrange is yet to be fetched, is being fetched, or has a result to return. */
 enum slot_state { SLOT_IDLE, SLOT_REQUESTED, SLOT_READY };
@@ -33,7 +33,7 @@ struct slot {
     struct slot *next;
     int64_t after, upto; /* the tokens (after, upto] */
     enum slot_state state;
-    bool is_apart; /* `keeps_apart` was set when it was planned */
+    bool is_uncombined; /* `avoids_combining` was set when it was planned */
     struct repli_fetch *fetch;
     struct base_buf position; /* pkey and ckey to resume after; empty at first */
     size_t pkey_len;
@@ -52,14 +52,14 @@ struct repli_range {
     struct slot *head;
     unsigned count, in_flight; /* slots in the queue, and those being fetched */
     int64_t next_after;        /* tokens after this one are not queued yet */
-    bool cut_all;              /* the queue reaches the end of the command's range */
-    bool keeps_apart; /* a replica has lost data, so adjacent ranges are no longer combined */
-    unsigned factor;  /* the concurrency factor */
-    size_t choice;    /* the filter whose index is used; passed from fetch to fetch */
+    bool is_fully_queued;      /* the queue reaches the end of the command's range */
+    bool avoids_combining; /* a replica has lost data, so adjacent ranges are no longer combined */
+    unsigned factor;       /* the concurrency factor */
+    size_t index_choice;   /* the filter whose index is used; passed from fetch to fetch */
     uint64_t subranges_done, rows_seen, bytes_seen; /* totals of the finished subranges */
     /* The current page. The flags mean: a page is requested; range_step() is running; it must make
      * another iteration; it must free the range when it returns. */
-    bool active, stepping, again, freed;
+    bool active, is_stepping, needs_step, freed;
     uint64_t rows_wanted, partition_row_limit, began_ns, deadline_ns;
     struct base_buf out, end; /* the page, and its last position */
     size_t end_pkey_len;
@@ -89,11 +89,11 @@ struct repli_range *repli_range_new(struct repl *repl, const struct repl_read *r
         .done = done,
         .ctx = ctx,
         .next_after = cmd->token_after,
-        .cut_all = cmd->token_after >= cmd->token_upto,
+        .is_fully_queued = cmd->token_after >= cmd->token_upto,
         .factor = 1,
-        .choice = SIZE_MAX,
+        .index_choice = SIZE_MAX,
     };
-    base_buf_init(&range->out, OUT_MAX);
+    base_buf_init(&range->out, PAGE_BYTES_MAX);
     base_buf_init(&range->end, BASE_PKEY_LEN_MAX + BASE_CKEY_LEN_MAX);
     return range;
 }
@@ -101,7 +101,7 @@ struct repli_range *repli_range_new(struct repl *repl, const struct repl_read *r
 static void slot_free(struct slot *slot)
 {
     if (slot->fetch)
-        repli_fetch_put(slot->fetch);
+        repli_fetch_release(slot->fetch);
     base_buf_fini(&slot->position);
     free(slot);
 }
@@ -110,9 +110,9 @@ void repli_range_free(struct repli_range *range)
 {
     if (!range)
         return;
-    range->active = range->again = false;
+    range->active = range->needs_step = false;
     range->freed = true;
-    if (range->stepping)
+    if (range->is_stepping)
         return; /* range_step() is still using the queue, and frees it afterwards */
     while (range->head) {
         struct slot *slot = range->head;
@@ -124,7 +124,7 @@ void repli_range_free(struct repli_range *range)
     free(range);
 }
 
-struct base_slice repli_range_view(const struct repli_range *range)
+struct base_slice repli_range_get_page_bytes(const struct repli_range *range)
 {
     return base_buf_view(&range->out);
 }
@@ -137,7 +137,7 @@ const struct repli_range_page *repli_range_result(const struct repli_range *rang
 /* Planning. */
 
 /* Returns how many of the fetch's candidates are in `set`. If `keep` is set, removes the others. */
-static size_t intersect(struct repli_fetch *f, const struct ring_set *set, bool keep)
+static size_t intersect_candidates(struct repli_fetch *f, const struct ring_set *set, bool keep)
 {
     size_t n = 0;
     for (size_t i = 0; i < f->member_count; i++) {
@@ -153,12 +153,12 @@ static size_t intersect(struct repli_fetch *f, const struct ring_set *set, bool 
 }
 
 /* Restricts the candidates to `read->source`, if that is set. */
-static void keep_source(struct repli_fetch *f, const struct repl_read *read,
-                        struct repli_need *need)
+static void restrict_to_source(struct repli_fetch *f, const struct repl_read *read,
+                               struct repli_requirement *need)
 {
-    static const struct base_uuid nobody;
+    static const struct base_uuid zero_id;
     size_t n = 0;
-    if (base_uuid_equal(read->source, nobody))
+    if (base_uuid_equal(read->source, zero_id))
         return;
     for (size_t i = 0; i < f->member_count; i++)
         if (base_uuid_equal(f->repl->ring->members[f->members[i]].host_id, read->source))
@@ -179,8 +179,8 @@ static bool is_in_dcs(const struct repli_range *range, uint16_t member)
 
 /* If the read names data centres, restricts the candidates to them and requires all their
  * replicas. */
-static void keep_dcs(struct repli_range *range, struct repli_fetch *f, const struct ring_set *set,
-                     struct repli_need *need)
+static void restrict_to_dcs(struct repli_range *range, struct repli_fetch *f,
+                            const struct ring_set *set, struct repli_requirement *need)
 {
     size_t n = 0;
     if (!range->read->dc_count)
@@ -202,7 +202,7 @@ static int plan_slot(struct slot *slot)
     struct repl *repl = range->repl;
     struct repl_outcome *outcome = &range->result.outcome;
     const struct ring_placement *placement;
-    struct repli_need need;
+    struct repli_requirement need;
     int rc =
         repli_read_plan(repl, range->table, range->consistency, &placement, &need, &outcome->err);
     if (rc != BASE_OK)
@@ -213,9 +213,9 @@ static int plan_slot(struct slot *slot)
     if (!range->read->dc_count &&
         (rc = repli_check_alive(repl, &need, placement, at, false, outcome)) != BASE_OK)
         return rc;
-    if ((rc = repli_fetch_candidates(slot->fetch, &need, placement, at)) != BASE_OK)
+    if ((rc = repli_fetch_select_candidates(slot->fetch, &need, placement, at)) != BASE_OK)
         return base_err_set(&outcome->err, rc, "read: out of memory");
-    need.required = repli_read_required(repl, &need, placement, at);
+    need.required = repli_count_required_for_read(repl, &need, placement, at);
     /* Streaming needs every live replica, since any of them may be the only one that acknowledged a
      * write. */
     if (range->read->copies && need.consistency == BASE_CL_EACH_QUORUM && at->move) {
@@ -224,8 +224,8 @@ static int plan_slot(struct slot *slot)
         if (need.required < slot->fetch->member_count)
             need.required = (unsigned)slot->fetch->member_count;
     }
-    keep_source(slot->fetch, range->read, &need);
-    keep_dcs(range, slot->fetch, &at->read, &need);
+    restrict_to_source(slot->fetch, range->read, &need);
+    restrict_to_dcs(range, slot->fetch, &at->read, &need);
     if (slot->fetch->member_count < need.required)
         return base_err_set(&outcome->err, BASE_E_UNAVAILABLE,
                             "Cannot achieve consistency level %s: %u required, %zu alive",
@@ -235,12 +235,12 @@ static int plan_slot(struct slot *slot)
     while (at->upto < slot->upto) {
         const struct ring_range *next = at + 1;
         BASE_ASSERT(next < end);
-        if (need.each_dc || range->keeps_apart || range->read->dc_count || at->move || next->move ||
-            intersect(slot->fetch, &next->read, false) < need.required) {
+        if (need.each_dc || range->avoids_combining || range->read->dc_count || at->move ||
+            next->move || intersect_candidates(slot->fetch, &next->read, false) < need.required) {
             slot->upto = at->upto;
             break;
         }
-        (void)intersect(slot->fetch, &next->read, true);
+        (void)intersect_candidates(slot->fetch, &next->read, true);
         at = next;
     }
     return BASE_OK;
@@ -269,7 +269,7 @@ static void page_finish(struct repli_range *range, bool more, uint64_t partition
     }
     int rc = base_page_put_end(&range->out, &all);
     if (rc != BASE_OK)
-        base_err_set(&range->result.err, rc, "read: %s", base_err_words(rc));
+        base_err_set(&range->result.err, rc, "read: %s", base_err_describe(rc));
     page_end(range, rc, more);
 }
 
@@ -285,18 +285,18 @@ static void page_fail(struct repli_range *range, int rc)
         page_end(range, rc, false);
 }
 
-static void slot_done(struct repli_fetch *f)
+static void on_slot_fetched(struct repli_fetch *f)
 {
     struct slot *slot = f->ctx;
     struct repli_range *range = slot->range;
     BASE_ASSERT(slot->state == SLOT_REQUESTED && range->in_flight > 0);
-    range->choice = f->choice;
+    range->index_choice = f->index_choice;
     range->in_flight--;
     slot->state = f->rc == BASE_OK ? SLOT_READY : SLOT_IDLE;
-    if ((f->rc == BASE_E_CORRUPT || f->rc == BASE_E_BUSY) && !slot->is_apart) {
+    if ((f->rc == BASE_E_CORRUPT || f->rc == BASE_E_BUSY) && !slot->is_uncombined) {
         /* Combining ranges may have left no substitute for the replica that has lost data. Plan the
          * slot again. */
-        range->keeps_apart = true;
+        range->avoids_combining = true;
     } else if (range->active) {
         struct repl_outcome *outcome = &range->result.outcome;
         outcome->received = f->received;
@@ -317,12 +317,12 @@ static void slot_done(struct repli_fetch *f)
 
 /* Queues the remainder of a split slot, the tokens (slot->upto, upto], directly after it. Returns
  * false if memory is exhausted. */
-static bool put_remainder(struct slot *slot, int64_t upto)
+static bool queue_remainder(struct slot *slot, int64_t upto)
 {
     struct repli_range *range = slot->range;
     if (!slot->next && range->next_after == upto) { /* last slot: leave the remainder unqueued */
         range->next_after = slot->upto;
-        range->cut_all = false;
+        range->is_fully_queued = false;
         return true;
     }
     struct slot *rest = calloc(1, sizeof *rest);
@@ -330,7 +330,7 @@ static bool put_remainder(struct slot *slot, int64_t upto)
         return false;
     *rest = (struct slot){.range = range, .next = slot->next, .after = slot->upto, .upto = upto};
     base_buf_init(&rest->position, BASE_PKEY_LEN_MAX + BASE_CKEY_LEN_MAX);
-    rest->fetch = repli_fetch_get(range->repl);
+    rest->fetch = repli_fetch_acquire(range->repl);
     if (!rest->fetch) {
         free(rest);
         return false;
@@ -351,7 +351,7 @@ static int start_slot_fetch(struct slot *slot)
         range->result.err = range->result.outcome.err;
         return rc;
     }
-    if (slot->upto < upto && !put_remainder(slot, upto))
+    if (slot->upto < upto && !queue_remainder(slot, upto))
         return base_err_no_memory(&range->result.err, "read");
     f->table = range->table;
     f->request = (struct base_command){
@@ -365,7 +365,7 @@ static int start_slot_fetch(struct slot *slot)
     };
     f->request.cmd.token_after = slot->after;
     f->request.cmd.token_upto = slot->upto;
-    f->choice = range->choice;
+    f->index_choice = range->index_choice;
     if (slot->position.len) {
         f->request.after_pkey = base_slice(slot->position.data, slot->pkey_len);
         f->request.after_ckey =
@@ -376,10 +376,10 @@ static int start_slot_fetch(struct slot *slot)
     f->lane = REPL_LANE_BULK;
     f->copies = range->read->copies;
     f->repair_bytes = range->read->repair_bytes;
-    f->done = slot_done;
+    f->done = on_slot_fetched;
     f->ctx = slot;
     slot->state = SLOT_REQUESTED;
-    slot->is_apart = range->keeps_apart;
+    slot->is_uncombined = range->avoids_combining;
     range->in_flight++;
     repli_fetch_start(f);
     return BASE_OK;
@@ -390,7 +390,7 @@ static int queue_next_subrange(struct repli_range *range)
 {
     struct slot *slot = calloc(1, sizeof *slot), **tail = &range->head;
     if (slot)
-        slot->fetch = repli_fetch_get(range->repl);
+        slot->fetch = repli_fetch_acquire(range->repl);
     if (!slot || !slot->fetch) {
         free(slot);
         return base_err_no_memory(&range->result.err, "read");
@@ -404,13 +404,13 @@ static int queue_next_subrange(struct repli_range *range)
     *tail = slot;
     range->count++;
     range->next_after = slot->upto;
-    range->cut_all = true;
+    range->is_fully_queued = true;
     return start_slot_fetch(slot); /* may lower `next_after` again */
 }
 
 /* Returning results. */
 
-static int keep_end(struct repli_range *range, struct base_slice pkey, struct base_slice ckey)
+static int save_page_end(struct repli_range *range, struct base_slice pkey, struct base_slice ckey)
 {
     base_buf_reset(&range->end);
     range->end_pkey_len = pkey.len;
@@ -421,22 +421,22 @@ static int keep_end(struct repli_range *range, struct base_slice pkey, struct ba
 /* Records the page's end position after a subrange's result. A page that ends between subranges
  * ends at its last partition or, if it has none, at the smallest key of the subrange's last
  * token. */
-static int keep_end_of(struct repli_range *range, const struct slot *slot,
-                       const struct base_page_end *end)
+static int save_page_end_after_slot(struct repli_range *range, const struct slot *slot,
+                                    const struct base_page_end *end)
 {
     uint8_t key[10] = {[9] = 0x01};
     if (end->more)
-        return keep_end(range, end->pkey, end->ckey);
+        return save_page_end(range, end->pkey, end->ckey);
     if (end->last_pkey.len)
-        return keep_end(range, end->last_pkey, (struct base_slice){0});
+        return save_page_end(range, end->last_pkey, (struct base_slice){0});
     if (range->end.len && range->out.len)
         return BASE_OK;
     base_token_put(key, slot->upto);
-    return keep_end(range, base_slice(key, sizeof key), (struct base_slice){0});
+    return save_page_end(range, base_slice(key, sizeof key), (struct base_slice){0});
 }
 
 /* Appends the fetch's page, without its end marker, to the output page. */
-static int take_body(struct repli_range *range, struct repli_fetch *f)
+static int append_fetched_page(struct repli_range *range, struct repli_fetch *f)
 {
     if (range->out.len)
         return base_buf_put(&range->out, f->page.data, f->end.body_len);
@@ -469,8 +469,8 @@ static void update_concurrency(struct repli_range *range, const struct slot *slo
     range->bytes_seen += slot->bytes;
     uint64_t left =
         range->rows_wanted > range->result.rows ? range->rows_wanted - range->result.rows : 1;
-    double each = (double)range->rows_seen / (double)range->subranges_done,
-           need = each > 0 ? (double)left / each : SUBRANGES_MAX;
+    double per_subrange = (double)range->rows_seen / (double)range->subranges_done,
+           need = per_subrange > 0 ? (double)left / per_subrange : SUBRANGES_MAX;
     range->factor = need >= SUBRANGES_MAX ? SUBRANGES_MAX : need < 1 ? 1 : (unsigned)need + 1;
     if (range->factor > SUBRANGES_MAX)
         range->factor = SUBRANGES_MAX;
@@ -482,16 +482,16 @@ static void emit_head_slot(struct repli_range *range)
     struct slot *slot = range->head;
     struct repli_fetch *f = slot->fetch;
     struct base_page_end end = f->end;
-    int rc = keep_end_of(range, slot, &end);
+    int rc = save_page_end_after_slot(range, slot, &end);
     bool ended_early = end.more;
     slot->rows += end.rows;
     slot->bytes += end.body_len;
     if (rc == BASE_OK && ended_early)
         rc = set_slot_position(slot, &end);
     if (rc == BASE_OK)
-        rc = take_body(range, f);
+        rc = append_fetched_page(range, f);
     if (rc != BASE_OK) {
-        base_err_set(&range->result.err, rc, "read: %s", base_err_words(rc));
+        base_err_set(&range->result.err, rc, "read: %s", base_err_describe(rc));
         page_end(range, rc, false);
         return;
     }
@@ -504,7 +504,7 @@ static void emit_head_slot(struct repli_range *range)
     }
     uint64_t now = repli_now(range->repl);
     bool late = now - range->began_ns >= (range->deadline_ns - range->began_ns) / 2;
-    bool more = range->head || !range->cut_all;
+    bool more = range->head || !range->is_fully_queued;
     if (more && !ended_early && range->result.rows < range->rows_wanted &&
         range->out.len < range->repl->config.page_size_bytes && !late)
         return;
@@ -515,16 +515,16 @@ static void emit_head_slot(struct repli_range *range)
  * and the estimated size of those in flight. */
 static bool has_fetch_budget(const struct repli_range *range)
 {
-    uint64_t page = range->repl->config.page_size_bytes, each = page, bytes = 0;
+    uint64_t page = range->repl->config.page_size_bytes, per_subrange = page, bytes = 0;
     if (range->in_flight == 0)
         return true;
     if (range->subranges_done)
-        each = range->bytes_seen / range->subranges_done + 4096;
+        per_subrange = range->bytes_seen / range->subranges_done + 4096;
     for (const struct slot *slot = range->head; slot; slot = slot->next)
         bytes += slot->state == SLOT_READY       ? slot->fetch->page.len
-                 : slot->state == SLOT_REQUESTED ? each
+                 : slot->state == SLOT_REQUESTED ? per_subrange
                                                  : 0;
-    return bytes + each <= PAGES_MAX * page;
+    return bytes + per_subrange <= PAGES_MAX * page;
 }
 
 /* Fetches the first `factor` subranges, extending the queue if it is shorter. */
@@ -537,26 +537,27 @@ static int start_more_fetches(struct repli_range *range)
         if (slot->state == SLOT_IDLE && has_fetch_budget(range))
             rc = start_slot_fetch(slot);
     }
-    while (rc == BASE_OK && range->active && range->count < range->factor && !range->cut_all &&
-           has_fetch_budget(range))
+    while (rc == BASE_OK && range->active && range->count < range->factor &&
+           !range->is_fully_queued && has_fetch_budget(range))
         rc = queue_next_subrange(range);
     return rc;
 }
 
 static void range_step(struct repli_range *range)
 {
-    range->again = true;
-    if (range->stepping)
+    range->needs_step = true;
+    if (range->is_stepping)
         return;
-    range->stepping = true;
-    while (range->again && range->active) {
-        range->again = false;
+    range->is_stepping = true;
+    while (range->needs_step && range->active) {
+        range->needs_step = false;
         while (range->active && range->head && range->head->state == SLOT_READY)
             emit_head_slot(range);
-        if (range->again || !range->active)
+        if (range->needs_step || !range->active)
             continue;
         if (!range->head &&
-            range->cut_all) { /* The range is exhausted or was empty, so this is the last page. */
+            range
+                ->is_fully_queued) { /* The range is exhausted or was empty, so this is the last page. */
             struct base_page_end end = {.rows = range->result.rows};
             int rc = base_page_put_end(&range->out, &end);
             page_end(range, rc, false);
@@ -566,7 +567,7 @@ static void range_step(struct repli_range *range)
         if (rc != BASE_OK && range->active)
             page_fail(range, rc);
     }
-    range->stepping = false;
+    range->is_stepping = false;
     if (range->freed)
         repli_range_free(range);
 }

@@ -41,9 +41,9 @@ bool repli_compare_begin(struct repli_fetch *f, const struct repli_contact *page
 }
 
 /* Returns the first subrange whose digests differ, or BASE_PAGE_SUBRANGES if there is none. */
-static uint64_t first_difference(const struct repli_fetch *f)
+static uint64_t find_first_difference(const struct repli_fetch *f)
 {
-    enum { SUM = sizeof(uint64_t) };
+    enum { DIGEST_LEN = sizeof(uint64_t) };
     const struct repli_contact *first = f->contacts;
     uint64_t i = 0;
     while (first->state != REPLI_CONTACT_RESPONDED)
@@ -51,7 +51,8 @@ static uint64_t first_difference(const struct repli_fetch *f)
     for (; i < BASE_PAGE_SUBRANGES; i++)
         for (const struct repli_contact *c = first->next; c; c = c->next)
             if (c->state == REPLI_CONTACT_RESPONDED &&
-                memcmp(c->digests + i * SUM, first->digests + i * SUM, SUM) != 0)
+                memcmp(c->digests + i * DIGEST_LEN, first->digests + i * DIGEST_LEN, DIGEST_LEN) !=
+                    0)
                 return i;
     return i;
 }
@@ -60,7 +61,7 @@ bool repli_compare_next(struct repli_fetch *f)
 {
     struct base_read *cmd = &f->request.cmd;
     uint64_t after = (uint64_t)cmd->token_after, span = (uint64_t)cmd->token_upto - after,
-             i = first_difference(f);
+             i = find_first_difference(f);
     f->request.subrange_digests = false;
     /* The replicas have converged, or two partitions share a token. Restore the original
      * request. */
@@ -89,10 +90,11 @@ void repli_compare_end(struct repli_fetch *f)
     int64_t upto = f->request.cmd.token_upto;
     if (!f->narrowed || f->end.more || upto == f->original_request.cmd.token_upto)
         return;
-    memset(f->edge, 0, sizeof f->edge); /* the smallest key of the last token */
-    base_token_put(f->edge, upto);
-    f->edge[sizeof f->edge - 1] = 0x01;
+    memset(f->narrowed_end_pkey, 0,
+           sizeof f->narrowed_end_pkey); /* the smallest key of the last token */
+    base_token_put(f->narrowed_end_pkey, upto);
+    f->narrowed_end_pkey[sizeof f->narrowed_end_pkey - 1] = 0x01;
     f->end.more = true;
-    f->end.pkey = base_slice(f->edge, sizeof f->edge);
+    f->end.pkey = base_slice(f->narrowed_end_pkey, sizeof f->narrowed_end_pkey);
     f->end.ckey = (struct base_slice){0};
 }

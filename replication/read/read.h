@@ -8,10 +8,11 @@
 /* Computes a read repair. Appends to `out` the mutations that `replica_version` lacks relative to `merged`,
  * and stores their number in *count. Both sources must come from the same command and keep
  * tombstones. Closes both. */
-BASE_MUST int repli_repair_difference(struct base_uuid table_id, bool reversed,
-                                      struct base_source *merged,
-                                      struct base_source *replica_version, struct base_buf *out,
-                                      size_t *count, struct base_err *err);
+BASE_MUST int repli_repair_compute_difference(struct base_uuid table_id, bool reversed,
+                                              struct base_source *merged,
+                                              struct base_source *replica_version,
+                                              struct base_buf *out, size_t *count,
+                                              struct base_err *err);
 
 /* Returns the monotonic time before which the streaming throttle allows no more data to be sent.
  * All streams to nodes that take over ranges share this throttle. */

@@ -61,25 +61,25 @@ struct repli_replica_read {
     /* The local coordinator's callback. NULL if the read was cancelled. */
     void (*done)(struct repl *repl, struct repli_replica_read *r);
     void *ctx;
-    struct repli_wait wait; /* waits for undecided Paxos rounds on the data */
+    struct repli_paxos_waiter wait; /* waits for undecided Paxos rounds on the data */
     struct repli_replica_read *next;
 };
 /* Starts a read of the local replica for the local coordinator. If it returns REPL_DONE, the read
  * has its `rc` and `page`, or *out is NULL because memory is exhausted. Otherwise `done` is called
- * from a later event. The caller releases the read with repli_replica_read_put(), or cancels it
+ * from a later event. The caller releases the read with repli_replica_read_release(), or cancels it
  * with repli_replica_read_cancel(). */
 enum repl_progress repli_replica_read_start(struct repl *repl, struct base_slice body, bool salvage,
                                             void (*done)(struct repl *repl,
                                                          struct repli_replica_read *r),
                                             void *ctx, struct repli_replica_read **out);
 /* Returns a finished read to the free list. */
-void repli_replica_read_put(struct repl *repl, struct repli_replica_read *r);
+void repli_replica_read_release(struct repl *repl, struct repli_replica_read *r);
 /* Cancels a pending read. `done` is not called, and the read releases itself when it finishes. */
 void repli_replica_read_cancel(struct repli_replica_read *r);
 /* Handles a READ, COPY or SALVAGE request from a peer. */
 void repli_replica_read_handle(struct repl *repl, struct repl_inbound *in);
-void repli_replica_reads_free(struct repl *repl);  /* frees the free list */
-void repli_replica_copies_drop(struct repl *repl); /* drops the deferred COPY requests */
+void repli_replica_reads_free(struct repl *repl);           /* frees the free list */
+void repli_replica_drop_deferred_copies(struct repl *repl); /* drops the deferred COPY requests */
 
 /* A fetch reads one page from one set of replicas (fetch.c). A contact is its state for one
  * replica. */
@@ -112,14 +112,14 @@ struct repli_contact {
 };
 
 enum repli_fetch_phase {
-    REPLI_FETCH_IDLE,     /* not started, or in the free list */
-    REPLI_FETCH_CHOOSE,   /* one replica counts the matches of each index */
-    REPLI_FETCH_FIRST,    /* one replica sends the page, the others its digest */
-    REPLI_FETCH_COMPARE,  /* subrange digests locate a mismatch */
-    REPLI_FETCH_ROW_KEYS, /* after a mismatch of filtered pages, their keys are collected */
-    REPLI_FETCH_FULL,     /* after a mismatch, every contact sends its page */
-    REPLI_FETCH_REPAIR,   /* read repair is in flight */
-    REPLI_FETCH_OVER
+    REPLI_FETCH_IDLE,         /* not started, or in the free list */
+    REPLI_FETCH_CHOOSE_INDEX, /* one replica counts the matches of each index */
+    REPLI_FETCH_FIRST,        /* one replica sends the page, the others its digest */
+    REPLI_FETCH_COMPARE,      /* subrange digests locate a mismatch */
+    REPLI_FETCH_ROW_KEYS,     /* after a mismatch of filtered pages, their keys are collected */
+    REPLI_FETCH_FULL,         /* after a mismatch, every contact sends its page */
+    REPLI_FETCH_REPAIR,       /* read repair is in flight */
+    REPLI_FETCH_FINISHED
 };
 
 struct repli_fetch {
@@ -138,11 +138,11 @@ struct repli_fetch {
     /* The position among the command's filters of the one whose index is used, when several have an
      * index and replicas are compared. SIZE_MAX if not chosen yet. The caller passes it on to the
      * next fetch of the same read. */
-    size_t choice;
+    size_t index_choice;
     /* May be called before repli_fetch_start() returns, and may release the fetch. */
     void (*done)(struct repli_fetch *fetch);
     void *ctx;
-    /* The candidate replicas, best first (repli_fetch_candidates()). */
+    /* The candidate replicas, best first (repli_fetch_select_candidates()). */
     int64_t repaired_s; /* copied from the placement */
     bool each_dc;       /* the level needs a quorum in every data centre */
     uint16_t *members;  /* indexes in the ring; those before `next_member` have been contacted */
@@ -159,7 +159,7 @@ struct repli_fetch {
     /* The mutations sent as repairs, and an estimate of the bytes skipped because their subrange
      * digests matched. */
     uint64_t repaired, equal_bytes;
-    struct repl_failed failed[REPL_FAILED_MAX]; /* as in repl_outcome */
+    struct repl_replica_failure failed[REPL_FAILED_MAX]; /* as in repl_outcome */
     bool data_present; /* some replica has returned a page, not only a digest */
     bool differed;     /* the page was merged from pages that differed */
     struct base_buf page;
@@ -180,27 +180,28 @@ struct repli_fetch {
     /* Repair only. The request was narrowed to fewer tokens than the original, `original_request`. */
     bool narrowed;
     struct base_command original_request;
-    uint64_t compared_bytes; /* estimated size of the data that is being compared */
-    uint8_t edge[10];        /* storage for end.pkey after a narrowed request */
+    uint64_t compared_bytes;       /* estimated size of the data that is being compared */
+    uint8_t narrowed_end_pkey[10]; /* storage for end.pkey after a narrowed request */
     /* The timers for the deadline and for the speculative retry. */
     struct repli_timer timer, speculation;
     /* The state machine is running; it must make another iteration; a speculative retry is due. */
-    bool stepping, again, speculating;
+    bool is_stepping, needs_step, is_speculation_due;
     int failure_rank, failure_rc; /* the most informative failure; its text is in `err` */
     struct repli_fetch *next;
 };
-struct repli_fetch *repli_fetch_get(struct repl *repl); /* returns NULL if memory is exhausted */
+struct repli_fetch *
+repli_fetch_acquire(struct repl *repl); /* returns NULL if memory is exhausted */
 /* Returns a contact from the free list or a new one, or NULL if memory is exhausted. */
-struct repli_contact *repli_contact_take(struct repl *repl);
+struct repli_contact *repli_contact_acquire(struct repl *repl);
 /* Cancels the contact's pending operations. The time already waited is reported to the snitch, so
  * that a slow replica is recorded as slow although its response is not awaited. */
 void repli_contact_cancel(struct repl *repl, struct repli_contact *c);
 /* Cancels all contacts of the fetch and returns them to the free list. */
-void repli_contacts_put(struct repli_fetch *fetch);
+void repli_fetch_release_contacts(struct repli_fetch *fetch);
 void repli_fetch_stop(struct repli_fetch *fetch); /* ends the fetch; cancels calls and timers */
 /* Returns the fetch to the free list. If it is in progress, it is cancelled and `done` is not
  * called. */
-void repli_fetch_put(struct repli_fetch *fetch);
+void repli_fetch_release(struct repli_fetch *fetch);
 /* Starts a fetch whose parameters and candidates are set. Unless it is cancelled, `done` is called
  * once with the result. */
 void repli_fetch_start(struct repli_fetch *fetch);
@@ -209,12 +210,13 @@ void repli_fetches_free(struct repl *repl); /* frees the free lists */
  * consistency level, nearest and fastest first. At EACH_QUORUM a quorum of each data centre
  * precedes all other replicas. The caller must check that there are enough. Returns NOMEM on
  * failure. */
-BASE_MUST int repli_fetch_candidates(struct repli_fetch *fetch, const struct repli_need *need,
-                                     const struct ring_placement *placement,
-                                     const struct ring_range *range);
+BASE_MUST int repli_fetch_select_candidates(struct repli_fetch *fetch,
+                                            const struct repli_requirement *need,
+                                            const struct ring_placement *placement,
+                                            const struct ring_range *range);
 /* Removes the candidates that have not been contacted and are not in the data centre of
  * `host_id`. */
-void repli_fetch_keep_dc(struct repli_fetch *fetch, struct base_uuid host_id);
+void repli_fetch_restrict_to_dc(struct repli_fetch *fetch, struct base_uuid host_id);
 /* Checks whether a moving range may be streamed without the departing replicas that are down.
  * Returns UNAVAILABLE if one was marked down only moments ago, or if a data centre that loses all
  * its replicas has no live quorum of them and is not entirely dead. */
@@ -224,8 +226,8 @@ BASE_MUST int repli_check_departing(const struct repl *repl, const struct ring_p
 bool repli_fetch_reserve_members(struct repli_fetch *fetch, size_t count);
 /* Returns the delay in nanoseconds before a speculative retry, given the table's speculative_retry
  * option. 0 means immediately and UINT64_MAX means never. */
-uint64_t repli_speculate_after(const struct repl *repl, struct base_slice option,
-                               uint64_t timeout_ns);
+uint64_t repli_get_speculation_delay_ns(const struct repl *repl, struct base_slice option,
+                                        uint64_t timeout_ns);
 
 /* Starts to locate a digest mismatch (range_digest.c) by turning the request into one for subrange
  * digests. Returns false if the page is small enough already, covers a single token or starts
@@ -258,14 +260,14 @@ bool repli_can_push_all_filters(const struct base_table *table, const struct bas
 BASE_MUST int repli_collect_row_keys(struct repli_fetch *fetch);
 /* Returns the smallest end among the contacts' pages and, if `by_row_keys` is set, `row_keys_end`.
  * Stores the number of pages in *n (read_repair.c). */
-struct base_page_end repli_smallest_end(const struct repli_fetch *fetch, size_t *n);
+struct base_page_end repli_find_smallest_page_end(const struct repli_fetch *fetch, size_t *n);
 
 /* Digest mismatches and read repair (read_repair.c). */
 
 /* Returns whether every replica that has responded has the same digest as `page`. */
 bool repli_pages_equal(struct repli_fetch *fetch, struct repli_contact *page);
 /* Selects all contacts, the local one or the remote ones. */
-enum repli_pages { REPLI_PAGES_ALL, REPLI_PAGES_OWN, REPLI_PAGES_OTHERS };
+enum repli_pages { REPLI_PAGES_ALL, REPLI_PAGES_LOCAL, REPLI_PAGES_REMOTE };
 /* Opens the selected contacts' pages, up to `end`, as one source that keeps tombstones. */
 BASE_MUST int repli_merge_pages(const struct repli_fetch *fetch, enum repli_pages which,
                                 const struct base_page_end *end, struct base_source **out,
@@ -275,8 +277,8 @@ BASE_MUST int repli_merge_pages(const struct repli_fetch *fetch, enum repli_page
 BASE_MUST int repli_repair_merge(struct repli_fetch *fetch, bool repair, struct base_err *err);
 /* Stores all of fetch->merged in the contact's `repair` buffer, for a replica whose page was not
  * merged. */
-BASE_MUST int repli_repair_all(struct repli_fetch *fetch, struct repli_contact *contact,
-                               struct base_err *err);
+BASE_MUST int repli_repair_put_merged_page(struct repli_fetch *fetch, struct repli_contact *contact,
+                                           struct base_err *err);
 /* A read repair of the local replica. */
 struct repli_local_write;
 /* Writes the `count` mutations in `group` to the local store, taking ownership of the bytes. If it
@@ -307,7 +309,7 @@ struct repli_range_page {
 };
 /* Creates a range read, or returns NULL if memory is exhausted. `read` must stay valid until
  * repli_range_free(). repli_range_page() requests the next page, once the previous request has
- * completed. `done` is called when the page is available from repli_range_view() or has failed,
+ * completed. `done` is called when the page is available from repli_range_get_page_bytes() or has failed,
  * possibly before repli_range_page() returns. */
 struct repli_range *repli_range_new(struct repl *repl, const struct repl_read *read,
                                     void (*done)(struct repli_range *range, void *ctx), void *ctx);
@@ -315,7 +317,7 @@ void repli_range_free(struct repli_range *range);
 void repli_range_page(struct repli_range *range, uint64_t rows_wanted, uint64_t partition_row_limit,
                       uint64_t deadline_ns);
 /* Returns the encoded page, which is valid until the next one is requested. */
-struct base_slice repli_range_view(const struct repli_range *range);
+struct base_slice repli_range_get_page_bytes(const struct repli_range *range);
 const struct repli_range_page *repli_range_result(const struct repli_range *range);
 
 /* The state of the read subsystem (coordinator.c). */
@@ -328,7 +330,7 @@ struct repli_reads {
     struct repli_local_write *local_writes;
     /* COPY requests waiting for older writes or for the throttle. */
     struct repl_inbound *deferred_copies;
-    uint64_t copies_from_ns; /* throttle: no COPY is served before this time */
+    uint64_t throttle_until_ns; /* throttle: no COPY is served before this time */
     struct repli_timer copies_timer;
     uint64_t peer_epoch; /* the greatest epoch that any peer has reported */
 };
@@ -336,12 +338,12 @@ struct repli_reads {
  * metadata snapshot. Returns STALE, INVALID, UNAVAILABLE (if the keyspace has no placement) or
  * NOMEM on failure. */
 BASE_MUST int repli_read_plan(struct repl *repl, const struct base_table *table, int consistency,
-                              const struct ring_placement **placement, struct repli_need *need,
-                              struct base_err *err);
+                              const struct ring_placement **placement,
+                              struct repli_requirement *need, struct base_err *err);
 /* If `read` belongs to a repair, lowers `need` to the number of replicas that the range has. That
  * is below the replication factor if the cluster has too few members. */
 void repli_limit_repair_need(const struct repl *repl, const struct repl_read *read,
                              const struct ring_placement *placement, const struct ring_range *range,
-                             struct repli_need *need);
+                             struct repli_requirement *need);
 
 #endif

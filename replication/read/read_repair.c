@@ -31,11 +31,11 @@ static int compare_cell_keys(const struct base_cell *a, const struct base_cell *
     return base_slice_compare(a->path, b->path);
 }
 
-static bool cell_same(const struct base_cell *a, const struct base_cell *b)
+static bool is_same_cell(const struct base_cell *a, const struct base_cell *b)
 {
-    unsigned how = BASE_CELL_OWN_TS; /* this flag affects only the encoding */
-    return (a->flags & ~how) == (b->flags & ~how) && a->ts == b->ts && a->ttl == b->ttl &&
-           a->local_s == b->local_s && base_slice_equal(a->value, b->value) &&
+    unsigned ignored_flags = BASE_CELL_OWN_TS; /* this flag affects only the encoding */
+    return (a->flags & ~ignored_flags) == (b->flags & ~ignored_flags) && a->ts == b->ts &&
+           a->ttl == b->ttl && a->local_s == b->local_s && base_slice_equal(a->value, b->value) &&
            base_slice_equal(a->path_original, b->path_original);
 }
 
@@ -44,13 +44,13 @@ static bool cell_same(const struct base_cell *a, const struct base_cell *b)
 static int put_lacking_cells(struct base_row_builder *b, const struct base_row *merged,
                              const struct base_row *replica_version, bool *any)
 {
-    struct base_cells in = base_cells_begin(merged), has = base_cells_begin(replica_version);
+    struct base_cells in = base_cells_begin(merged), on_replica = base_cells_begin(replica_version);
     struct base_cell cell, other;
-    int more, more_other = base_cells_next(&has, &other);
+    int more, more_other = base_cells_next(&on_replica, &other);
     while ((more = base_cells_next(&in, &cell)) > 0) {
         while (more_other > 0 && compare_cell_keys(&other, &cell) < 0)
-            more_other = base_cells_next(&has, &other);
-        if (more_other > 0 && compare_cell_keys(&other, &cell) == 0 && cell_same(&other, &cell))
+            more_other = base_cells_next(&on_replica, &other);
+        if (more_other > 0 && compare_cell_keys(&other, &cell) == 0 && is_same_cell(&other, &cell))
             continue;
         int rc = base_row_put_cell(b, &cell);
         if (rc != BASE_OK)
@@ -60,7 +60,7 @@ static int put_lacking_cells(struct base_row_builder *b, const struct base_row *
     return more < 0 || more_other < 0 ? BASE_E_CORRUPT : BASE_OK;
 }
 
-static bool liveness_same(const struct base_row *a, const struct base_row *b)
+static bool is_same_liveness(const struct base_row *a, const struct base_row *b)
 {
     return base_row_liveness_ts(a) == base_row_liveness_ts(b) && a->ttl == b->ttl &&
            a->expires_s == b->expires_s;
@@ -78,32 +78,32 @@ static bool has_view_liveness_cell(const struct base_row *row)
 static int put_lacking_row(struct base_slice merged, struct base_slice replica_version,
                            struct base_buf *out)
 {
-    struct base_row row, has;
+    struct base_row row, on_replica;
     size_t start = out->len;
     if (!merged.len || base_slice_equal(merged, replica_version))
         return BASE_OK;
     if (!replica_version.len)
         return base_buf_put_slice(out, merged);
-    if (!base_row_decode(merged, &row) || !base_row_decode(replica_version, &has))
+    if (!base_row_decode(merged, &row) || !base_row_decode(replica_version, &on_replica))
         return BASE_E_CORRUPT;
-    if (!base_slice_equal(row.originals, has.originals))
+    if (!base_slice_equal(row.originals, on_replica.originals))
         return base_buf_put_slice(out, merged);
     struct base_row_builder b;
     bool any = false;
     int rc = base_row_begin(&b, out, row.row_ts);
-    if (rc == BASE_OK && (row.flags & BASE_ROW_LIVENESS) && !liveness_same(&row, &has)) {
+    if (rc == BASE_OK && (row.flags & BASE_ROW_LIVENESS) && !is_same_liveness(&row, &on_replica)) {
         any = true;
         rc = base_row_put_liveness(&b, row.ttl, row.expires_s);
     }
     if (rc == BASE_OK && !base_deletion_is_none(row.deletion) &&
-        !base_deletion_equal(row.deletion, has.deletion)) {
+        !base_deletion_equal(row.deletion, on_replica.deletion)) {
         any = true;
         rc = base_row_put_deletion(&b, row.deletion);
     }
     if (rc == BASE_OK)
         rc = base_row_put_originals(&b, row.originals);
     if (rc == BASE_OK)
-        rc = put_lacking_cells(&b, &row, &has, &any);
+        rc = put_lacking_cells(&b, &row, &on_replica, &any);
     if (rc == BASE_OK && any && !has_view_liveness_cell(&row)) {
         base_row_end(&b);
         return BASE_OK;
@@ -123,24 +123,24 @@ struct side {
 };
 
 /* A row that the replica lacks. */
-struct part {
+struct missing_row {
     struct base_slice ckey;
     size_t at, len; /* the row's location in `rows`, which may be reallocated */
 };
 
-/* The state of repli_repair_difference(). */
+/* The state of repli_repair_compute_difference(). */
 struct difference {
     struct base_uuid table_id;
     bool reversed;
     struct side merged, replica_version;
-    bool there;              /* `replica_version` has the current partition */
-    struct base_arena arena; /* holds copies of keys */
+    bool replica_has_partition; /* `replica_version` has the current partition */
+    struct base_arena arena;    /* holds copies of keys */
     /* Arrays of struct base_range_deletion and of struct part, and the encoded rows. */
-    struct base_buf ranges, parts, rows;
+    struct base_buf ranges, missing_rows, rows;
     /* The range tombstone that `replica_version` lacks at the current position, and the key where that
      * began. */
-    struct base_deletion lack;
-    struct base_slice since;
+    struct base_deletion missing_tombstone;
+    struct base_slice missing_since;
     struct base_err *err;
 };
 
@@ -158,36 +158,38 @@ static int advance(struct difference *d, struct side *side)
  * Records the previous one if it ends here. */
 static int track_missing_tombstone(struct difference *d, struct base_slice at)
 {
-    struct base_deletion has =
-        d->there ? base_deletion_max(d->replica_version.partition.deletion, d->replica_version.open)
-                 : BASE_DELETION_NONE;
-    struct base_deletion lack =
-        supersedes(d->merged.open, has) ? d->merged.open : BASE_DELETION_NONE;
-    if (base_deletion_equal(lack, d->lack))
+    struct base_deletion on_replica =
+        d->replica_has_partition
+            ? base_deletion_max(d->replica_version.partition.deletion, d->replica_version.open)
+            : BASE_DELETION_NONE;
+    struct base_deletion missing_tombstone =
+        supersedes(d->merged.open, on_replica) ? d->merged.open : BASE_DELETION_NONE;
+    if (base_deletion_equal(missing_tombstone, d->missing_tombstone))
         return BASE_OK;
     struct base_slice here;
     int rc = base_arena_copy(&d->arena, at, &here);
-    if (rc == BASE_OK && !base_deletion_is_none(d->lack)) {
-        struct base_range_deletion range = {d->reversed ? here : d->since,
-                                            d->reversed ? d->since : here, d->lack};
+    if (rc == BASE_OK && !base_deletion_is_none(d->missing_tombstone)) {
+        struct base_range_deletion range = {d->reversed ? here : d->missing_since,
+                                            d->reversed ? d->missing_since : here,
+                                            d->missing_tombstone};
         rc = base_buf_put(&d->ranges, &range, sizeof range);
     }
-    d->lack = lack;
-    d->since = here;
+    d->missing_tombstone = missing_tombstone;
+    d->missing_since = here;
     return rc;
 }
 
 /* Records the parts of a merged row that the replica lacks, if any. */
-static int note_row(struct difference *d, struct base_slice ckey, struct base_slice merged,
-                    struct base_slice replica_version)
+static int record_missing_row(struct difference *d, struct base_slice ckey,
+                              struct base_slice merged, struct base_slice replica_version)
 {
     size_t at = d->rows.len;
     int rc = put_lacking_row(merged, replica_version, &d->rows);
     if (rc != BASE_OK || d->rows.len == at)
         return rc;
-    struct part part = {.at = at, .len = d->rows.len - at};
-    rc = base_arena_copy(&d->arena, ckey, &part.ckey);
-    return rc == BASE_OK ? base_buf_put(&d->parts, &part, sizeof part) : rc;
+    struct missing_row missing_row = {.at = at, .len = d->rows.len - at};
+    rc = base_arena_copy(&d->arena, ckey, &missing_row.ckey);
+    return rc == BASE_OK ? base_buf_put(&d->missing_rows, &missing_row, sizeof missing_row) : rc;
 }
 
 /* Updates the side's open range tombstone as it moves past its current marker. */
@@ -198,16 +200,16 @@ static void pass_marker(struct difference *d, struct side *side)
 
 /* Iterates over both sides of a partition in step, recording the rows and range tombstones that
  * `replica_version` lacks. */
-static int walk_items(struct difference *d)
+static int diff_items(struct difference *d)
 {
     struct side *m = &d->merged, *t = &d->replica_version;
     int rc = advance(d, m);
-    if (rc == BASE_OK && d->there)
+    if (rc == BASE_OK && d->replica_has_partition)
         rc = advance(d, t);
-    while (rc == BASE_OK &&
-           (m->item.kind != BASE_ITEM_END || (d->there && t->item.kind != BASE_ITEM_END))) {
+    while (rc == BASE_OK && (m->item.kind != BASE_ITEM_END ||
+                             (d->replica_has_partition && t->item.kind != BASE_ITEM_END))) {
         bool has_m = m->item.kind != BASE_ITEM_END,
-             has_t = d->there && t->item.kind != BASE_ITEM_END;
+             has_t = d->replica_has_partition && t->item.kind != BASE_ITEM_END;
         int c = !has_t ? -1 : !has_m ? 1 : base_slice_compare(m->item.ckey, t->item.ckey);
         if (has_m && has_t && d->reversed)
             c = -c;
@@ -220,7 +222,8 @@ static int walk_items(struct difference *d)
                 pass_marker(d, t);
             rc = track_missing_tombstone(d, at);
         } else if (c <= 0) {
-            rc = note_row(d, at, m->item.row, c == 0 ? t->item.row : (struct base_slice){0});
+            rc = record_missing_row(d, at, m->item.row,
+                                    c == 0 ? t->item.row : (struct base_slice){0});
         }
         if (rc == BASE_OK && c <= 0)
             rc = advance(d, m);
@@ -235,18 +238,19 @@ static int walk_items(struct difference *d)
 static int put_partition(struct difference *d, struct base_deletion deletion,
                          struct base_slice static_row, struct base_buf *out, size_t *count)
 {
-    const struct part *parts = (const void *)d->parts.data;
+    const struct missing_row *missing_rows = (const void *)d->missing_rows.data;
     const struct base_range_deletion *ranges = (const void *)d->ranges.data;
-    size_t n = d->parts.len / sizeof *parts, range_count = d->ranges.len / sizeof *ranges;
+    size_t n = d->missing_rows.len / sizeof *missing_rows,
+           range_count = d->ranges.len / sizeof *ranges;
     if (base_deletion_is_none(deletion) && !static_row.len && !n && !range_count)
         return BASE_OK;
     struct base_mutation_row_part *rows = base_arena_alloc(&d->arena, (n + 1) * sizeof *rows);
     if (!rows)
         return BASE_E_NOMEM;
     for (size_t i = 0; i < n; i++) { /* ascending, even for a reversed read */
-        const struct part *part = &parts[d->reversed ? n - 1 - i : i];
-        rows[i] = (struct base_mutation_row_part){part->ckey,
-                                                  base_slice(d->rows.data + part->at, part->len)};
+        const struct missing_row *missing_row = &missing_rows[d->reversed ? n - 1 - i : i];
+        rows[i] = (struct base_mutation_row_part){
+            missing_row->ckey, base_slice(d->rows.data + missing_row->at, missing_row->len)};
     }
     ++*count;
     return base_mutation_put(out, d->table_id, d->merged.partition.pkey, deletion, static_row,
@@ -257,18 +261,19 @@ static int put_partition(struct difference *d, struct base_deletion deletion,
 static int diff_partition(struct difference *d, struct base_buf *out, size_t *count)
 {
     const struct base_partition none = {.deletion = BASE_DELETION_NONE};
-    const struct base_partition *m = &d->merged.partition,
-                                *t = d->there ? &d->replica_version.partition : &none;
+    const struct base_partition *m = &d->merged.partition, *t = d->replica_has_partition
+                                                                    ? &d->replica_version.partition
+                                                                    : &none;
     struct base_buf static_row;
     base_buf_init(&static_row, DIFFERENCE_MAX);
     base_arena_reset(&d->arena);
     base_buf_reset(&d->ranges);
-    base_buf_reset(&d->parts);
+    base_buf_reset(&d->missing_rows);
     base_buf_reset(&d->rows);
-    d->lack = d->merged.open = d->replica_version.open = BASE_DELETION_NONE;
+    d->missing_tombstone = d->merged.open = d->replica_version.open = BASE_DELETION_NONE;
     int rc = put_lacking_row(m->static_row, t->static_row, &static_row);
     if (rc == BASE_OK)
-        rc = walk_items(d);
+        rc = diff_items(d);
     if (rc == BASE_OK)
         rc = put_partition(d,
                            supersedes(m->deletion, t->deletion) ? m->deletion : BASE_DELETION_NONE,
@@ -277,9 +282,9 @@ static int diff_partition(struct difference *d, struct base_buf *out, size_t *co
     return rc;
 }
 
-int repli_repair_difference(struct base_uuid table_id, bool reversed, struct base_source *merged,
-                            struct base_source *replica_version, struct base_buf *out,
-                            size_t *count, struct base_err *err)
+int repli_repair_compute_difference(struct base_uuid table_id, bool reversed,
+                                    struct base_source *merged, struct base_source *replica_version,
+                                    struct base_buf *out, size_t *count, struct base_err *err)
 {
     struct difference d = {.table_id = table_id,
                            .reversed = reversed,
@@ -288,7 +293,7 @@ int repli_repair_difference(struct base_uuid table_id, bool reversed, struct bas
                            .err = err};
     base_arena_init(&d.arena);
     base_buf_init(&d.ranges, DIFFERENCE_MAX);
-    base_buf_init(&d.parts, DIFFERENCE_MAX);
+    base_buf_init(&d.missing_rows, DIFFERENCE_MAX);
     base_buf_init(&d.rows, DIFFERENCE_MAX);
     *count = 0;
     struct side *m = &d.merged, *t = &d.replica_version;
@@ -299,7 +304,8 @@ int repli_repair_difference(struct base_uuid table_id, bool reversed, struct bas
         while (rc == BASE_OK && t->partition.pkey.len &&
                base_slice_compare(t->partition.pkey, m->partition.pkey) < 0)
             rc = t->source->ops->partition(t->source, &t->partition, err);
-        d.there = t->partition.pkey.len && base_slice_equal(t->partition.pkey, m->partition.pkey);
+        d.replica_has_partition =
+            t->partition.pkey.len && base_slice_equal(t->partition.pkey, m->partition.pkey);
         if (rc == BASE_OK)
             rc = diff_partition(&d, out, count);
     }
@@ -307,12 +313,13 @@ int repli_repair_difference(struct base_uuid table_id, bool reversed, struct bas
     t->source->ops->close(t->source);
     base_arena_fini(&d.arena);
     base_buf_fini(&d.ranges);
-    base_buf_fini(&d.parts);
+    base_buf_fini(&d.missing_rows);
     base_buf_fini(&d.rows);
-    return rc == BASE_OK ? rc : base_err_set(err, rc, "read repair: %s", base_err_words(rc));
+    return rc == BASE_OK ? rc : base_err_set(err, rc, "read repair: %s", base_err_describe(rc));
 }
 
-int repli_repair_all(struct repli_fetch *f, struct repli_contact *c, struct base_err *err)
+int repli_repair_put_merged_page(struct repli_fetch *f, struct repli_contact *c,
+                                 struct base_err *err)
 {
     static const struct base_merge_options keep = {.keep_tombstones = true};
     struct base_source *merged, *nothing;
@@ -320,14 +327,14 @@ int repli_repair_all(struct repli_fetch *f, struct repli_contact *c, struct base
     int rc = base_merge_open(NULL, 0, &keep, &nothing, err);
     if (rc != BASE_OK)
         return rc;
-    rc =
-        base_page_source(base_buf_view(&f->merged), f->request.cmd.reversed, &f->end, &merged, err);
+    rc = base_page_open_source(base_buf_view(&f->merged), f->request.cmd.reversed, &f->end, &merged,
+                               err);
     if (rc != BASE_OK) {
         nothing->ops->close(nothing);
         return rc;
     }
-    return repli_repair_difference(f->table->id, f->request.cmd.reversed, merged, nothing,
-                                   &c->repair, &c->repair_count, err);
+    return repli_repair_compute_difference(f->table->id, f->request.cmd.reversed, merged, nothing,
+                                           &c->repair, &c->repair_count, err);
 }
 
 /* Merging the pages of a fetch. */
@@ -338,7 +345,7 @@ static bool has_page(const struct repli_contact *c)
 }
 
 /* See invariant 1. */
-struct base_page_end repli_smallest_end(const struct repli_fetch *f, size_t *n)
+struct base_page_end repli_find_smallest_page_end(const struct repli_fetch *f, size_t *n)
 {
     struct base_page_end least = {0};
     *n = 0;
@@ -369,9 +376,10 @@ int repli_merge_pages(const struct repli_fetch *f, enum repli_pages which,
     size_t opened = 0;
     int rc = sources ? BASE_OK : base_err_no_memory(err, "read repair");
     for (struct repli_contact *c = f->contacts; rc == BASE_OK && c; c = c->next) {
-        if (!has_page(c) || (which != REPLI_PAGES_ALL && c->self != (which == REPLI_PAGES_OWN)))
+        if (!has_page(c) || (which != REPLI_PAGES_ALL && c->self != (which == REPLI_PAGES_LOCAL)))
             continue;
-        rc = base_page_source(base_buf_view(&c->page), cmd->reversed, end, &sources[opened], err);
+        rc = base_page_open_source(base_buf_view(&c->page), cmd->reversed, end, &sources[opened],
+                                   err);
         opened += rc == BASE_OK;
     }
     struct base_merge_options options = {
@@ -418,23 +426,23 @@ static int diff_contact_page(struct repli_fetch *f, struct repli_contact *c, str
 {
     bool reversed = f->request.cmd.reversed;
     struct base_source *merged, *replica_version;
-    int rc = base_page_source(base_buf_view(&f->merged), reversed, NULL, &merged, err);
+    int rc = base_page_open_source(base_buf_view(&f->merged), reversed, NULL, &merged, err);
     if (rc != BASE_OK)
         return rc;
-    rc = base_page_source(base_buf_view(&c->page), reversed, &f->end, &replica_version, err);
+    rc = base_page_open_source(base_buf_view(&c->page), reversed, &f->end, &replica_version, err);
     if (rc != BASE_OK) {
         merged->ops->close(merged);
         return rc;
     }
     base_buf_reset(&c->repair);
-    return repli_repair_difference(f->table->id, reversed, merged, replica_version, &c->repair,
-                                   &c->repair_count, err);
+    return repli_repair_compute_difference(f->table->id, reversed, merged, replica_version,
+                                           &c->repair, &c->repair_count, err);
 }
 
 int repli_repair_merge(struct repli_fetch *f, bool repair, struct base_err *err)
 {
     size_t n;
-    struct base_page_end end = repli_smallest_end(f, &n);
+    struct base_page_end end = repli_find_smallest_page_end(f, &n);
     struct base_source *merged;
     BASE_ASSERT(n >= f->required);
     int rc = repli_merge_pages(f, REPLI_PAGES_ALL, &end, &merged, err);
@@ -463,7 +471,7 @@ struct repli_local_write {
     struct repli_local_write *next;
 };
 
-static void local_write_put(struct repli_local_write *w)
+static void local_write_release(struct repli_local_write *w)
 {
     base_buf_fini(&w->group);
     w->contact = NULL;
@@ -485,7 +493,7 @@ void repli_local_writes_free(struct repl *repl)
     }
 }
 
-static void local_written(struct repl_store_op *op)
+static void on_local_write_done(struct repl_store_op *op)
 {
     struct repli_local_write *w = op->ctx;
     struct repl *repl = w->repl;
@@ -493,7 +501,7 @@ static void local_written(struct repl_store_op *op)
     struct base_err err = op->err;
     int rc = op->rc;
     void (*done)(struct repl *, struct repli_contact *, int, const char *) = w->done;
-    local_write_put(w);
+    local_write_release(w);
     if (contact)
         done(repl, contact, rc, err.text);
 }
@@ -519,7 +527,7 @@ enum repl_progress repli_local_write_start(
     base_buf_init(group, group->len_max);
     w->op = (struct repl_store_op){
         .kind = REPL_STORE_WRITE,
-        .done = local_written,
+        .done = on_local_write_done,
         .group = base_buf_view(&w->group),
         .mutation_count = count,
         .durability =
@@ -533,7 +541,7 @@ enum repl_progress repli_local_write_start(
     }
     *rc = w->op.rc;
     base_err_copy(err, &w->op.err);
-    local_write_put(w);
+    local_write_release(w);
     return REPL_DONE;
 }
 

@@ -34,7 +34,7 @@
 #define GROUP_MAX ((size_t)64 << 20)
 #define FENCES_REQUEST_LEN (16 + BASE_KEY_BOUND_LEN)
 #define FENCES_REPLY_LEN (1 + 8 + 1 + BASE_KEY_BOUND_LEN)
-#define LONG_AGO_S 1 /* the deletion time of a tombstone that may be purged at once */
+#define PURGEABLE_DELETION_S 1 /* the deletion time of a tombstone that may be purged at once */
 
 /* Another replica that is alive. */
 struct source {
@@ -76,7 +76,8 @@ struct repli_refetch {
     /* The bytes and the number of the mutations that this node lacks, and the number of
      * deletions. */
     size_t lacking_len, lacking_count, deletion_count;
-    uint8_t suspected[BASE_PAGE_DIGEST_LEN]; /* the digest of the deletions when last computed */
+    uint8_t
+        deletions_digest[BASE_PAGE_DIGEST_LEN]; /* the digest of the deletions when last computed */
     struct repl_store_op write;
 };
 
@@ -88,7 +89,7 @@ void repli_refetch_close(struct repli_refetch *r)
     for (size_t i = 0; i < r->source_count; i++)
         repli_call_cancel(r->repl, &r->sources[i].call);
     if (r->fetch)
-        repli_fetch_put(r->fetch);
+        repli_fetch_release(r->fetch);
     if (r->schema)
         base_schema_release(r->schema);
     ring_placement_release(r->placement);
@@ -100,8 +101,8 @@ void repli_refetch_close(struct repli_refetch *r)
 
 /* Schedules the next step. Every step starts from the timer, so that ports that complete
  * synchronously cause no recursion. */
-static void schedule(struct repli_refetch *r, uint64_t after_ns,
-                     void (*step)(struct repl *repl, struct repli_timer *timer))
+static void schedule_step(struct repli_refetch *r, uint64_t after_ns,
+                          void (*step)(struct repl *repl, struct repli_timer *timer))
 {
     r->timer.fired = step;
     repli_timer_arm_after(r->repl, &r->timer, after_ns);
@@ -118,11 +119,11 @@ static void finish(struct repli_refetch *r, int rc)
 {
     r->result.rc = rc;
     r->result.segment_last = r->keys.last;
-    schedule(r, 0, report_result);
+    schedule_step(r, 0, report_result);
 }
 
 /* Records that the keys up to `last`, but none beyond the segment, are finished. */
-static void advance(struct repli_refetch *r, struct base_key_bound last)
+static void record_progress(struct repli_refetch *r, struct base_key_bound last)
 {
     r->result.has_advanced = true;
     r->result.last = base_key_bound_compare(&last, &r->keys.last) < 0 ? last : r->keys.last;
@@ -138,7 +139,7 @@ static void limit_segment(struct repli_refetch *r, int64_t upto)
 
 static void finish_segment(struct repli_refetch *r)
 {
-    advance(r, r->keys.last);
+    record_progress(r, r->keys.last);
     finish(r, BASE_OK);
 }
 
@@ -168,7 +169,7 @@ static int put_row_deletion(const struct repli_refetch *r, struct base_slice enc
     int rc = base_row_begin(&builder, out, row.row_ts);
     if (rc == BASE_OK && (row.flags & BASE_ROW_LIVENESS) && row.row_ts / 1000000 < horizon_s)
         /* An expiring marker wins the tie. */
-        rc = base_row_put_liveness(&builder, 1, LONG_AGO_S + 1);
+        rc = base_row_put_liveness(&builder, 1, PURGEABLE_DELETION_S + 1);
     struct base_cells cells = base_cells_begin(&row);
     while (rc == BASE_OK && base_cells_next(&cells, &cell) > 0) {
         /* A counter may differ in one shard only, unless a repair has compared it. */
@@ -180,7 +181,7 @@ static int put_row_deletion(const struct repli_refetch *r, struct base_slice enc
         rc = base_row_put_cell(&builder, &(struct base_cell){.column = cell.column,
                                                              .flags = BASE_CELL_DEAD,
                                                              .ts = cell.ts,
-                                                             .local_s = LONG_AGO_S,
+                                                             .local_s = PURGEABLE_DELETION_S,
                                                              .path = cell.path});
     }
     if (rc == BASE_OK)
@@ -209,7 +210,8 @@ static int put_deletions(struct repli_refetch *r, struct base_slice surplus)
                                                   base_buf_view(&row))
                           : base_mutation_put(&r->group, m.table_id, m.pkey, BASE_DELETION_NONE,
                                               base_buf_view(&row), NULL, 0, NULL, 0);
-        } while (rc == BASE_OK && m.row_count-- && base_mutation_row(&m.rows, &ckey, &encoded));
+        } while (rc == BASE_OK && m.row_count-- &&
+                 base_mutation_next_row(&m.rows, &ckey, &encoded));
     }
     base_buf_fini(&row);
     return rc;
@@ -219,13 +221,14 @@ static int put_deletions(struct repli_refetch *r, struct base_slice surplus)
 static int put_difference(struct repli_fetch *f, bool self, struct base_buf *out, size_t *count)
 {
     struct base_source *merged, *part;
-    int rc =
-        repli_merge_pages(f, self ? REPLI_PAGES_OWN : REPLI_PAGES_OTHERS, &f->end, &part, &f->err);
+    int rc = repli_merge_pages(f, self ? REPLI_PAGES_LOCAL : REPLI_PAGES_REMOTE, &f->end, &part,
+                               &f->err);
     if (rc != BASE_OK)
         return rc;
-    rc = base_page_source(base_buf_view(&f->merged), false, NULL, &merged, &f->err);
+    rc = base_page_open_source(base_buf_view(&f->merged), false, NULL, &merged, &f->err);
     if (rc == BASE_OK)
-        return repli_repair_difference(f->table->id, false, merged, part, out, count, &f->err);
+        return repli_repair_compute_difference(f->table->id, false, merged, part, out, count,
+                                               &f->err);
     part->ops->close(part);
     return rc;
 }
@@ -240,12 +243,12 @@ static int compare_pages(struct repli_fetch *f)
         r->repl->stats.refetch_bytes += c->self ? 0 : c->page.len;
     int rc = put_difference(f, true, &r->group, &r->lacking_count);
     r->lacking_len = r->group.len;
-    if (rc != BASE_OK || !r->has_quorum || f->request.gc_before_s <= LONG_AGO_S + 1)
+    if (rc != BASE_OK || !r->has_quorum || f->request.gc_before_s <= PURGEABLE_DELETION_S + 1)
         return rc;
     base_buf_init(&surplus, GROUP_MAX);
     rc = put_difference(f, false, &surplus, &surplus_count);
     if (rc == BASE_OK && (rc = put_deletions(r, base_buf_view(&surplus))) != BASE_OK)
-        base_err_set(&f->err, rc, "compare the replicas' rows: %s", base_err_words(rc));
+        base_err_set(&f->err, rc, "compare the replicas' rows: %s", base_err_describe(rc));
     base_buf_fini(&surplus);
     return rc;
 }
@@ -257,7 +260,7 @@ static void fetch_page(struct repl *repl, struct repli_timer *timer);
 static void query_fences(struct repli_refetch *r);
 
 /* Continues after a page has been written: schedules the next one, or completes the segment. */
-static void end_page(struct repl_store_op *op)
+static void on_page_written(struct repl_store_op *op)
 {
     struct repli_refetch *r = op->ctx;
     const struct base_page_end *end = &r->fetch->end;
@@ -279,15 +282,16 @@ static void end_page(struct repl_store_op *op)
     /* The partition at the end of the page may continue. */
     r->after = base_token_get(end->pkey.data) - 1;
     if (has_unfenced && r->after >= base_key_bound_get_token(&r->keys.first))
-        advance(r, base_key_bound_end_token(r->after));
+        record_progress(r, base_key_bound_end_token(r->after));
     base_buf_reset(&r->position);
     r->pkey_len = end->pkey.len;
     if (base_buf_put_slice(&r->position, end->pkey) != BASE_OK ||
         base_buf_put_slice(&r->position, end->ckey) != BASE_OK)
         finish(r, base_err_no_memory(&r->result.err, "refetch"));
     else
-        schedule(r, rate ? r->fetch->page.len * r->source_count * UINT64_C(1000000000) / rate : 0,
-                 fetch_page);
+        schedule_step(r,
+                      rate ? r->fetch->page.len * r->source_count * UINT64_C(1000000000) / rate : 0,
+                      fetch_page);
 }
 
 /* Returns whether the page's deletions were the same in the previous fetch (invariant 3). */
@@ -296,8 +300,8 @@ static bool confirm_deletions(struct repli_refetch *r)
     uint8_t digest[BASE_PAGE_DIGEST_LEN];
     base_page_digest(base_slice(r->group.data + r->lacking_len, r->group.len - r->lacking_len),
                      digest);
-    bool same = memcmp(digest, r->suspected, sizeof digest) == 0;
-    memcpy(r->suspected, digest, sizeof digest);
+    bool same = memcmp(digest, r->deletions_digest, sizeof digest) == 0;
+    memcpy(r->deletions_digest, digest, sizeof digest);
     return same;
 }
 
@@ -313,12 +317,12 @@ static void write_page(struct repli_fetch *f)
         return;
     }
     if (r->deletion_count && !confirm_deletions(r)) {
-        schedule(r, repl->config.write_timeout_ns, fetch_page);
+        schedule_step(r, repl->config.write_timeout_ns, fetch_page);
         return;
     }
     r->write = (struct repl_store_op){
         .kind = REPL_STORE_WRITE,
-        .done = end_page,
+        .done = on_page_written,
         .group = base_buf_view(&r->group),
         .mutation_count = r->lacking_count + r->deletion_count,
         .durability = REPL_DURABLE_LOG,
@@ -329,7 +333,7 @@ static void write_page(struct repli_fetch *f)
         .ctx = r,
     };
     if (r->group.len == 0 || repli_store_submit(repl, &r->write) == REPL_DONE)
-        end_page(&r->write);
+        on_page_written(&r->write);
 }
 
 /* Lists this node and the fenced sources first, because a fetch sends SALVAGE to its first
@@ -339,7 +343,7 @@ static bool set_members(struct repli_refetch *r, struct repli_fetch *f)
     if (!repli_fetch_reserve_members(f, r->source_count + 1))
         return false;
     size_t unfenced = f->salvage_count = r->fenced_count + 1, fenced = 1;
-    f->members[0] = (uint16_t)repli_self(r->repl);
+    f->members[0] = (uint16_t)repli_self_index(r->repl);
     for (size_t i = 0; i < r->source_count; i++)
         f->members[r->sources[i].is_fenced ? fenced++ : unfenced++] = r->sources[i].member;
     f->member_count = f->required = (unsigned)r->source_count + 1;
@@ -351,7 +355,7 @@ static void fetch_page(struct repl *repl, struct repli_timer *timer)
     struct repli_refetch *r = BASE_CONTAINER(timer, struct repli_refetch, timer);
     if (!check_plan(r))
         return;
-    struct repli_fetch *f = r->fetch ? r->fetch : (r->fetch = repli_fetch_get(repl));
+    struct repli_fetch *f = r->fetch ? r->fetch : (r->fetch = repli_fetch_acquire(repl));
     if (!f || !set_members(r, f)) {
         finish(r, base_err_no_memory(&r->result.err, "refetch"));
         return;
@@ -380,7 +384,7 @@ static void fetch_page(struct repl *repl, struct repli_timer *timer)
     f->lane = REPL_LANE_BULK;
     f->copies = false;
     f->repair_bytes = 0;
-    f->choice = SIZE_MAX;
+    f->index_choice = SIZE_MAX;
     f->compare = compare_pages;
     f->done = write_page;
     f->ctx = r;
@@ -421,7 +425,7 @@ static void check_sources(struct repli_refetch *r)
     if (others == 0)
         finish(r, base_err_set(&r->result.err, BASE_E_CORRUPT, "there is no other replica"));
     else if (r->source_count == others || (is_replica && r->has_quorum))
-        schedule(r, 0, fetch_page);
+        schedule_step(r, 0, fetch_page);
     else
         finish(r, base_err_set(&r->result.err, BASE_E_UNAVAILABLE,
                                "only %zu of the %zu other replicas are alive and intact",
@@ -442,7 +446,7 @@ static void compare_losses(struct repli_refetch *r)
             shortest = s;
     }
     r->result.is_lost = !intact;
-    advance(r, (intact ? intact : shortest)->same_upto);
+    record_progress(r, (intact ? intact : shortest)->same_upto);
     finish(r, BASE_OK);
 }
 
@@ -479,8 +483,8 @@ static void finish_fence_queries(struct repli_refetch *r)
         check_sources(r);
 }
 
-static void take_fences(struct repl *repl, struct repli_call *call, int rc,
-                        const struct base_message *reply)
+static void on_fences_response(struct repl *repl, struct repli_call *call, int rc,
+                               const struct base_message *reply)
 {
     struct source *source = BASE_CONTAINER(call, struct source, call);
     struct repli_refetch *r = source->refetch;
@@ -489,7 +493,8 @@ static void take_fences(struct repl *repl, struct repli_call *call, int rc,
     /* A node that runs an older version has no fences. */
     if (rc != BASE_OK && (rc != BASE_E_VERSION || r->is_fetched))
         r->result.rc = base_err_set(&r->result.err, rc, "request fences from node %.*s: %s",
-                                    BASE_SLICE_ARG(repli_name(repl, call->to)), base_err_words(rc));
+                                    BASE_SLICE_ARG(repli_member_address(repl, call->to)),
+                                    base_err_describe(rc));
     if (--r->unanswered == 0)
         finish_fence_queries(r);
 }
@@ -500,9 +505,9 @@ static void query_fences(struct repli_refetch *r)
     uint8_t body[FENCES_REQUEST_LEN];
     memcpy(body, r->table_id.b, 16);
     memcpy(body + 16, r->keys.first.bytes, BASE_KEY_BOUND_LEN);
-    for (size_t i = 0; i < r->source_count && repl_has(repl, REPL_FEATURE_FENCES); i++) {
+    for (size_t i = 0; i < r->source_count && repl_has_feature(repl, REPL_FEATURE_FENCES); i++) {
         struct source *source = &r->sources[i];
-        source->call = (struct repli_call){.done = take_fences};
+        source->call = (struct repli_call){.done = on_fences_response};
         r->unanswered++;
         repli_call_start(repl, &source->call, repli_member_peer(repl, source->member),
                          REPL_LANE_POINT, REPL_VERB_FENCES, base_slice(body, sizeof body),
@@ -544,7 +549,7 @@ static void plan_segment(struct repl *repl, struct repli_refetch *r)
     }
     if (!r->sources)
         finish(r, base_err_no_memory(&r->result.err, "refetch"));
-    else if (!ring_set_has(&r->range->write, repli_self(repl)))
+    else if (!ring_set_has(&r->range->write, repli_self_index(repl)))
         finish_segment(r);
     else
         choose_sources(repl, r);

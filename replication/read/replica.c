@@ -46,7 +46,7 @@ static struct repli_replica_read *read_new(struct repl *repl)
     return r;
 }
 
-void repli_replica_read_put(struct repl *repl, struct repli_replica_read *r)
+void repli_replica_read_release(struct repl *repl, struct repli_replica_read *r)
 {
     if (r->writing)
         base_page_abandon(&r->writer);
@@ -88,10 +88,10 @@ void repli_replica_reads_free(struct repl *repl)
  * read returns what is left of a range with lost data, so that a replica can heal, that is, restore
  * the range. For a salvage read of a token range it is enough to be a write replica, because a
  * pending replica heals too. */
-static bool is_owner(const struct repl *repl, const struct ring_placement *placement,
-                     const struct base_read *cmd, bool salvage)
+static bool is_replica_for(const struct repl *repl, const struct ring_placement *placement,
+                           const struct base_read *cmd, bool salvage)
 {
-    int self = repli_self(repl);
+    int self = repli_self_index(repl);
     if (self < 0)
         return false;
     if (cmd->pkey.len)
@@ -133,7 +133,7 @@ static int admit_command(struct repl *repl, struct repli_replica_read *r)
     if (r->in && r->in->message.epoch < repl->ring->fence)
         return base_err_set(&r->err, BASE_E_STALE,
                             "range ownership changed after the request was planned");
-    if (r->in && repli_check_horizon(repl, r->in->message.epoch, &r->err) != BASE_OK)
+    if (r->in && repli_check_purge_horizon(repl, r->in->message.epoch, &r->err) != BASE_OK)
         return BASE_E_STALE;
     if (!table)
         return base_err_set(&r->err, BASE_E_STALE, "the table no longer exists");
@@ -146,7 +146,7 @@ static int admit_command(struct repl *repl, struct repli_replica_read *r)
     if (r->request.truncated_us != table->truncated_us)
         return base_err_set(&r->err, BASE_E_STALE, "table %.*s.%.*s was truncated",
                             BASE_SLICE_ARG(table->keyspace), BASE_SLICE_ARG(table->name));
-    if (!is_owner(repl, placement, cmd, r->salvage))
+    if (!is_replica_for(repl, placement, cmd, r->salvage))
         return base_err_set(&r->err, BASE_E_STALE,
                             "this node is not a read replica for that range of table %.*s.%.*s",
                             BASE_SLICE_ARG(table->keyspace), BASE_SLICE_ARG(table->name));
@@ -239,7 +239,7 @@ static int consume(struct repl_store_op *op, struct base_source *source, struct 
     return rc != BASE_OK || has_range_left(r, op) ? rc : end_page(r, NULL, err);
 }
 
-static void store_done(struct repl_store_op *op);
+static void on_store_done(struct repl_store_op *op);
 
 /* Copies the store's result, reporting CORRUPT as BUSY while the table is healing (invariant 6). */
 static void take_store_result(struct repli_replica_read *r)
@@ -261,7 +261,7 @@ static bool continue_counting(struct repli_replica_read *r)
     if (!r->op.cmd) {
         r->op = (struct repl_store_op){
             .kind = REPL_STORE_COUNT,
-            .done = store_done,
+            .done = on_store_done,
             .cmd = &r->request.cmd,
             .counts = r->counts,
             .ctx = r,
@@ -276,7 +276,7 @@ static bool continue_counting(struct repli_replica_read *r)
     for (size_t i = 0; i < count && r->rc == BASE_OK; i++)
         r->rc = base_buf_put_varint(&r->page, r->counts[i]);
     if (r->rc != BASE_OK)
-        base_err_set(&r->err, r->rc, "read: %s", base_err_words(r->rc));
+        base_err_set(&r->err, r->rc, "read: %s", base_err_describe(r->rc));
     return true;
 }
 
@@ -292,7 +292,7 @@ static bool continue_read(struct repli_replica_read *r)
             return true;
         r->op = (struct repl_store_op){
             .kind = REPL_STORE_READ,
-            .done = store_done,
+            .done = on_store_done,
             .cmd = !last && r->has_partition ? &r->partition : &r->range,
             .consume = consume,
             .is_short = is_short(r),
@@ -307,12 +307,12 @@ static bool continue_read(struct repli_replica_read *r)
 
 uint64_t repli_stream_throttle_until_ns(const struct repl *repl)
 {
-    return repl->reads->copies_from_ns;
+    return repl->reads->throttle_until_ns;
 }
 
 void repli_stream_throttle_charge(struct repl *repl, uint64_t bytes)
 {
-    uint64_t *from = &repl->reads->copies_from_ns, now = repli_now(repl),
+    uint64_t *from = &repl->reads->throttle_until_ns, now = repli_now(repl),
              rate = repl->config.stream_bytes_s;
     *from = (*from > now ? *from : now) + (rate ? bytes * UINT64_C(1000000000) / rate : 0);
 }
@@ -334,8 +334,8 @@ static void reply_to_peer(struct repl *repl, struct repli_replica_read *r)
                     r->request.digest ? base_slice(r->digest, sizeof r->digest)
                                       : base_buf_view(&r->page));
     }
-    repli_leave(repl, ADMIT_BYTES);
-    repli_replica_read_put(repl, r);
+    repli_release_admission(repl, ADMIT_BYTES);
+    repli_replica_read_release(repl, r);
 }
 
 static void deliver_result(struct repl *repl, struct repli_replica_read *r)
@@ -346,24 +346,24 @@ static void deliver_result(struct repl *repl, struct repli_replica_read *r)
         r->done(repl, r);
 }
 
-static void store_done(struct repl_store_op *op)
+static void on_store_done(struct repl_store_op *op)
 {
     struct repli_replica_read *r = op->ctx;
     struct repl *repl = r->repl;
     take_store_result(r);
     bool wanted = r->in || r->done;
     if (!wanted)
-        repli_replica_read_put(repl, r);
+        repli_replica_read_release(repl, r);
     else if (continue_read(r))
         deliver_result(repl, r);
 }
 
-static void paxos_wait_done(struct repl *repl, struct repli_wait *wait);
+static void on_paxos_wait_done(struct repl *repl, struct repli_paxos_waiter *wait);
 
 /* Starts the read unless it has to wait for Paxos (invariant 5). Returns the same as continue_read(). */
 static bool begin_or_wait(struct repl *repl, struct repli_replica_read *r)
 {
-    r->wait = (struct repli_wait){.resume = paxos_wait_done};
+    r->wait = (struct repli_paxos_waiter){.resume = on_paxos_wait_done};
     /* A coordinator that retries after CLOSED would otherwise wait for a subsystem that is gone. */
     if (repl->closing && r->rc == BASE_OK)
         r->rc = base_err_set(&r->err, BASE_E_CLOSED, "this node is shutting down");
@@ -373,12 +373,12 @@ static bool begin_or_wait(struct repl *repl, struct repli_replica_read *r)
                              "this replica has lost Paxos state and serves only reads at ONE until "
                              "the range's other replicas have completed all earlier rounds");
     if (BASE_UNLIKELY(repl->undecided) && r->rc == BASE_OK && !r->request.skip_paxos_wait &&
-        repl->decisions->read_waits(repl, &r->request.cmd, &r->wait))
+        repl->decisions->defer_read(repl, &r->request.cmd, &r->wait))
         return false;
     return continue_read(r);
 }
 
-static void paxos_wait_done(struct repl *repl, struct repli_wait *wait)
+static void on_paxos_wait_done(struct repl *repl, struct repli_paxos_waiter *wait)
 {
     struct repli_replica_read *r = BASE_CONTAINER(wait, struct repli_replica_read, wait);
     if (wait->is_late)
@@ -386,23 +386,23 @@ static void paxos_wait_done(struct repl *repl, struct repli_wait *wait)
             base_err_set(&r->err, BASE_E_STALE,
                          "this replica is missing a decided Paxos write; the read must restart");
     if (!r->in && !r->done)
-        repli_replica_read_put(repl, r);
+        repli_replica_read_release(repl, r);
     else if (r->rc != BASE_OK || begin_or_wait(repl, r))
         deliver_result(repl, r);
 }
 
 /* Decodes and admits the command in `body`, and prepares the page writer. */
-static int read_start(struct repl *repl, struct repli_replica_read *r, struct base_slice body)
+static int prepare_read(struct repl *repl, struct repli_replica_read *r, struct base_slice body)
 {
-    struct base_slice own;
+    struct base_slice body_copy;
     base_err_clear(&r->err);
     r->op = (struct repl_store_op){0};
     r->counts = NULL;
-    int rc = base_arena_copy(&r->arena, body, &own);
+    int rc = base_arena_copy(&r->arena, body, &body_copy);
     if (rc == BASE_OK)
-        rc = base_command_decode(own, &r->arena, &r->request, &r->err);
+        rc = base_command_decode(body_copy, &r->arena, &r->request, &r->err);
     else
-        base_err_set(&r->err, rc, "read: %s", base_err_words(rc));
+        base_err_set(&r->err, rc, "read: %s", base_err_describe(rc));
     if (rc != BASE_OK || (rc = admit_command(repl, r)) != BASE_OK)
         return rc;
     const struct base_command *request = &r->request;
@@ -417,7 +417,7 @@ static int read_start(struct repl *repl, struct repli_replica_read *r, struct ba
         rc = base_page_continue(&request->cmd, request->after_pkey, request->after_ckey, &r->arena,
                                 &r->partition, &r->has_partition, &r->range, &r->has_range);
     if (rc != BASE_OK)
-        return base_err_set(&r->err, rc, "read: %s", base_err_words(rc));
+        return base_err_set(&r->err, rc, "read: %s", base_err_describe(rc));
     struct base_page_limits limits = request->limits;
     if (limits.bytes_max > REPLI_READ_BYTES_MAX)
         limits.bytes_max = REPLI_READ_BYTES_MAX;
@@ -444,7 +444,7 @@ enum repl_progress repli_replica_read_start(struct repl *repl, struct base_slice
     r->salvage = salvage;
     r->done = done;
     r->ctx = ctx;
-    r->rc = read_start(repl, r, body);
+    r->rc = prepare_read(repl, r, body);
     return begin_or_wait(repl, r) ? REPL_DONE : REPL_PENDING;
 }
 
@@ -466,7 +466,7 @@ static void poll_deferred_copies(struct repl *repl, struct repli_timer *timer)
         repli_timer_arm_after(repl, timer, COPIES_POLL_NS);
 }
 
-static void hold_copy(struct repl *repl, struct repl_inbound *in)
+static void defer_copy(struct repl *repl, struct repl_inbound *in)
 {
     struct repli_timer *timer = &repl->reads->copies_timer;
     in->next = repl->reads->deferred_copies;
@@ -476,7 +476,7 @@ static void hold_copy(struct repl *repl, struct repl_inbound *in)
         repli_timer_arm_after(repl, timer, COPIES_POLL_NS);
 }
 
-void repli_replica_copies_drop(struct repl *repl)
+void repli_replica_drop_deferred_copies(struct repl *repl)
 {
     repli_timer_disarm(repl, &repl->reads->copies_timer);
     for (struct repl_inbound *in; (in = repl->reads->deferred_copies) != NULL;) {
@@ -494,9 +494,9 @@ void repli_replica_read_handle(struct repl *repl, struct repl_inbound *in)
         return;
     }
     if (in->message.verb == REPL_VERB_COPY &&
-        (repl->older_writes > 0 || repl->decisions->is_older_open(repl) ||
-         repli_now(repl) < repl->reads->copies_from_ns)) {
-        hold_copy(repl, in);
+        (repl->writes_before_move > 0 || repl->decisions->has_unresolved_before_move(repl) ||
+         repli_now(repl) < repl->reads->throttle_until_ns)) {
+        defer_copy(repl, in);
         return;
     }
     if (!repli_admit(repl, ADMIT_BYTES)) {
@@ -505,13 +505,13 @@ void repli_replica_read_handle(struct repl *repl, struct repl_inbound *in)
     }
     struct repli_replica_read *r = read_new(repl);
     if (!r) {
-        repli_leave(repl, ADMIT_BYTES);
+        repli_release_admission(repl, ADMIT_BYTES);
         repli_reply_failure(repl, in, BASE_E_NOMEM, none, "read: out of memory");
         return;
     }
     r->in = in;
     r->salvage = in->message.verb == REPL_VERB_SALVAGE;
-    r->rc = read_start(repl, r, in->message.body);
+    r->rc = prepare_read(repl, r, in->message.body);
     if (begin_or_wait(repl, r))
         reply_to_peer(repl, r);
 }

@@ -23,8 +23,8 @@ static uint64_t parse_delay(const struct repl *repl, const char *text, uint64_t 
     return ns ? ns : timeout_ns / 2; /* no latency samples yet */
 }
 
-uint64_t repli_speculate_after(const struct repl *repl, struct base_slice option,
-                               uint64_t timeout_ns)
+uint64_t repli_get_speculation_delay_ns(const struct repl *repl, struct base_slice option,
+                                        uint64_t timeout_ns)
 {
     char text[64];
     if (option.len == 0)
@@ -35,15 +35,15 @@ uint64_t repli_speculate_after(const struct repl *repl, struct base_slice option
     text[option.len] = 0;
     if (base_slice_equal_nocase(option, BASE_SLICE_LIT("ALWAYS")))
         return 0;
-    bool least =
+    bool is_min =
         option.len > 4 && base_slice_equal_nocase(base_slice(text, 4), BASE_SLICE_LIT("MIN("));
-    bool most =
+    bool is_max =
         option.len > 4 && base_slice_equal_nocase(base_slice(text, 4), BASE_SLICE_LIT("MAX("));
     char *comma = strchr(text, ','), *close = strchr(text, ')');
-    if (!(least || most) || !comma || !close || close < comma)
+    if (!(is_min || is_max) || !comma || !close || close < comma)
         return parse_delay(repl, text, timeout_ns); /* NONE, NEVER and unknown values mean never */
     *comma = *close = 0;
     uint64_t a = parse_delay(repl, text + 4, timeout_ns),
              b = parse_delay(repl, comma + 1, timeout_ns);
-    return least ? (a < b ? a : b) : (a > b ? a : b);
+    return is_min ? (a < b ? a : b) : (a > b ? a : b);
 }

@@ -14,13 +14,13 @@
 #include "ring/members.h"
 
 /* Maximum random delay before a due repair, so that members do not all start at once. */
-#define SOON_NS UINT64_C(600000000000)
+#define START_JITTER_NS UINT64_C(600000000000)
 #define REPORT_RETRY_NS UINT64_C(50000000) /* after losing to another log entry */
 #define MAJORITY_RETRY_NS UINT64_C(10000000000)
-#define S_NS UINT64_C(1000000000)
+#define NS_PER_S UINT64_C(1000000000)
 /* How much older a deletion may be, by its coordinator's clock, than its arrival at the
  * replicas. */
-#define LATE_S 3600
+#define LATE_DELETION_S 3600
 
 static void schedule_run(struct repl *repl);
 
@@ -32,9 +32,9 @@ static void retry_report(struct repl *repl, struct repli_timer *timer);
 static void report_repair(struct repl *repl)
 {
     struct repli_repairs *subsystem = repl->repairs;
-    if (!repli_old_copy_record_repair(repl, subsystem->began_s + LATE_S)) {
-        subsystem->due.fired = retry_report;
-        repli_timer_arm_after(repl, &subsystem->due, REPORT_RETRY_NS);
+    if (!repli_old_copy_record_repair(repl, subsystem->began_s + LATE_DELETION_S)) {
+        subsystem->auto_repair_timer.fired = retry_report;
+        repli_timer_arm_after(repl, &subsystem->auto_repair_timer, REPORT_RETRY_NS);
         return;
     }
     repli_topology_propose(repl, &subsystem->repaired,
@@ -53,7 +53,7 @@ static void retry_report(struct repl *repl, struct repli_timer *timer)
 
 /* Schedules the next run once the report has a final result. Retries the report if another log
  * entry won or no majority responded. */
-static void on_report_decided(struct repl *repl, struct repli_topology *topology,
+static void on_report_decided(struct repl *repl, struct repli_topology_proposal *topology,
                               const struct repl_outcome *outcome)
 {
     struct repli_repairs *subsystem = repl->repairs;
@@ -66,8 +66,9 @@ static void on_report_decided(struct repl *repl, struct repli_topology *topology
         return;
     }
     uint64_t wait = no_majority ? MAJORITY_RETRY_NS : REPORT_RETRY_NS;
-    subsystem->due.fired = retry_report;
-    repli_timer_arm_after(repl, &subsystem->due, wait + base_random_u64(repl->ports.random) % wait);
+    subsystem->auto_repair_timer.fired = retry_report;
+    repli_timer_arm_after(repl, &subsystem->auto_repair_timer,
+                          wait + base_random_u64(repl->ports.random) % wait);
 }
 
 /* Formats, for the log, the addresses of the members that block the repair by being down. */
@@ -118,7 +119,7 @@ static void start_run(struct repl *repl, struct repli_timer *timer)
     (void)timer;
     subsystem->auto_repair_running = true;
     subsystem->since = repl_epoch(repl);
-    subsystem->began_s = repli_now_s(repl) - LATE_S;
+    subsystem->began_s = repli_now_s(repl) - LATE_DELETION_S;
     subsystem->auto_repair = (struct repl_repair){
         .after = INT64_MIN,
         .upto = INT64_MAX,
@@ -135,22 +136,22 @@ static void schedule_run(struct repl *repl)
 {
     struct repli_repairs *subsystem = repl->repairs;
     uint64_t interval = repl->config.repair_interval_ns,
-             soon = SOON_NS < interval / 4 ? SOON_NS : interval / 4;
-    int self = repli_self(repl);
+             jitter = START_JITTER_NS < interval / 4 ? START_JITTER_NS : interval / 4;
+    int self = repli_self_index(repl);
     if (subsystem->auto_repair_running || !interval || repl->closing || repl->draining ||
         !repl->started)
         return;
     if (self < 0 || repl->ring->members[self].state != RING_MEMBER_NORMAL ||
         !ring_is_stable(repl->ring)) {
-        repli_timer_disarm(repl, &subsystem->due);
+        repli_timer_disarm(repl, &subsystem->auto_repair_timer);
         return;
     }
-    int64_t age_s = repli_now_s(repl) - LATE_S - repl->ring->members[self].repaired_s;
-    uint64_t age = age_s > 0 ? (uint64_t)age_s * S_NS : 0,
+    int64_t age_s = repli_now_s(repl) - LATE_DELETION_S - repl->ring->members[self].repaired_s;
+    uint64_t age = age_s > 0 ? (uint64_t)age_s * NS_PER_S : 0,
              left = age < interval ? interval - age : 0;
-    subsystem->due.fired = start_run;
-    repli_timer_arm_after(repl, &subsystem->due,
-                          left + 1 + base_random_u64(repl->ports.random) % (soon + 1));
+    subsystem->auto_repair_timer.fired = start_run;
+    repli_timer_arm_after(repl, &subsystem->auto_repair_timer,
+                          left + 1 + base_random_u64(repl->ports.random) % (jitter + 1));
 }
 
 /* Stops the run because owners are changing. Its result would no longer count, and streaming
@@ -177,10 +178,11 @@ void repli_auto_repair_on_epoch(struct repl *repl)
 {
     struct repli_repairs *subsystem = repl->repairs;
     if (subsystem->auto_repair.state && !ring_is_stable(repl->ring)) {
-        subsystem->due.fired =
+        subsystem->auto_repair_timer.fired =
             interrupt_run; /* deferred, because the job may be on the call stack */
-        repli_timer_arm_after(repl, &subsystem->due, 0);
-    } else if (!repli_timer_is_armed(&subsystem->due) || !ring_is_stable(repl->ring)) {
+        repli_timer_arm_after(repl, &subsystem->auto_repair_timer, 0);
+    } else if (!repli_timer_is_armed(&subsystem->auto_repair_timer) ||
+               !ring_is_stable(repl->ring)) {
         schedule_run(repl);
     }
 }
@@ -188,5 +190,5 @@ void repli_auto_repair_on_epoch(struct repl *repl)
 void repli_auto_repair_close(struct repl *repl)
 {
     repli_topology_close(repl, &repl->repairs->repaired);
-    repli_timer_disarm(repl, &repl->repairs->due);
+    repli_timer_disarm(repl, &repl->repairs->auto_repair_timer);
 }

@@ -36,18 +36,18 @@ struct repli_heal {
     struct repl_fence current;
     struct repli_refetch *refetch;
     struct repl_store_op clear;
-    bool is_busy;             /* `refetch` or `clear` is in progress */
-    struct base_err obstacle; /* why the most recently blocked fence is blocked */
+    bool is_busy;                   /* `refetch` or `clear` is in progress */
+    struct base_err blocked_reason; /* why the most recently blocked fence is blocked */
 };
 
-static void schedule(struct repl *repl)
+static void schedule_step(struct repl *repl)
 {
     if (!repl->closing && !repl->draining && !repl->heal->is_busy)
         repli_timer_arm_after(repl, &repl->heal->timer, 0);
 }
 
 /* Returns the consequence of losing rows of a table that needs no recovery, or NULL for others. */
-static const char *expendable_table(struct base_uuid id)
+static const char *get_loss_consequence(struct base_uuid id)
 {
     if (base_uuid_equal(id, repl_hints_table_id))
         return "hints were lost; run `repair` to deliver the writes that they held";
@@ -61,8 +61,8 @@ static const char *expendable_table(struct base_uuid id)
 /* Postpones the next attempt on the fence with exponential backoff. Reports the fence as blocked if
  * `is_blocked` is set or it has failed too often. `needs_scrub` means that only the operator can
  * resolve `cause`. */
-static void defer(struct repl *repl, struct repli_fence *fence, bool is_blocked, bool needs_scrub,
-                  const char *cause)
+static void postpone_fence(struct repl *repl, struct repli_fence *fence, bool is_blocked,
+                           bool needs_scrub, const char *cause)
 {
     const struct base_table *table = base_schema_table_by_id(repl->schema, fence->range.table_id);
     const uint64_t wait_ns = RETRY_NS << (fence->failures < 16 ? fence->failures : 16);
@@ -71,13 +71,13 @@ static void defer(struct repl *repl, struct repli_fence *fence, bool is_blocked,
     base_trace(repl->ports.log, "fence %" PRIu64 " is deferred: %s", fence->range.id, cause);
     if (!table || (!is_blocked && fence->failures < FAILURES_UNTIL_BLOCKED))
         return;
-    base_err_set(&repl->heal->obstacle, BASE_E_CORRUPT,
+    base_err_set(&repl->heal->blocked_reason, BASE_E_CORRUPT,
                  "table %.*s.%.*s: cannot refetch tokens [%" PRId64 ", %" PRId64 "]: %s",
                  BASE_SLICE_ARG(table->keyspace), BASE_SLICE_ARG(table->name), fence->range.first,
                  fence->range.last, cause);
     if (!fence->is_blocked)
         base_logf(repl->ports.log, needs_scrub ? BASE_LOG_ERROR : BASE_LOG_WARN, "%s; %s",
-                  repl->heal->obstacle.text,
+                  repl->heal->blocked_reason.text,
                   needs_scrub ? "restore a backup, or run `scrub` to accept the loss" : "retrying");
     fence->is_blocked = true;
 }
@@ -85,17 +85,17 @@ static void defer(struct repl *repl, struct repli_fence *fence, bool is_blocked,
 /* Pending fences. */
 
 /* What other replicas can supply of the tokens that this node owns in a table's pending fences. */
-struct supply {
-    bool is_useful; /* salvaging lets some range be refetched, or lets its move finish */
-    bool has_down;  /* all other replicas of some range are down */
-    bool has_sole;  /* some range has no other replica */
+struct availability {
+    bool is_salvage_useful; /* salvaging lets some range be refetched, or lets its move finish */
+    bool has_down_replicas; /* all other replicas of some range are down */
+    bool has_sole_replica;  /* some range has no other replica */
 };
 
-/* Adds to `supply` the state of the other replicas of each range that the fence overlaps. */
-static void add_supply(struct repl *repl, const struct ring_placement *placement,
-                       const struct repl_fence *fence, struct supply *supply)
+/* Adds to `availability` the state of the other replicas of each range that the fence overlaps. */
+static void add_availability(struct repl *repl, const struct ring_placement *placement,
+                             const struct repl_fence *fence, struct availability *availability)
 {
-    const int self = repli_self(repl);
+    const int self = repli_self_index(repl);
     for (const struct ring_range *range = ring_placement_find(placement, fence->first);; range++) {
         unsigned others = 0, alive = 0;
         for (uint16_t i = 0; i < range->read.count; i++) {
@@ -104,9 +104,10 @@ static void add_supply(struct repl *repl, const struct ring_placement *placement
             alive += member != self && repl_is_alive(repl, repl->ring->members[member].host_id);
         }
         if (ring_set_has(&range->write, self)) {
-            supply->is_useful |= alive > 0 || repli_move_copies_fences(range->move);
-            supply->has_down |= others > 0 && alive == 0;
-            supply->has_sole |= others == 0;
+            availability->is_salvage_useful |=
+                alive > 0 || repli_can_move_inherit_fences(range->move);
+            availability->has_down_replicas |= others > 0 && alive == 0;
+            availability->has_sole_replica |= others == 0;
         }
         if (range->upto >= fence->last)
             return;
@@ -115,17 +116,17 @@ static void add_supply(struct repl *repl, const struct ring_placement *placement
 
 /* Summarizes the other replicas of all the table's pending fences, because the store salvages them
  * together. */
-static struct supply find_supply(struct repl *repl, const struct base_table *table)
+static struct availability get_availability(struct repl *repl, const struct base_table *table)
 {
     const struct ring_placement *placement =
         repl_placement(repl, base_schema_keyspace(repl->schema, table->keyspace));
-    struct supply supply = {.has_down = !placement};
+    struct availability availability = {.has_down_replicas = !placement};
     for (size_t i = 0; placement && i < repl->fence_count; i++) {
         const struct repl_fence *fence = &repl->fences[i].range;
         if (fence->is_pending && base_uuid_equal(fence->table_id, table->id))
-            add_supply(repl, placement, fence, &supply);
+            add_availability(repl, placement, fence, &availability);
     }
-    return supply;
+    return availability;
 }
 
 /* Asks the store to salvage the table's corrupt SSTables, unless no other replica could supply any
@@ -133,15 +134,17 @@ static struct supply find_supply(struct repl *repl, const struct base_table *tab
 static void request_salvage(struct repl *repl, struct repli_fence *fence,
                             const struct base_table *table)
 {
-    const struct supply supply = table ? find_supply(repl, table) : (struct supply){0};
-    const bool is_partial = supply.has_down || supply.has_sole;
-    if (is_partial && !supply.is_useful) {
-        defer(repl, fence, true, supply.has_sole,
-              supply.has_sole ? "there is no other replica" : "no other replica is alive");
+    const struct availability availability =
+        table ? get_availability(repl, table) : (struct availability){0};
+    const bool is_partial = availability.has_down_replicas || availability.has_sole_replica;
+    if (is_partial && !availability.is_salvage_useful) {
+        postpone_fence(repl, fence, true, availability.has_sole_replica,
+                       availability.has_sole_replica ? "there is no other replica"
+                                                     : "no other replica is alive");
         return;
     }
     repl->ports.salvage(repl->ports.ctx, fence->range.table_id, is_partial);
-    defer(repl, fence, false, false, "the corrupt SSTable has not been rewritten yet");
+    postpone_fence(repl, fence, false, false, "the corrupt SSTable has not been rewritten yet");
 }
 
 /* Salvaged fences. */
@@ -154,13 +157,13 @@ static bool is_at_end(const struct repli_fence *fence, const struct base_key_bou
 /* Discards the fence's progress, so that the next attempt starts at its first key. */
 static void rewind_fence(struct repli_fence *fence)
 {
-    fence->clearing = fence->range.keys;
+    fence->keys_to_clear = fence->range.keys;
     fence->next = fence->range.keys.first;
     fence->is_released = false;
 }
 
 /* Records that the keys from fence->next to `last` are restored. */
-static void accept_keys(struct repli_fence *fence, const struct base_key_bound *last)
+static void mark_keys_restored(struct repli_fence *fence, const struct base_key_bound *last)
 {
     fence->failures = 0;
     fence->is_blocked = false;
@@ -174,15 +177,15 @@ static void accept_keys(struct repli_fence *fence, const struct base_key_bound *
 static void skip_keys(struct repl *repl, struct repli_fence *fence,
                       const struct base_key_bound *last, bool needs_scrub, const char *cause)
 {
-    if (base_key_bound_compare(&fence->clearing.first, &fence->next) < 0) {
-        fence->clearing.last = base_key_bound_decrement(&fence->next);
+    if (base_key_bound_compare(&fence->keys_to_clear.first, &fence->next) < 0) {
+        fence->keys_to_clear.last = base_key_bound_decrement(&fence->next);
         fence->is_released = true;
     } else if (!is_at_end(fence, last)) {
-        fence->next = fence->clearing.first = base_key_bound_increment(last);
+        fence->next = fence->keys_to_clear.first = base_key_bound_increment(last);
     } else { /* Try again later: a replica may return, or be restored or scrubbed. */
         rewind_fence(fence);
         repl->stats.refetch_failures++;
-        defer(repl, fence, true, needs_scrub, cause);
+        postpone_fence(repl, fence, true, needs_scrub, cause);
     }
 }
 
@@ -194,11 +197,11 @@ static void end_refetch(struct repl *repl, const struct repli_refetch_result *re
     struct repli_fence *fence = repli_fence_find(repl, heal->current.id);
     heal->refetch = NULL;
     heal->is_busy = false;
-    schedule(repl);
+    schedule_step(repl);
     if (!fence)
         return;
     if (result->has_advanced && !result->is_lost)
-        accept_keys(fence, &result->last);
+        mark_keys_restored(fence, &result->last);
     if (result->is_lost) {
         skip_keys(repl, fence, &result->last, true, "every replica has lost data in this range");
     } else if (result->rc == BASE_OK) {
@@ -208,7 +211,7 @@ static void end_refetch(struct repl *repl, const struct repli_refetch_result *re
         skip_keys(repl, fence, &result->segment_last, result->needs_scrub, result->err.text);
     } else {
         repl->stats.refetch_failures++;
-        defer(repl, fence, false, false, result->err.text);
+        postpone_fence(repl, fence, false, false, result->err.text);
     }
 }
 
@@ -221,7 +224,7 @@ static void start_refetch(struct repl *repl, struct repli_fence *fence)
         end_refetch);
     heal->is_busy = heal->refetch != NULL;
     if (!heal->refetch)
-        defer(repl, fence, false, false, "out of memory");
+        postpone_fence(repl, fence, false, false, "out of memory");
 }
 
 /* Released fences. */
@@ -233,7 +236,7 @@ static void end_clear(struct repl_store_op *op)
     struct repli_heal *heal = repl->heal;
     const struct repl_fence *range = &heal->current;
     const struct base_table *table = base_schema_table_by_id(repl->schema, range->table_id);
-    const char *consequence = expendable_table(range->table_id);
+    const char *consequence = get_loss_consequence(range->table_id);
     heal->is_busy = false;
     repl->stats.fences_healed += op->rc == BASE_OK;
     if (op->rc == BASE_OK && table)
@@ -251,15 +254,15 @@ static void end_clear(struct repl_store_op *op)
         fence->failures = FAILURES_UNTIL_BLOCKED;
     }
     if (fence)
-        defer(repl, fence, false, false, op->err.text);
-    schedule(repl);
+        postpone_fence(repl, fence, false, false, op->err.text);
+    schedule_step(repl);
 }
 
 static void start_clear(struct repl *repl, const struct repli_fence *fence)
 {
     struct repli_heal *heal = repl->heal;
     heal->current = fence->range;
-    heal->current.keys = fence->clearing;
+    heal->current.keys = fence->keys_to_clear;
     heal->is_busy = true;
     heal->clear = (struct repl_store_op){
         .kind = REPL_STORE_CLEAR_FENCE, .done = end_clear, .fence = &heal->current, .ctx = repl};
@@ -269,14 +272,14 @@ static void start_clear(struct repl *repl, const struct repli_fence *fence)
 
 /* Choosing the next step. */
 
-/* Returns false if the fence has to wait for an event that calls `schedule`. */
-static bool has_step(const struct repl *repl, const struct repli_fence *fence)
+/* Returns false if the fence has to wait for an event that calls `schedule_step`. */
+static bool can_advance_fence(const struct repl *repl, const struct repli_fence *fence)
 {
     const struct base_uuid id = fence->range.table_id;
     if (base_uuid_equal(id, repl_paxos_table_id) || base_uuid_equal(id, repl_paxos_done_table_id))
         return fence->range.is_pending || fence->is_released;
-    return expendable_table(id) ||
-           (repli_self(repl) >= 0 && base_schema_table_by_id(repl->schema, id));
+    return get_loss_consequence(id) ||
+           (repli_self_index(repl) >= 0 && base_schema_table_by_id(repl->schema, id));
 }
 
 /* Starts the next step for the fence that is due first: salvaging, refetching or clearing. */
@@ -284,7 +287,7 @@ static void take_step(struct repl *repl, struct repli_timer *timer)
 {
     struct repli_fence *next = NULL;
     for (size_t i = 0; i < repl->fence_count; i++)
-        if (has_step(repl, &repl->fences[i]) &&
+        if (can_advance_fence(repl, &repl->fences[i]) &&
             (!next || repl->fences[i].retry_ns < next->retry_ns))
             next = &repl->fences[i];
     if (!next || repl->draining)
@@ -295,11 +298,11 @@ static void take_step(struct repl *repl, struct repli_timer *timer)
     }
     if (next->range.is_pending)
         request_salvage(repl, next, base_schema_table_by_id(repl->schema, next->range.table_id));
-    else if (next->is_released || expendable_table(next->range.table_id))
+    else if (next->is_released || get_loss_consequence(next->range.table_id))
         start_clear(repl, next);
     else
         start_refetch(repl, next);
-    schedule(repl);
+    schedule_step(repl);
 }
 
 /* Lifecycle. */
@@ -316,7 +319,7 @@ static int heal_open(struct repl *repl, struct base_err *err)
 static void heal_on_fences(struct repl *repl)
 {
     if (repl->fence_count)
-        schedule(repl);
+        schedule_step(repl);
 }
 
 /* Resets the backoff of all fences, because what blocked them may be gone. */
@@ -348,7 +351,7 @@ static void heal_report_degraded(const struct repl *repl, struct base_degraded *
     for (size_t i = 0; i < repl->fence_count; i++)
         if (repl->fences[i].is_blocked)
             base_degraded_add(report, BASE_DEGRADED_HEALING_BLOCKED, "%s",
-                              repl->heal->obstacle.text);
+                              repl->heal->blocked_reason.text);
 }
 
 static void heal_close(struct repl *repl)

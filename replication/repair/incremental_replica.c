@@ -2,16 +2,16 @@
  * peer or from the local coordinator into a store operation and returns the result. The request
  * format is in docs/formats/messages.md.
  *
- * Invariant: a `marking` belongs to the store until its response is built, and is then freed. */
+ * Invariant: a `replica_step` belongs to the store until its response is built, and is then freed. */
 #include "replication/repair/repair_private.h"
 
 #include "ring/members.h"
 
-#define MARKINGS_MAX 64 /* concurrent steps from peers; each may hold a thread for seconds */
+#define REPLICA_STEPS_MAX 64 /* concurrent steps from peers; each may hold a thread for seconds */
 #define BODY_MAX ((size_t)16 << 20)
 
 /* One step that this replica is executing. */
-struct marking {
+struct replica_step {
     struct repl *repl;
     struct repl_inbound *in;             /* a peer's request, or NULL for a local one */
     struct repli_incremental_member *to; /* the local requester; NULL once detached */
@@ -22,13 +22,13 @@ struct marking {
 
 /* Request encoding. */
 
-int repli_mark_put(struct base_buf *out, enum repli_mark_step step, int64_t at_s, int64_t since_s,
-                   struct base_repair_watermark mark)
+int repli_incremental_put_header(struct base_buf *out, enum repli_incremental_step step,
+                                 int64_t at_s, int64_t since_s, struct base_repair_watermark mark)
 {
     int rc = base_buf_put_u8(out, (uint8_t)step);
-    if (rc == BASE_OK && step != REPLI_MARK_SYNC)
+    if (rc == BASE_OK && step != REPLI_INCREMENTAL_SYNC)
         rc = base_buf_put_varint(out, base_zigzag(since_s));
-    if (rc != BASE_OK || step != REPLI_MARK_END)
+    if (rc != BASE_OK || step != REPLI_INCREMENTAL_END)
         return rc;
     rc = base_buf_put_varint(out, base_zigzag(at_s));
     if (rc == BASE_OK)
@@ -36,7 +36,7 @@ int repli_mark_put(struct base_buf *out, enum repli_mark_step step, int64_t at_s
     return rc == BASE_OK ? base_buf_put_varint(out, mark.place) : rc;
 }
 
-int repli_mark_put_repaired(struct base_buf *out, const struct base_repaired *r)
+int repli_incremental_put_repaired(struct base_buf *out, const struct base_repaired *r)
 {
     int rc = base_buf_put_varint(out, r->table_count);
     if (rc == BASE_OK)
@@ -49,8 +49,8 @@ int repli_mark_put_repaired(struct base_buf *out, const struct base_repaired *r)
 }
 
 /* Decodes `count` table IDs into an array in `arena`. */
-static int get_tables(struct base_reader *in, struct base_arena *arena, size_t count,
-                      const struct base_uuid **out)
+static int decode_table_ids(struct base_reader *in, struct base_arena *arena, size_t count,
+                            const struct base_uuid **out)
 {
     struct base_slice ids;
     if (count > base_reader_left(in) / sizeof **out ||
@@ -65,15 +65,16 @@ static int get_tables(struct base_reader *in, struct base_arena *arena, size_t c
     return BASE_OK;
 }
 
-/* Decodes what repli_mark_put_repaired() wrote. The ranges must be non-empty, ascending and
+/* Decodes what repli_incremental_put_repaired() wrote. The ranges must be non-empty, ascending and
  * disjoint. */
-static int get_repaired(struct base_reader *in, struct base_arena *arena, struct base_repaired *out)
+static int decode_repaired_ranges(struct base_reader *in, struct base_arena *arena,
+                                  struct base_repaired *out)
 {
     uint64_t tables, count, bound;
     if (!base_get_varint(in, &tables) || tables > base_reader_left(in))
         return BASE_E_CORRUPT;
     out->table_count = (size_t)tables;
-    int rc = get_tables(in, arena, out->table_count, &out->tables);
+    int rc = decode_table_ids(in, arena, out->table_count, &out->tables);
     if (rc != BASE_OK)
         return rc;
     if (!base_get_varint(in, &count) || count > base_reader_left(in) / 16)
@@ -94,7 +95,7 @@ static int get_repaired(struct base_reader *in, struct base_arena *arena, struct
 }
 
 /* Decodes the rest of an END request: the repair's time, the watermark and the repaired ranges. */
-static int get_end(struct marking *m, struct base_reader *in)
+static int decode_end_request(struct replica_step *m, struct base_reader *in)
 {
     struct repl_store_repair *r = &m->repair;
     uint64_t at;
@@ -108,18 +109,18 @@ static int get_end(struct marking *m, struct base_reader *in)
     while (rc == BASE_OK && base_reader_left(in)) {
         rc = base_array_reserve((void **)&repaired, &cap, r->repaired_count + 1, sizeof *repaired);
         if (rc == BASE_OK)
-            rc = get_repaired(in, &m->arena, &repaired[r->repaired_count++]);
+            rc = decode_repaired_ranges(in, &m->arena, &repaired[r->repaired_count++]);
     }
-    struct base_repaired *kept = base_arena_alloc(&m->arena, (cap + 1) * sizeof *kept);
-    if (kept && r->repaired_count)
-        memcpy(kept, repaired, r->repaired_count * sizeof *kept);
+    struct base_repaired *arena_copy = base_arena_alloc(&m->arena, (cap + 1) * sizeof *arena_copy);
+    if (arena_copy && r->repaired_count)
+        memcpy(arena_copy, repaired, r->repaired_count * sizeof *arena_copy);
     free(repaired);
-    r->repaired = kept;
-    return rc != BASE_OK ? rc : kept ? BASE_OK : BASE_E_NOMEM;
+    r->repaired = arena_copy;
+    return rc != BASE_OK ? rc : arena_copy ? BASE_OK : BASE_E_NOMEM;
 }
 
 /* Decodes a request and prepares the store operation for it. Returns OK, CORRUPT or NOMEM. */
-static int decode(struct marking *m, struct base_slice body)
+static int decode_request(struct replica_step *m, struct base_slice body)
 {
     struct repl_store_repair *r = &m->repair;
     struct base_slice own;
@@ -129,18 +130,19 @@ static int decode(struct marking *m, struct base_slice body)
     struct base_reader in = base_reader(own);
     if (rc != BASE_OK || !base_get_u8(&in, &step))
         return rc == BASE_OK ? BASE_E_CORRUPT : rc;
-    if (step == REPLI_MARK_SYNC) {
+    if (step == REPLI_INCREMENTAL_SYNC) {
         m->op.kind = REPL_STORE_SYNC;
         return base_reader_left(&in) ? BASE_E_CORRUPT : BASE_OK;
     }
-    if ((step != REPLI_MARK_BEGIN && step != REPLI_MARK_END) || !base_get_varint(&in, &since))
+    if ((step != REPLI_INCREMENTAL_BEGIN && step != REPLI_INCREMENTAL_END) ||
+        !base_get_varint(&in, &since))
         return BASE_E_CORRUPT;
     r->since_s = base_unzigzag(since);
-    m->op.kind = step == REPLI_MARK_END ? REPL_STORE_REPAIR_END : REPL_STORE_REPAIR_BEGIN;
-    if (step == REPLI_MARK_END)
-        return get_end(m, &in);
+    m->op.kind = step == REPLI_INCREMENTAL_END ? REPL_STORE_REPAIR_END : REPL_STORE_REPAIR_BEGIN;
+    if (step == REPLI_INCREMENTAL_END)
+        return decode_end_request(m, &in);
     r->table_count = base_reader_left(&in) / sizeof *r->tables;
-    rc = get_tables(&in, &m->arena, r->table_count, &r->tables);
+    rc = decode_table_ids(&in, &m->arena, r->table_count, &r->tables);
     r->bytes = base_arena_zalloc(&m->arena, (r->table_count + 1) * sizeof *r->bytes);
     return rc != BASE_OK           ? rc
            : !r->bytes             ? BASE_E_NOMEM
@@ -152,7 +154,7 @@ static int decode(struct marking *m, struct base_slice body)
 
 /* Encodes the response body. Only BEGIN has one: the watermark, and each table's total and
  * unrepaired bytes. */
-static int put_response(const struct marking *m, struct base_buf *out)
+static int put_response(const struct replica_step *m, struct base_buf *out)
 {
     const struct repl_store_repair *r = &m->repair;
     if (m->op.kind != REPL_STORE_REPAIR_BEGIN)
@@ -169,7 +171,7 @@ static int put_response(const struct marking *m, struct base_buf *out)
 }
 
 /* Passes the result to the requester and frees `m`. */
-static void send_response(struct marking *m, int rc, const char *text)
+static void send_response(struct replica_step *m, int rc, const char *text)
 {
     struct repl *repl = m->repl;
     struct base_buf body;
@@ -177,7 +179,7 @@ static void send_response(struct marking *m, int rc, const char *text)
     if (rc == BASE_OK)
         rc = put_response(m, &body);
     if (m->in) {
-        repl->repairs->markings--;
+        repl->repairs->replica_step_count--;
         if (rc == BASE_OK)
             repli_reply(repl, m->in, base_buf_view(&body));
         else
@@ -193,13 +195,13 @@ static void send_response(struct marking *m, int rc, const char *text)
 
 static void store_done(struct repl_store_op *op)
 {
-    struct marking *m = op->ctx;
+    struct replica_step *m = op->ctx;
     send_response(m, op->rc, op->err.text);
 }
 
-static struct marking *marking_new(struct repl *repl)
+static struct replica_step *replica_step_new(struct repl *repl)
 {
-    struct marking *m = calloc(1, sizeof *m);
+    struct replica_step *m = calloc(1, sizeof *m);
     if (!m)
         return NULL;
     m->repl = repl;
@@ -208,29 +210,29 @@ static struct marking *marking_new(struct repl *repl)
     return m;
 }
 
-static void marking_start(struct marking *m, struct base_slice body)
+static void replica_step_start(struct replica_step *m, struct base_slice body)
 {
-    int rc = decode(m, body);
+    int rc = decode_request(m, body);
     if (rc != BASE_OK)
         send_response(m, rc, "malformed incremental repair request");
     else if (repli_store_submit(m->repl, &m->op) == REPL_DONE)
         store_done(&m->op);
 }
 
-void repli_incremental_replica_local(struct repl *repl, struct repli_incremental_member *to,
-                                     struct base_slice body)
+void repli_incremental_replica_run_local(struct repl *repl, struct repli_incremental_member *to,
+                                         struct base_slice body)
 {
-    struct marking *m = marking_new(repl);
+    struct replica_step *m = replica_step_new(repl);
     if (!m) {
         repli_incremental_on_response(to, BASE_E_NOMEM, (struct base_slice){0});
         return;
     }
     m->to = to;
     to->local = m;
-    marking_start(m, body);
+    replica_step_start(m, body);
 }
 
-void repli_incremental_replica_detach(struct marking *m)
+void repli_incremental_replica_detach(struct replica_step *m)
 {
     m->to = NULL;
 }
@@ -238,17 +240,17 @@ void repli_incremental_replica_detach(struct marking *m)
 void repli_incremental_replica_handle(struct repl *repl, struct repl_inbound *in)
 {
     static const struct base_slice none;
-    struct marking *m;
+    struct replica_step *m;
     if (!repl->repairs || in->message.epoch < repl->ring->fence)
         repli_reply_failure(repl, in, BASE_E_STALE, none,
                             "range ownership changed during the request");
-    else if (repl->repairs->markings >= MARKINGS_MAX)
+    else if (repl->repairs->replica_step_count >= REPLICA_STEPS_MAX)
         repli_reply_failure(repl, in, BASE_E_OVERLOADED, none, "too many repairs are in progress");
-    else if (!(m = marking_new(repl)))
+    else if (!(m = replica_step_new(repl)))
         repli_reply_failure(repl, in, BASE_E_NOMEM, none, "repair: out of memory");
     else {
         m->in = in;
-        repl->repairs->markings++;
-        marking_start(m, in->message.body);
+        repl->repairs->replica_step_count++;
+        replica_step_start(m, in->message.body);
     }
 }

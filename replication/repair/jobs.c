@@ -30,17 +30,17 @@
 #define MARK_INTERVAL_NS                                                                           \
     UINT64_C(300000000000) /* between ENDs; one is also sent when the job ends */
 
-struct space { /* a keyspace with ranges to repair */
+struct job_keyspace { /* a keyspace with ranges to repair */
     struct base_slice name;
     const struct base_uuid *tables;
     size_t table_count;
     bool is_durable; /* durable_writes; otherwise nothing is marked repaired, as it may be lost */
 };
 
-/* A token range (after, upto] of the job's keyspace with index `space`. `done` means that it was
+/* A token range (after, upto] of the job's keyspace with index `job_keyspace`. `done` means that it was
  * repaired successfully, and `is_reported` that a SYNC step has ended since. */
-struct part {
-    size_t space;
+struct job_range {
+    size_t job_keyspace;
     int64_t after, upto;
     /* its replicas, as indexes of session members; none if it is not to be marked repaired */
     const size_t *members;
@@ -54,15 +54,15 @@ struct repli_repair_job {
     struct repli_repair_job *next;
     uint64_t number;
     struct base_arena arena;
-    struct space *spaces;
-    size_t space_count, space_cap;
-    struct part *parts;
-    size_t part_count, part_cap, at; /* `at` is the index of the range being repaired. */
+    struct job_keyspace *job_keyspaces;
+    size_t job_keyspace_count, job_keyspace_cap;
+    struct job_range *job_ranges;
+    size_t job_range_count, job_range_cap, at; /* `at` is the index of the range being repaired. */
     /* The last epoch that changed range ownership, as of the job's start. Nothing is marked
      * repaired once it changes. */
     uint64_t fence;
-    struct repli_incremental marks; /* the incremental repair session */
-    uint64_t reported_ns;           /* when the last step of the session ended */
+    struct repli_incremental session; /* the incremental repair session */
+    uint64_t reported_ns;             /* when the last step of the session ended */
     struct repli_keyspace_scan scan;
     struct repli_view_check *view_check; /* of the current range, after its scan; or NULL */
     struct repli_timer timer;            /* starts the next range or throttled page */
@@ -91,10 +91,10 @@ static bool has_views(const struct repli_repair_job *job, const struct base_keys
 }
 
 /* Returns whether this node repairs the range, given that it needs `replicas_min` replicas. */
-static bool is_mine(const struct repli_repair_job *job, const struct ring_range *range,
-                    unsigned replicas_min)
+static bool is_repaired_here(const struct repli_repair_job *job, const struct ring_range *range,
+                             unsigned replicas_min)
 {
-    int self = repli_self(job->repl);
+    int self = repli_self_index(job->repl);
     unsigned count = 0;
     bool mine = false;
     for (uint16_t i = 0; i < range->read.count; i++) {
@@ -106,57 +106,59 @@ static bool is_mine(const struct repli_repair_job *job, const struct ring_range 
     return mine && count >= replicas_min;
 }
 
-/* Adds the range's read replicas to the session and records them in `part`. */
-static int put_members(struct repli_repair_job *job, const struct ring_range *range,
-                       struct part *part)
+/* Adds the range's read replicas to the session and records them in `job_range`. */
+static int add_range_members(struct repli_repair_job *job, const struct ring_range *range,
+                             struct job_range *job_range)
 {
     size_t *members = base_arena_alloc(&job->arena, range->read.count * sizeof *members);
     int rc = members ? BASE_OK : BASE_E_NOMEM;
     for (uint16_t i = 0; i < range->read.count && rc == BASE_OK; i++)
         rc = repli_incremental_member(
-            &job->marks, job->repl->ring->members[range->read.members[i]].host_id, &members[i]);
-    part->members = members;
-    part->member_count = range->read.count;
+            &job->session, job->repl->ring->members[range->read.members[i]].host_id, &members[i]);
+    job_range->members = members;
+    job_range->member_count = range->read.count;
     return rc;
 }
 
-/* Adds the tokens (after, upto] of `range` to the job, for the keyspace that put_space() adds next.
+/* Adds the tokens (after, upto] of `range` to the job, for the keyspace that add_keyspace() adds next.
  * The range will not be marked repaired if it is moving or the repair is limited to some data
  * centres. */
-static int put_part(struct repli_repair_job *job, const struct ring_range *range, int64_t after,
-                    int64_t upto)
+static int add_range(struct repli_repair_job *job, const struct ring_range *range, int64_t after,
+                     int64_t upto)
 {
-    int rc = base_array_reserve((void **)&job->parts, &job->part_cap, job->part_count + 1,
-                                sizeof *job->parts);
+    int rc = base_array_reserve((void **)&job->job_ranges, &job->job_range_cap,
+                                job->job_range_count + 1, sizeof *job->job_ranges);
     if (rc != BASE_OK)
         return rc;
-    struct part *part = &job->parts[job->part_count++];
-    *part = (struct part){.space = job->space_count, .after = after, .upto = upto};
+    struct job_range *job_range = &job->job_ranges[job->job_range_count++];
+    *job_range =
+        (struct job_range){.job_keyspace = job->job_keyspace_count, .after = after, .upto = upto};
     bool is_moving = range->move && !ring_is_stable(job->repl->ring);
-    return is_moving || job->repair->dc_count ? BASE_OK : put_members(job, range, part);
+    return is_moving || job->repair->dc_count ? BASE_OK : add_range_members(job, range, job_range);
 }
 
 /* Adds the keyspace and its selected tables to the job. */
-static int put_space(struct repli_repair_job *job, const struct base_keyspace *keyspace)
+static int add_keyspace(struct repli_repair_job *job, const struct base_keyspace *keyspace)
 {
     const struct repl_repair *repair = job->repair;
-    struct space space = {.table_count =
-                              repair->table_count ? repair->table_count : keyspace->table_count,
-                          .is_durable = keyspace->durable_writes};
+    struct job_keyspace job_keyspace = {.table_count = repair->table_count ? repair->table_count
+                                                                           : keyspace->table_count,
+                                        .is_durable = keyspace->durable_writes};
     struct base_uuid *tables =
-        base_arena_alloc(&job->arena, (space.table_count + 1) * sizeof *tables);
-    int rc = tables ? base_arena_copy(&job->arena, keyspace->name, &space.name) : BASE_E_NOMEM;
-    for (size_t i = 0; i < space.table_count && rc == BASE_OK; i++) {
+        base_arena_alloc(&job->arena, (job_keyspace.table_count + 1) * sizeof *tables);
+    int rc =
+        tables ? base_arena_copy(&job->arena, keyspace->name, &job_keyspace.name) : BASE_E_NOMEM;
+    for (size_t i = 0; i < job_keyspace.table_count && rc == BASE_OK; i++) {
         tables[i] = repair->table_count ? repair->tables[i] : keyspace->tables[i]->id;
-        if (space.is_durable)
-            rc = repli_incremental_table(&job->marks, tables[i]);
+        if (job_keyspace.is_durable)
+            rc = repli_incremental_table(&job->session, tables[i]);
     }
-    space.tables = tables;
+    job_keyspace.tables = tables;
     if (rc == BASE_OK)
-        rc = base_array_reserve((void **)&job->spaces, &job->space_cap, job->space_count + 1,
-                                sizeof *job->spaces);
+        rc = base_array_reserve((void **)&job->job_keyspaces, &job->job_keyspace_cap,
+                                job->job_keyspace_count + 1, sizeof *job->job_keyspaces);
     if (rc == BASE_OK)
-        job->spaces[job->space_count++] = space;
+        job->job_keyspaces[job->job_keyspace_count++] = job_keyspace;
     return rc;
 }
 
@@ -165,7 +167,7 @@ static int plan_keyspace(struct repli_repair_job *job, const struct base_keyspac
 {
     const struct repl_repair *repair = job->repair;
     const struct ring_placement *placement = repl_placement(job->repl, keyspace);
-    size_t before = job->part_count;
+    size_t before = job->job_range_count;
     if (!placement)
         return BASE_E_NOMEM;
     /* A single replica has nothing to be compared with, but it can lose the base rows of views. */
@@ -176,14 +178,14 @@ static int plan_keyspace(struct repli_repair_job *job, const struct base_keyspac
         const struct ring_range *range = &placement->ranges[i];
         int64_t from = after > repair->after ? after : repair->after,
                 upto = range->upto < repair->upto ? range->upto : repair->upto;
-        if (from < upto && is_mine(job, range, replicas_min))
-            rc = put_part(job, range, from, upto);
+        if (from < upto && is_repaired_here(job, range, replicas_min))
+            rc = add_range(job, range, from, upto);
         after = range->upto;
     }
-    return rc == BASE_OK && job->part_count > before ? put_space(job, keyspace) : rc;
+    return rc == BASE_OK && job->job_range_count > before ? add_keyspace(job, keyspace) : rc;
 }
 
-static int plan(struct repli_repair_job *job)
+static int plan_job(struct repli_repair_job *job)
 {
     const struct base_schema *schema = job->repl->schema;
     const struct repl_repair *repair = job->repair;
@@ -208,38 +210,40 @@ static void job_free(struct repli_repair_job *job)
     repli_keyspace_scan_close(&job->scan);
     repli_view_check_close(job->view_check);
     repli_timer_disarm(job->repl, &job->timer);
-    repli_incremental_close(&job->marks);
+    repli_incremental_close(&job->session);
     base_arena_fini(&job->arena);
-    free(job->spaces);
-    free(job->parts);
+    free(job->job_keyspaces);
+    free(job->job_ranges);
     free(job);
 }
 
 /* Passes each keyspace's result to the `repaired` port for the repair history. The job is not
  * reported if memory runs out. */
-static void report(const struct repli_repair_job *job)
+static void report_history(const struct repli_repair_job *job)
 {
     const struct repl_ports *ports = &job->repl->ports;
-    size_t members = job->marks.member_count, at = 0;
-    int64_t *bounds = malloc(2 * (job->part_count + 1) * sizeof *bounds);
-    bool *done = malloc((job->part_count + 1) * sizeof *done);
+    size_t members = job->session.member_count, at = 0;
+    int64_t *bounds = malloc(2 * (job->job_range_count + 1) * sizeof *bounds);
+    bool *done = malloc((job->job_range_count + 1) * sizeof *done);
     struct base_uuid *ids = malloc((members + 1) * sizeof *ids);
     for (size_t i = 0; ids && i < members; i++)
-        ids[i] = job->marks.members[i]->host_id;
-    for (size_t space = 0; bounds && done && ids && space < job->space_count; space++) {
+        ids[i] = job->session.members[i]->host_id;
+    for (size_t job_keyspace = 0; bounds && done && ids && job_keyspace < job->job_keyspace_count;
+         job_keyspace++) {
         struct repl_repair_report r = {.repair = job->repair,
-                                       .began_s = job->marks.at_s,
-                                       .keyspace = job->spaces[space].name,
-                                       .tables = job->spaces[space].tables,
-                                       .table_count = job->spaces[space].table_count,
+                                       .began_s = job->session.at_s,
+                                       .keyspace = job->job_keyspaces[job_keyspace].name,
+                                       .tables = job->job_keyspaces[job_keyspace].tables,
+                                       .table_count = job->job_keyspaces[job_keyspace].table_count,
                                        .bounds = bounds,
                                        .done = done,
                                        .members = ids,
                                        .member_count = members};
-        for (; at < job->part_count && job->parts[at].space == space; at++) {
-            bounds[2 * r.count] = job->parts[at].after;
-            bounds[2 * r.count + 1] = job->parts[at].upto;
-            done[r.count++] = job->parts[at].done;
+        for (; at < job->job_range_count && job->job_ranges[at].job_keyspace == job_keyspace;
+             at++) {
+            bounds[2 * r.count] = job->job_ranges[at].after;
+            bounds[2 * r.count + 1] = job->job_ranges[at].upto;
+            done[r.count++] = job->job_ranges[at].done;
         }
         ports->repaired(ports->ctx, &r);
     }
@@ -252,7 +256,7 @@ static void job_end(struct repli_repair_job *job)
 {
     struct repl_repair *repair = job->repair;
     if (job->repl->ports.repaired && !job->repl->closing && !job->repl->draining)
-        report(job);
+        report_history(job);
     repair->state = NULL;
     job_free(job);
     repair->done(repair);
@@ -265,8 +269,8 @@ static void note_failure(struct repl_repair *repair, int rc, const char *text)
         repair->outcome.rc = base_err_set(&repair->outcome.err, rc, "%s", text);
 }
 
-static void wait_for(struct repli_repair_job *job, uint64_t ns,
-                     void (*fired)(struct repl *repl, struct repli_timer *timer))
+static void schedule_callback(struct repli_repair_job *job, uint64_t ns,
+                              void (*fired)(struct repl *repl, struct repli_timer *timer))
 {
     job->timer.fired = fired;
     repli_timer_arm_after(job->repl, &job->timer, ns);
@@ -274,63 +278,67 @@ static void wait_for(struct repli_repair_job *job, uint64_t ns,
 
 /* Marks completed ranges as repaired if that is due. Otherwise starts the next range, or ends the
  * job after the last. */
-static void next_part(struct repl *repl, struct repli_timer *timer);
+static void start_next_range(struct repl *repl, struct repli_timer *timer);
 
 /* Marking ranges as repaired. */
 
 /* Returns whether the next END for `member` includes the range. All its replicas must have
  * synced. */
-static bool is_marked(const struct repli_repair_job *job, const struct part *part, size_t member)
+static bool can_mark_repaired(const struct repli_repair_job *job, const struct job_range *job_range,
+                              size_t member)
 {
-    bool has = false, all = part->member_count > 0;
-    for (size_t i = 0; i < part->member_count && all; i++) {
-        has |= part->members[i] == member;
-        all = job->marks.members[part->members[i]]->is_durable;
+    bool has = false, all = job_range->member_count > 0;
+    for (size_t i = 0; i < job_range->member_count && all; i++) {
+        has |= job_range->members[i] == member;
+        all = job->session.members[job_range->members[i]]->is_durable;
     }
-    return part->done && !part->is_reported && all && has && job->spaces[part->space].is_durable;
+    return job_range->done && !job_range->is_reported && all && has &&
+           job->job_keyspaces[job_range->job_keyspace].is_durable;
 }
 
 /* Appends the ranges that `member` may mark as repaired to its END request, merging adjacent
  * ones. */
-static int put_done(void *ctx, size_t member, struct base_buf *out)
+static int put_repaired_ranges(void *ctx, size_t member, struct base_buf *out)
 {
     struct repli_repair_job *job = ctx;
-    int64_t *bounds = malloc(2 * (job->part_count + 1) * sizeof *bounds);
+    int64_t *bounds = malloc(2 * (job->job_range_count + 1) * sizeof *bounds);
     int rc = bounds ? BASE_OK : BASE_E_NOMEM;
-    for (size_t space = 0, at = 0; space < job->space_count && rc == BASE_OK; space++) {
+    for (size_t job_keyspace = 0, at = 0; job_keyspace < job->job_keyspace_count && rc == BASE_OK;
+         job_keyspace++) {
         size_t n = 0;
-        for (; at < job->part_count && job->parts[at].space == space; at++) {
-            const struct part *part = &job->parts[at];
-            if (!is_marked(job, part, member))
+        for (; at < job->job_range_count && job->job_ranges[at].job_keyspace == job_keyspace;
+             at++) {
+            const struct job_range *job_range = &job->job_ranges[at];
+            if (!can_mark_repaired(job, job_range, member))
                 continue;
-            if (n && bounds[2 * n - 1] == part->after)
+            if (n && bounds[2 * n - 1] == job_range->after)
                 n--;
             else
-                bounds[2 * n] = part->after;
-            bounds[2 * n++ + 1] = part->upto;
+                bounds[2 * n] = job_range->after;
+            bounds[2 * n++ + 1] = job_range->upto;
         }
-        struct base_repaired done = {job->spaces[space].tables, job->spaces[space].table_count,
-                                     bounds, n};
+        struct base_repaired done = {job->job_keyspaces[job_keyspace].tables,
+                                     job->job_keyspaces[job_keyspace].table_count, bounds, n};
         if (n)
-            rc = repli_mark_put_repaired(out, &done);
+            rc = repli_incremental_put_repaired(out, &done);
     }
     free(bounds);
     return rc;
 }
 
 /* Continues the job after a step of the incremental repair session has ended. */
-static void on_session_step_done(struct repli_incremental *marks)
+static void on_session_step_done(struct repli_incremental *session)
 {
-    struct repli_repair_job *job = BASE_CONTAINER(marks, struct repli_repair_job, marks);
+    struct repli_repair_job *job = BASE_CONTAINER(session, struct repli_repair_job, session);
     struct repl *repl = job->repl;
-    if (marks->step == REPLI_MARK_SYNC && repl->ring->fence == job->fence) {
-        repli_incremental_end(marks, put_done, job);
+    if (session->step == REPLI_INCREMENTAL_SYNC && repl->ring->fence == job->fence) {
+        repli_incremental_end(session, put_repaired_ranges, job);
         return;
     }
     for (size_t i = 0; i < job->at; i++)
-        job->parts[i].is_reported = true;
+        job->job_ranges[i].is_reported = true;
     job->reported_ns = repli_now(repl);
-    wait_for(job, 0, next_part);
+    schedule_callback(job, 0, start_next_range);
 }
 
 /* Returns whether completed ranges are waiting to be marked as repaired and it is time to do so. */
@@ -338,20 +346,21 @@ static bool is_marking_due(const struct repli_repair_job *job)
 {
     bool any = false;
     for (size_t i = 0; i < job->at && !any; i++)
-        any = job->parts[i].done && !job->parts[i].is_reported && job->parts[i].member_count;
+        any = job->job_ranges[i].done && !job->job_ranges[i].is_reported &&
+              job->job_ranges[i].member_count;
     return any && job->repl->ring->fence == job->fence &&
-           (job->at == job->part_count ||
+           (job->at == job->job_range_count ||
             repli_now(job->repl) - job->reported_ns >= MARK_INTERVAL_NS);
 }
 
 /* Scanning. */
 
 /* Records the result of the current range and schedules the next one. */
-static void end_part(void *ctx, int rc, const char *text)
+static void finish_range(void *ctx, int rc, const char *text)
 {
     struct repli_repair_job *job = ctx;
     if (rc == BASE_OK) {
-        job->parts[job->at].done = true;
+        job->job_ranges[job->at].done = true;
         job->repair->ranges_done++;
         job->repl->stats.repaired_ranges++;
     } else {
@@ -360,7 +369,8 @@ static void end_part(void *ctx, int rc, const char *text)
         note_failure(job->repair, rc, text);
     }
     job->at++;
-    wait_for(job, 0, next_part); /* deferred, because the scan is on the call stack */
+    schedule_callback(job, 0,
+                      start_next_range); /* deferred, because the scan is on the call stack */
 }
 
 static void next_page(struct repl *repl, struct repli_timer *timer)
@@ -371,7 +381,7 @@ static void next_page(struct repl *repl, struct repli_timer *timer)
 
 /* Counts a compared page and requests the next one, subject to the rate limit. Adapts two sizes to
  * the density of mismatches: that of a page, and that of the data repaired around a mismatch. */
-static void page_compared(struct repli_keyspace_scan *scan)
+static void on_page_compared(struct repli_keyspace_scan *scan)
 {
     struct repli_repair_job *job = BASE_CONTAINER(scan, struct repli_repair_job, scan);
     struct repl_repair *repair = job->repair;
@@ -389,18 +399,19 @@ static void page_compared(struct repli_keyspace_scan *scan)
     *page = repaired ? 2 * equal + 4 * *repair_size : 2 * *page;
     *page = *page < PAGE_BYTES ? *page : PAGE_BYTES;
     if (repair->bytes_s)
-        wait_for(job, bytes * 1000000000 / repair->bytes_s, next_page);
+        schedule_callback(job, bytes * 1000000000 / repair->bytes_s, next_page);
     else
         repli_keyspace_scan_next(scan);
 }
 
 /* Returns whether all replicas of the range can distinguish repaired from unrepaired data. A
  * replica of an older version cannot. */
-static bool has_marks(const struct repli_repair_job *job, const struct part *part)
+static bool has_all_watermarks(const struct repli_repair_job *job,
+                               const struct job_range *job_range)
 {
-    bool all = part->member_count && job->spaces[part->space].is_durable;
-    for (size_t i = 0; i < part->member_count && all; i++)
-        all = job->marks.members[part->members[i]]->has_mark;
+    bool all = job_range->member_count && job->job_keyspaces[job_range->job_keyspace].is_durable;
+    for (size_t i = 0; i < job_range->member_count && all; i++)
+        all = job->session.members[job_range->members[i]]->has_watermark;
     return all && job->repl->ring->fence == job->fence;
 }
 
@@ -409,10 +420,10 @@ static bool has_marks(const struct repli_repair_job *job, const struct part *par
 static void prepare(struct repli_keyspace_scan *scan)
 {
     const struct repli_repair_job *job = BASE_CONTAINER(scan, struct repli_repair_job, scan);
-    const struct part *part = &job->parts[job->at];
-    if (!job->repair->full && has_marks(job, part) &&
-        !repli_incremental_is_whole(&job->marks, scan->table->id))
-        scan->cmd.unrepaired_s = job->marks.since_s;
+    const struct job_range *job_range = &job->job_ranges[job->at];
+    if (!job->repair->full && has_all_watermarks(job, job_range) &&
+        !repli_incremental_needs_full_comparison(&job->session, scan->table->id))
+        scan->cmd.unrepaired_s = job->session.since_s;
     scan->read.dcs = job->repair->dcs;
     scan->read.dc_count = job->repair->dc_count;
     scan->cmd.size_bytes_max = PAGE_BYTES;
@@ -422,64 +433,65 @@ static void prepare(struct repli_keyspace_scan *scan)
 
 /* Returns the number of attempts per page: one if a replica is down, as it will not be back
  * soon. */
-static unsigned get_max_tries(const struct repli_repair_job *job, const struct part *part)
+static unsigned get_max_tries(const struct repli_repair_job *job, const struct job_range *job_range)
 {
-    for (size_t i = 0; i < part->member_count; i++)
-        if (!repl_is_alive(job->repl, job->marks.members[part->members[i]]->host_id))
+    for (size_t i = 0; i < job_range->member_count; i++)
+        if (!repl_is_alive(job->repl, job->session.members[job_range->members[i]]->host_id))
             return 1;
     return TRIES_MAX;
 }
 
 /* Ends the current range after its scan, or first checks its materialized views. */
-static void end_walk(struct repli_keyspace_scan *scan, int rc)
+static void on_scan_ended(struct repli_keyspace_scan *scan, int rc)
 {
     struct repli_repair_job *job = BASE_CONTAINER(scan, struct repli_repair_job, scan);
-    const struct part *part = &job->parts[job->at];
+    const struct job_range *job_range = &job->job_ranges[job->at];
     if (rc != BASE_OK || !has_views(job, base_schema_keyspace(job->repl->schema, scan->keyspace))) {
-        end_part(job, rc, scan->read.outcome.err.text);
+        finish_range(job, rc, scan->read.outcome.err.text);
         return;
     }
     const struct repli_view_check_request request = {
         .repair = job->repair,
         .keyspace = scan->keyspace,
-        .after = part->after,
-        .upto = part->upto,
-        .unrepaired_s = !job->repair->full && has_marks(job, part) ? job->marks.since_s : 0,
+        .after = job_range->after,
+        .upto = job_range->upto,
+        .unrepaired_s =
+            !job->repair->full && has_all_watermarks(job, job_range) ? job->session.since_s : 0,
         .tries_max = scan->tries_max,
-        .done = end_part,
+        .done = finish_range,
         .ctx = job,
     };
     job->view_check = repli_view_check_start(job->repl, &request);
     if (!job->view_check)
-        end_part(job, BASE_E_NOMEM, "check materialized views: out of memory");
+        finish_range(job, BASE_E_NOMEM, "check materialized views: out of memory");
 }
 
-static void next_part(struct repl *repl, struct repli_timer *timer)
+static void start_next_range(struct repl *repl, struct repli_timer *timer)
 {
     struct repli_repair_job *job = BASE_CONTAINER(timer, struct repli_repair_job, timer);
     repli_keyspace_scan_close(&job->scan);
     repli_view_check_close(job->view_check);
     job->view_check = NULL;
     if (is_marking_due(job)) {
-        repli_incremental_sync(&job->marks);
+        repli_incremental_sync(&job->session);
         return;
     }
-    if (job->at == job->part_count) {
+    if (job->at == job->job_range_count) {
         job_end(job);
         return;
     }
-    const struct part *part = &job->parts[job->at];
+    const struct job_range *job_range = &job->job_ranges[job->at];
     job->scan = (struct repli_keyspace_scan){
         .repl = repl,
-        .keyspace = job->spaces[part->space].name,
-        .after = part->after,
-        .upto = part->upto,
+        .keyspace = job->job_keyspaces[job_range->job_keyspace].name,
+        .after = job_range->after,
+        .upto = job_range->upto,
         .tables = job->repair->table_count ? job->repair->tables : NULL,
         .table_count = job->repair->table_count,
-        .tries_max = get_max_tries(job, part),
+        .tries_max = get_max_tries(job, job_range),
         .prepare = prepare,
-        .page = page_compared,
-        .ended = end_walk,
+        .page = on_page_compared,
+        .ended = on_scan_ended,
     };
     repli_keyspace_scan_start(&job->scan);
 }
@@ -516,41 +528,41 @@ void repl_repair_start(struct repl *repl, struct repl_repair *repair)
     repair->outcome = (struct repl_outcome){0};
     repair->ranges = repair->ranges_done = repair->ranges_failed = 0;
     repair->bytes_compared = repair->repaired = 0;
-    if (repl->closing || repl->draining || !repl->repairs || repli_self(repl) < 0)
+    if (repl->closing || repl->draining || !repl->repairs || repli_self_index(repl) < 0)
         refuse(repair, BASE_E_CLOSED, "this node is not an active member of a cluster");
     else if (check_dcs(repl, repair))
         refuse(repair, BASE_E_INVALID, check_dcs(repl, repair));
     else if (!(job = calloc(1, sizeof *job)))
         refuse(repair, BASE_E_NOMEM, "repair: out of memory");
     if (job) {
-        struct repli_repairs *part = repl->repairs;
+        struct repli_repairs *job_range = repl->repairs;
         int64_t now_s = repli_now_s(repl);
         *job = (struct repli_repair_job){
             .repl = repl,
             .repair = repair,
-            .next = part->jobs,
-            .number = ++part->next_number,
+            .next = job_range->jobs,
+            .number = ++job_range->next_number,
             .fence = repl->ring->fence,
-            .marks = {.repl = repl,
-                      .at_s = now_s,
-                      .since_s = now_s > REPAIRED_TTL_S ? now_s - REPAIRED_TTL_S : 1,
-                      .done = on_session_step_done},
+            .session = {.repl = repl,
+                        .at_s = now_s,
+                        .since_s = now_s > REPAIRED_TTL_S ? now_s - REPAIRED_TTL_S : 1,
+                        .done = on_session_step_done},
             .reported_ns = repli_now(repl),
         };
         base_arena_init(&job->arena);
-        part->jobs = job;
+        job_range->jobs = job;
         repair->state = job;
         repair->number = job->number;
-        int rc = plan(job);
+        int rc = plan_job(job);
         if (rc != BASE_OK) {
             note_failure(repair, rc, "repair: out of memory");
-            job->part_count = 0;
+            job->job_range_count = 0;
         }
-        repair->ranges = job->part_count;
-        if (job->part_count)
-            repli_incremental_begin(&job->marks);
+        repair->ranges = job->job_range_count;
+        if (job->job_range_count)
+            repli_incremental_begin(&job->session);
         else
-            wait_for(job, 0, next_part);
+            schedule_callback(job, 0, start_next_range);
     }
     repli_event_end(repl);
 }

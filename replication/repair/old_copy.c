@@ -35,9 +35,11 @@ struct repli_old_copy {
     uint8_t put_value[8];
     bool is_putting;
     struct repli_timer step, heartbeat;
-    struct repli_topology rebuild; /* the proposal that takes this node out of its ranges */
-    bool is_void;            /* the log has taken this node out of its ranges since the detection */
-    struct base_err refusal; /* why the last proposal failed */
+    struct repli_topology_proposal
+        rebuild; /* the proposal that takes this node out of its ranges */
+    bool
+        is_data_invalidated; /* the log has taken this node out of its ranges since the detection */
+    struct base_err proposal_error; /* why the last proposal failed */
 };
 
 /* Recording current_s. */
@@ -62,7 +64,7 @@ static void on_put_done(struct repl_meta_op *op)
 }
 
 /* Starts writing current_s to disk, unless it is already there or a write is in flight. */
-static void save(struct repl *repl)
+static void save_current_time(struct repl *repl)
 {
     struct repli_old_copy *subsystem = repl->old_copy;
     if (subsystem->is_putting || subsystem->durable_s == repl->current_s || repl->draining ||
@@ -82,23 +84,23 @@ static void save(struct repl *repl)
 }
 
 /* Raises repl->current_s to at least `current_s` and starts saving it. */
-static void advance(struct repl *repl, int64_t current_s)
+static void advance_current_time(struct repl *repl, int64_t current_s)
 {
     if (repl->current_s < current_s)
         repl->current_s = current_s;
-    save(repl);
+    save_current_time(repl);
 }
 
 bool repli_old_copy_record_repair(struct repl *repl, int64_t began_s)
 {
     if (repl->is_too_old)
         return false;
-    advance(repl, began_s);
+    advance_current_time(repl, began_s);
     return repl->old_copy->durable_s >= began_s;
 }
 
 /* Returns whether there are other members, and all of them are up and at this node's epoch. */
-static bool is_in_step(const struct repl *repl)
+static bool are_all_peers_at_epoch(const struct repl *repl)
 {
     for (size_t i = 0; i < repl->ring->member_count; i++) {
         const struct base_uuid host_id = repl->ring->members[i].host_id;
@@ -113,9 +115,9 @@ static bool is_in_step(const struct repl *repl)
 /* Advances current_s to the present if this node is up to date. */
 static void on_heartbeat(struct repl *repl, struct repli_timer *timer)
 {
-    const bool is_current = !repl->is_too_old && is_in_step(repl);
+    const bool is_current = !repl->is_too_old && are_all_peers_at_epoch(repl);
     if (is_current)
-        advance(repl, repli_now_s(repl));
+        advance_current_time(repl, repli_now_s(repl));
     if (repl->ring->member_count > 1) /* a single node stays idle */
         repli_timer_arm_after(repl, timer, is_current ? HEARTBEAT_NS : HEARTBEAT_RETRY_NS);
 }
@@ -125,21 +127,22 @@ static void on_heartbeat(struct repl *repl, struct repli_timer *timer)
 /* Raises current_s to this member's repaired_s or the purge horizon, whichever is later, when the
  * node has no old rows to protect. The repaired_s of a joining member is set to the horizon,
  * without a repair of its own. */
-static void accept_ring(struct repl *repl, const struct ring_member *self)
+static void advance_to_horizon(struct repl *repl, const struct ring_member *self)
 {
     const int64_t horizon_s = ring_repaired_s(repl->ring);
-    advance(repl,
-            horizon_s != INT64_MAX && horizon_s > self->repaired_s ? horizon_s : self->repaired_s);
+    advance_current_time(repl, horizon_s != INT64_MAX && horizon_s > self->repaired_s
+                                   ? horizon_s
+                                   : self->repaired_s);
 }
 
-static void on_rebuild_decided(struct repl *repl, struct repli_topology *topology,
+static void on_rebuild_decided(struct repl *repl, struct repli_topology_proposal *topology,
                                const struct repl_outcome *outcome)
 {
     struct repli_old_copy *subsystem = repl->old_copy;
     (void)topology;
     /* A node that shares no range is a normal member again at once. */
-    subsystem->is_void |= outcome->rc == BASE_OK;
-    subsystem->refusal = outcome->err;
+    subsystem->is_data_invalidated |= outcome->rc == BASE_OK;
+    subsystem->proposal_error = outcome->err;
     if (!repl->closing)
         repli_timer_arm_after(repl, &subsystem->step, outcome->rc == BASE_OK ? 0 : RETRY_NS);
 }
@@ -147,22 +150,22 @@ static void on_rebuild_decided(struct repl *repl, struct repli_topology *topolog
 /* Retries saving current_s. If the data is too old, also advances the recovery: drops the accepted
  * Paxos proposals, proposes to take this node out of its ranges, and clears `is_too_old` once that
  * has happened. */
-static void on_step(struct repl *repl, struct repli_timer *timer)
+static void advance_recovery(struct repl *repl, struct repli_timer *timer)
 {
     struct repli_old_copy *subsystem = repl->old_copy;
-    const int self = repli_self(repl);
-    save(repl);
+    const int self = repli_self_index(repl);
+    save_current_time(repl);
     if (!repl->is_too_old || self < 0 || subsystem->rebuild.pending || repl->draining)
         return;
     if (!repl->decisions->drop_accepted(repl)) {
         repli_timer_arm_after(repl, timer, RETRY_NS);
-    } else if (subsystem->is_void) {
+    } else if (subsystem->is_data_invalidated) {
         repl->is_too_old = false;
-        accept_ring(repl, &repl->ring->members[self]);
+        advance_to_horizon(repl, &repl->ring->members[self]);
     } else {
-        const struct ring_change change = {.kind = repl_has(repl, REPL_FEATURE_REBUILD)
+        const struct ring_change change = {.kind = repl_has_feature(repl, REPL_FEATURE_REBUILD)
                                                        ? RING_CHANGE_REBUILD
-                                                       : RING_CHANGE_LEAVE_OUT,
+                                                       : RING_CHANGE_EXCLUDE,
                                            .host_id = repl->config.host_id};
         repli_topology_propose(repl, &subsystem->rebuild, &change);
     }
@@ -170,23 +173,23 @@ static void on_step(struct repl *repl, struct repli_timer *timer)
 
 /* Compares this member's repaired_s with current_s, and starts the recovery if the data is too
  * old. */
-static void check_ring(struct repl *repl)
+static void detect_old_copy(struct repl *repl)
 {
     struct repli_old_copy *subsystem = repl->old_copy;
-    const int index = repli_self(repl);
+    const int index = repli_self_index(repl);
     if (index < 0)
         return;
     const struct ring_member *self = &repl->ring->members[index];
     if (repl->ring->member_count > 1 && !repli_timer_is_armed(&subsystem->heartbeat))
         repli_timer_arm_after(repl, &subsystem->heartbeat, HEARTBEAT_RETRY_NS);
     if (repl->is_too_old) {
-        subsystem->is_void = self->excluded;
+        subsystem->is_data_invalidated = self->excluded;
     } else if (self->state == RING_MEMBER_JOINING) {
-        accept_ring(repl, self);
+        advance_to_horizon(repl, self);
     } else if (self->state == RING_MEMBER_NORMAL && self->repaired_s > repl->current_s) {
         repl->is_too_old = true;
-        subsystem->is_void = false;
-        base_err_clear(&subsystem->refusal);
+        subsystem->is_data_invalidated = false;
+        base_err_clear(&subsystem->proposal_error);
         base_logf(
             repl->ports.log, BASE_LOG_WARN,
             "this node started from a copy of its data directory that is too old: the cluster "
@@ -200,15 +203,15 @@ static void check_ring(struct repl *repl)
 
 /* Lifecycle. */
 
-static int open_part(struct repl *repl, struct base_err *err)
+static int old_copy_open(struct repl *repl, struct base_err *err)
 {
     if (repli_is_coordinator_only(repl))
         return BASE_OK;
     struct repli_old_copy *subsystem = repl->old_copy = calloc(1, sizeof *subsystem);
     if (!subsystem)
         return base_err_no_memory(err, "repair");
-    const int self = repli_self(repl);
-    subsystem->step.fired = on_step;
+    const int self = repli_self_index(repl);
+    subsystem->step.fired = advance_recovery;
     subsystem->heartbeat.fired = on_heartbeat;
     subsystem->rebuild.done = on_rebuild_decided;
     repl->current_s = subsystem->durable_s = repl->initial->current_s;
@@ -219,25 +222,25 @@ static int open_part(struct repl *repl, struct base_err *err)
     return BASE_OK;
 }
 
-static void start_part(struct repl *repl)
+static void old_copy_start(struct repl *repl)
 {
     if (!repl->old_copy)
         return;
-    save(repl);
-    check_ring(repl);
+    save_current_time(repl);
+    detect_old_copy(repl);
 }
 
 static void report_degraded(const struct repl *repl, struct base_degraded *report)
 {
-    const struct base_err *refusal = &repl->old_copy->refusal;
+    const struct base_err *proposal_error = &repl->old_copy->proposal_error;
     if (repl->is_too_old)
         base_degraded_add(report, BASE_DEGRADED_DATA_TOO_OLD,
                           "this node started from a copy that is older than the purge horizon%s%s",
-                          base_err_text(refusal)[0] ? ", and cannot begin to rebuild: " : "",
-                          base_err_text(refusal));
+                          base_err_text(proposal_error)[0] ? ", and cannot begin to rebuild: " : "",
+                          base_err_text(proposal_error));
 }
 
-static void close_part(struct repl *repl)
+static void old_copy_close(struct repl *repl)
 {
     struct repli_old_copy *subsystem = repl->old_copy;
     if (!subsystem)
@@ -250,9 +253,9 @@ static void close_part(struct repl *repl)
 }
 
 const struct repli_subsystem repli_old_copy_subsystem = {
-    .open = open_part,
-    .start = start_part,
-    .on_epoch = check_ring,
+    .open = old_copy_open,
+    .start = old_copy_start,
+    .on_epoch = detect_old_copy,
     .report_degraded = report_degraded,
-    .close = close_part,
+    .close = old_copy_close,
 };

@@ -13,7 +13,7 @@ static int repairs_open(struct repl *repl, struct base_err *err)
     return BASE_OK;
 }
 
-static void repairs_follow(struct repl *repl)
+static void repairs_on_epoch(struct repl *repl)
 {
     if (repl->repairs)
         repli_auto_repair_on_epoch(repl);
@@ -37,9 +37,9 @@ static void repairs_close(struct repl *repl)
 
 const struct repli_subsystem repli_repairs_subsystem = {
     .open = repairs_open,
-    .start = repairs_follow,
+    .start = repairs_on_epoch,
     .drain = repairs_drain,
-    .on_epoch = repairs_follow,
+    .on_epoch = repairs_on_epoch,
     .close = repairs_close,
     .handle = repli_incremental_replica_handle,
 };

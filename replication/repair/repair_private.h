@@ -7,7 +7,7 @@
 #include "replication/core/core.h"
 #include "replication/metadata/metadata.h"
 
-struct marking;
+struct replica_step;
 struct repli_incremental;
 struct repli_repair_job;
 
@@ -15,17 +15,21 @@ struct repli_repair_job;
  * position of its store), SYNC makes the replicas' data durable, and END marks the compared ranges
  * as repaired up to the watermark. */
 
-enum repli_mark_step { REPLI_MARK_BEGIN = 1, REPLI_MARK_SYNC = 2, REPLI_MARK_END = 3 };
+enum repli_incremental_step {
+    REPLI_INCREMENTAL_BEGIN = 1,
+    REPLI_INCREMENTAL_SYNC = 2,
+    REPLI_INCREMENTAL_END = 3
+};
 
 /* A replica that takes part in a session. */
 struct repli_incremental_member {
-    struct repli_incremental *marks;
+    struct repli_incremental *session;
     struct base_uuid host_id;
     struct repli_call call;
-    struct marking *local; /* pending step on the local replica, or NULL */
-    int rc;                /* result of the last step */
-    bool has_mark;         /* the member answered BEGIN, so `mark` is valid */
-    bool is_durable;       /* set before END if the member acknowledged SYNC */
+    struct replica_step *local; /* pending step on the local replica, or NULL */
+    int rc;                     /* result of the last step */
+    bool has_watermark;         /* the member answered BEGIN, so `mark` is valid */
+    bool is_durable;            /* set before END if the member acknowledged SYNC */
     struct base_repair_watermark mark;
 };
 /* A table of a session, with the sizes that the replicas reported in response to BEGIN. */
@@ -33,7 +37,7 @@ struct repli_incremental_table {
     struct base_uuid id;
     /* In bytes: the size on the largest replica, and the smallest and largest amount of unrepaired
      * data on any replica. */
-    uint64_t total, least, most;
+    uint64_t total, unrepaired_min, unrepaired_max;
 };
 /* An incremental repair session. The caller provides zeroed storage and sets `repl`, `at_s`,
  * `since_s` and `done`. */
@@ -41,62 +45,65 @@ struct repli_incremental {
     struct repl *repl;
     int64_t at_s, since_s; /* start time; data repaired before since_s is compared again */
     void (*done)(
-        struct repli_incremental *marks); /* Called from a later event when a step has ended. */
+        struct repli_incremental *session); /* Called from a later event when a step has ended. */
     struct repli_incremental_member **members;
     size_t member_count, member_cap;
     struct repli_incremental_table *tables;
     size_t table_count, table_cap;
-    enum repli_mark_step step;
+    enum repli_incremental_step step;
     size_t pending;           /* responses that the current step still waits for */
     struct repli_timer timer; /* calls `done` */
 };
 /* Sets *at to the member's index in the session, adding the member if necessary. Returns OK or
  * NOMEM. */
-BASE_MUST int repli_incremental_member(struct repli_incremental *marks, struct base_uuid host_id,
+BASE_MUST int repli_incremental_member(struct repli_incremental *session, struct base_uuid host_id,
                                        size_t *at);
-BASE_MUST int repli_incremental_table(struct repli_incremental *marks, struct base_uuid id);
+BASE_MUST int repli_incremental_table(struct repli_incremental *session, struct base_uuid id);
 /* Returns whether comparing the whole table is preferable to comparing only its unrepaired data.
  * Valid after BEGIN. */
-bool repli_incremental_is_whole(const struct repli_incremental *marks, struct base_uuid table);
+bool repli_incremental_needs_full_comparison(const struct repli_incremental *session,
+                                             struct base_uuid table);
 /* Sends BEGIN to all members to collect their watermarks and table sizes. */
-void repli_incremental_begin(struct repli_incremental *marks);
+void repli_incremental_begin(struct repli_incremental *session);
 /* Sends SYNC to the members that returned a watermark. */
-void repli_incremental_sync(struct repli_incremental *marks);
-/* Appends the member's repaired ranges with repli_mark_put_repaired(). If it appends nothing, the
+void repli_incremental_sync(struct repli_incremental *session);
+/* Appends the member's repaired ranges with repli_incremental_put_repaired(). If it appends nothing, the
  * member is not sent END. */
 typedef int (*repli_incremental_put)(void *ctx, size_t member, struct base_buf *out);
 /* Sends END, with the ranges from `put`, to the members that acknowledged SYNC. */
-void repli_incremental_end(struct repli_incremental *marks, repli_incremental_put put, void *ctx);
-void repli_incremental_close(struct repli_incremental *marks); /* also valid before BEGIN */
+void repli_incremental_end(struct repli_incremental *session, repli_incremental_put put, void *ctx);
+void repli_incremental_close(struct repli_incremental *session); /* also valid before BEGIN */
 
 /* Records a member's response to the current step. */
 void repli_incremental_on_response(struct repli_incremental_member *m, int rc,
                                    struct base_slice body);
 /* Runs a step on the local replica and passes the result to repli_incremental_on_response(),
  * possibly before returning. Copies `body`. */
-void repli_incremental_replica_local(struct repl *repl, struct repli_incremental_member *to,
-                                     struct base_slice body);
+void repli_incremental_replica_run_local(struct repl *repl, struct repli_incremental_member *to,
+                                         struct base_slice body);
 /* Detaches a pending local step from its session. The step frees itself when it completes. */
-void repli_incremental_replica_detach(struct marking *m);
+void repli_incremental_replica_detach(struct replica_step *m);
 /* Runs the step that a peer's request describes, and replies. */
 void repli_incremental_replica_handle(struct repl *repl, struct repl_inbound *in);
 /* Appends the header of a step's request (docs/formats/messages.md). */
-BASE_MUST int repli_mark_put(struct base_buf *out, enum repli_mark_step step, int64_t at_s,
-                             int64_t since_s, struct base_repair_watermark mark);
+BASE_MUST int repli_incremental_put_header(struct base_buf *out, enum repli_incremental_step step,
+                                           int64_t at_s, int64_t since_s,
+                                           struct base_repair_watermark mark);
 /* Appends a set of tables and their repaired token ranges to an END request. */
-BASE_MUST int repli_mark_put_repaired(struct base_buf *out, const struct base_repaired *r);
+BASE_MUST int repli_incremental_put_repaired(struct base_buf *out, const struct base_repaired *r);
 
 /* The state of the repair subsystem. */
 
 struct repli_repairs {
     struct repli_repair_job *jobs; /* newest first */
     uint64_t next_number;
-    size_t markings; /* peers' session steps in progress here */
+    size_t replica_step_count; /* peers' session steps in progress here */
     /* The remaining fields belong to auto_repair.c. */
     struct repl_repair auto_repair;
-    struct repli_timer due;         /* starts or interrupts a run, or retries its report */
-    struct repli_topology repaired; /* the RING_CHANGE_REPAIRED proposal that reports a run */
-    uint64_t since;                 /* epoch at which the auto repair began */
+    struct repli_timer auto_repair_timer; /* starts or interrupts a run, or retries its report */
+    struct repli_topology_proposal
+        repaired;    /* the RING_CHANGE_REPAIRED proposal that reports a run */
+    uint64_t since;  /* epoch at which the auto repair began */
     int64_t began_s; /* its wall-clock start time, minus the allowance for late deletions */
     bool auto_repair_running;
 };

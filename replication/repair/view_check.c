@@ -26,8 +26,8 @@
 
 /* The read of one base row. */
 struct lookup {
-    struct base_view_row found, base; /* the view row, and the base row that it derives from */
-    struct base_deletion covering;    /* the partition or range deletion over the base row */
+    struct base_view_row view_row, base; /* the view row, and the base row that it derives from */
+    struct base_deletion covering;       /* the partition or range deletion over the base row */
     struct base_range slice;
     struct base_read cmd;
     struct repl_read read;
@@ -119,7 +119,7 @@ static int compare_row(struct repli_view_check *c, struct lookup *lookup, bool *
     struct base_source *source;
     struct base_partition partition;
     struct base_item item = {.kind = BASE_ITEM_END};
-    int rc = base_page_source(lookup->read.page, false, NULL, &source, &c->err);
+    int rc = base_page_open_source(lookup->read.page, false, NULL, &source, &c->err);
     if (rc != BASE_OK)
         return rc;
     rc = source->ops->partition(source, &partition, &c->err);
@@ -133,11 +133,11 @@ static int compare_row(struct repli_view_check *c, struct lookup *lookup, bool *
         lookup->base.row = item.row;
     *needs_more = rc == BASE_OK && !lookup->base.row.len && lookup->read.more;
     /* A pending replica may have a write that has not reached the replicas that are read. */
-    c->rows.deletes_lost = c->request.repair->full && get_consistency(c) == BASE_CL_ALL &&
-                           ring_is_stable(c->repl->ring);
+    c->rows.deletes_unmatched = c->request.repair->full && get_consistency(c) == BASE_CL_ALL &&
+                                ring_is_stable(c->repl->ring);
     if (rc == BASE_OK && !*needs_more)
-        rc =
-            base_view_check_row(&c->rows, &lookup->found, &lookup->base, lookup->covering, &c->err);
+        rc = base_view_check_row(&c->rows, &lookup->view_row, &lookup->base, lookup->covering,
+                                 &c->err);
     source->ops->close(source);
     return rc;
 }
@@ -171,13 +171,13 @@ static int start_lookup(struct repli_view_check *c, const struct base_item *item
     if (rc == BASE_OK && !live.len)
         return BASE_OK;
     if (rc == BASE_OK)
-        rc = base_arena_copy(&c->arena, c->partition.pkey, &lookup->found.pkey);
+        rc = base_arena_copy(&c->arena, c->partition.pkey, &lookup->view_row.pkey);
     if (rc == BASE_OK)
-        rc = base_arena_copy(&c->arena, item->ckey, &lookup->found.ckey);
+        rc = base_arena_copy(&c->arena, item->ckey, &lookup->view_row.ckey);
     if (rc != BASE_OK)
-        return base_err_set(&c->err, rc, "read a row of the view: %s", base_err_words(rc));
-    lookup->found.row = base_buf_view(&live);
-    rc = base_view_find_base_key(w->table, w->only, &lookup->found, &c->arena, &lookup->base,
+        return base_err_set(&c->err, rc, "read a row of the view: %s", base_err_describe(rc));
+    lookup->view_row.row = base_buf_view(&live);
+    rc = base_view_find_base_key(w->table, w->only, &lookup->view_row, &c->arena, &lookup->base,
                                  &c->err);
     if (rc != BASE_OK)
         return rc;
@@ -240,7 +240,7 @@ static void end_write(struct repl_write *write)
 static void write_deletions(struct repli_view_check *c)
 {
     /* With the epoch of the view's read, a TRUNCATE since then discards the deletions. */
-    if (repli_stamp(c->repl, &c->deletions, c->scan.schema->epoch) != BASE_OK) {
+    if (repli_stamp_epoch(c->repl, &c->deletions, c->scan.schema->epoch) != BASE_OK) {
         c->rc = base_err_no_memory(&c->err, "delete outdated rows");
         schedule(c, 0, take_step);
         return;
@@ -260,7 +260,7 @@ static void write_deletions(struct repli_view_check *c)
 static void end_page(struct repli_view_check *c)
 {
     const struct base_table *view = c->scan.table;
-    if (c->rows.ahead_count && c->rows.deletes_lost && !c->scan.read.more)
+    if (c->rows.ahead_count && c->rows.deletes_unmatched && !c->scan.read.more)
         base_logf(c->repl->ports.log, BASE_LOG_WARN,
                   "repair: %" PRIu64 " rows of materialized view %.*s.%.*s have newer data than "
                   "the base table, which has lost it; write these rows again, or drop and recreate "
@@ -307,7 +307,7 @@ static void start_page(struct repli_keyspace_scan *scan)
         .out = &c->deletions};
     c->partition = (struct base_partition){0};
     c->bytes_read = scan->read.page.len;
-    c->rc = base_page_source(scan->read.page, false, NULL, &c->page, &c->err);
+    c->rc = base_page_open_source(scan->read.page, false, NULL, &c->page, &c->err);
     schedule(c, 0, take_step);
 }
 
@@ -321,13 +321,13 @@ static void prepare_read(struct repli_keyspace_scan *scan)
     scan->read.consistency = BASE_CL_ONE;
 }
 
-static void end_walk(struct repli_keyspace_scan *scan, int rc)
+static void on_scan_ended(struct repli_keyspace_scan *scan, int rc)
 {
     const struct repli_view_check *c = BASE_CONTAINER(scan, struct repli_view_check, scan);
     c->request.done(c->request.ctx, rc, scan->read.outcome.err.text);
 }
 
-static void start_walk(struct repl *repl, struct repli_timer *timer)
+static void start_scan(struct repl *repl, struct repli_timer *timer)
 {
     (void)repl;
     repli_keyspace_scan_start(&BASE_CONTAINER(timer, struct repli_view_check, timer)->scan);
@@ -369,9 +369,9 @@ struct repli_view_check *repli_view_check_start(struct repl *repl,
                                            .tries_max = request->tries_max,
                                            .prepare = prepare_read,
                                            .page = start_page,
-                                           .ended = end_walk};
+                                           .ended = on_scan_ended};
     base_arena_init(&c->arena);
     base_buf_init(&c->deletions, DELETIONS_MAX);
-    schedule(c, 0, start_walk);
+    schedule(c, 0, start_scan);
     return c;
 }

@@ -14,7 +14,7 @@
  * Invariants:
  *  1. At most one RPC and one store operation are pending, and two pieces are in memory.
  *  2. A lost message is requested again. Any other failure restarts the table with exponential
- *     backoff. After `TRIES` attempts the caller must use another method. A full local disk is
+ *     backoff. After `TRIES_MAX` attempts the caller must use another method. A full local disk is
  *     retried indefinitely, because no other method would help.
  *  3. A session that is closed during a store operation is freed when the operation completes.
  *  4. A table with materialized views is skipped. Imported blocks produce no view updates, so a
@@ -28,24 +28,24 @@
 
 #define PIECE_SIZE ((size_t)2 << 20) /* larger pieces would block an event loop for longer */
 #define PIECE_MAX ((size_t)16 << 20)
-#define TRIES 4u
+#define TRIES_MAX 4u
 #define RETRY_NS UINT64_C(100000000)
-#define BEGUN_WAIT_MAX 8u     /* maximum doublings of RETRY_NS, giving 26 s */
-#define OPEN_TIMEOUT_FACTOR 3 /* timeout multiplier for OPEN, which must flush a memtable */
+#define BACKOFF_DOUBLINGS_MAX 8u /* maximum doublings of RETRY_NS, giving 26 s */
+#define OPEN_TIMEOUT_FACTOR 3    /* timeout multiplier for OPEN, which must flush a memtable */
 
 enum state { OPENING, TRANSFERRING, CLEANING_UP };
 
 struct repli_stream_session {
     struct repli_stream_session *next;
     struct repl *repl;
-    void (*ended)(struct repl *repl, struct repli_stream_session *delivery, int rc);
+    void (*ended)(struct repl *repl, struct repli_stream_session *session, int rc);
     struct base_uuid source;
     enum state state;
     /* `storing`: a store operation is pending. `is_open`: the source has an open export. */
     bool closed, storing, is_open;
     int rc;                    /* reason for `CLEANING_UP`; OK if the table will be restarted */
     unsigned tries;            /* failures since the last piece was written */
-    unsigned begun;            /* restarts of the current table */
+    unsigned restarts;         /* restarts of the current table */
     struct base_uuid table_id; /* current table; those with smaller IDs are done */
     bool in_table;             /* the table `table_id` is not finished yet */
     uint64_t epoch;            /* epoch of the OPEN request */
@@ -82,7 +82,7 @@ static void session_free(struct repli_stream_session *d)
 
 static void unlink_session(struct repli_stream_session *d)
 {
-    struct repli_stream_session **at = &d->repl->streaming->deliveries;
+    struct repli_stream_session **at = &d->repl->streaming->sessions;
     while (*at != d)
         at = &(*at)->next;
     *at = d->next;
@@ -97,7 +97,7 @@ static bool find_source(const struct repli_stream_session *d, struct repli_peer 
 }
 
 /* Closes the export, so that the source can release its files. */
-static void release_source(struct repli_stream_session *d)
+static void close_export(struct repli_stream_session *d)
 {
     struct repli_blocks_request request = {.kind = REPLI_BLOCKS_CLOSE, .number = d->export};
     struct repli_peer source;
@@ -118,7 +118,7 @@ static void store_done(struct repl_store_op *op)
     finish_store_op(op->ctx);
 }
 
-static void submit(struct repli_stream_session *d, enum repl_blocks_step step)
+static void submit_store_op(struct repli_stream_session *d, enum repl_blocks_step step)
 {
     BASE_ASSERT(!d->storing);
     d->storing = true;
@@ -136,7 +136,7 @@ static void submit(struct repli_stream_session *d, enum repl_blocks_step step)
 }
 
 /* Reports `rc` to the `ended` callback and frees the session. */
-static void end(struct repli_stream_session *d, int rc)
+static void end_session(struct repli_stream_session *d, int rc)
 {
     unlink_session(d);
     d->ended(d->repl, d, rc);
@@ -149,7 +149,7 @@ static void timer_fired(struct repl *repl, struct repli_timer *timer)
     struct repli_stream_session *d = BASE_CONTAINER(timer, struct repli_stream_session, timer);
     (void)repl;
     if (d->state == CLEANING_UP && d->rc != BASE_OK)
-        end(d, d->rc);
+        end_session(d, d->rc);
     else
         open_table(d);
 }
@@ -163,36 +163,36 @@ static void finish_cleanup(struct repli_stream_session *d)
         return;
     }
     d->timer.fired = timer_fired;
-    unsigned doubled = d->begun < BEGUN_WAIT_MAX ? d->begun : BEGUN_WAIT_MAX;
+    unsigned doubled = d->restarts < BACKOFF_DOUBLINGS_MAX ? d->restarts : BACKOFF_DOUBLINGS_MAX;
     repli_timer_arm_after(d->repl, &d->timer, d->rc == BASE_OK ? RETRY_NS << doubled : 0);
 }
 
 /* Discards the partial import, if there is one, and then calls finish_cleanup(). */
-static void clean(struct repli_stream_session *d)
+static void start_cleanup(struct repli_stream_session *d)
 {
     d->state = CLEANING_UP;
     if (d->storing)
         return; /* finish_store_op() calls this function again */
     if (d->import && !d->repl->closing)
-        submit(d, REPL_BLOCKS_IMPORT_CLOSE);
+        submit_store_op(d, REPL_BLOCKS_IMPORT_CLOSE);
     else
         finish_cleanup(d);
 }
 
 /* Abandons the current attempt at the table. The table is restarted, unless the attempts are used
  * up or the source's version is incompatible (invariant 2). */
-static void fail(struct repli_stream_session *d, int rc, const char *text)
+static void fail_attempt(struct repli_stream_session *d, int rc, const char *text)
 {
     base_trace(d->repl->ports.log, "streaming of keyspace %.*s: %s: %s", (int)d->keyspace_len,
-               (const char *)d->keyspace, base_err_words(rc), text);
+               (const char *)d->keyspace, base_err_describe(rc), text);
     repli_call_cancel(d->repl, &d->call);
     repli_timer_disarm(d->repl, &d->timer);
-    release_source(d);
+    close_export(d);
     d->tries++;
-    d->begun++;
-    bool over = d->tries >= TRIES || d->begun >= TRIES || rc == BASE_E_VERSION;
-    d->rc = over && rc != BASE_E_NOSPACE ? rc : BASE_OK;
-    clean(d);
+    d->restarts++;
+    bool is_exhausted = d->tries >= TRIES_MAX || d->restarts >= TRIES_MAX || rc == BASE_E_VERSION;
+    d->rc = is_exhausted && rc != BASE_E_NOSPACE ? rc : BASE_OK;
+    start_cleanup(d);
 }
 
 static void finish_store_op(struct repli_stream_session *d)
@@ -205,15 +205,15 @@ static void finish_store_op(struct repli_stream_session *d)
     if (step == REPL_BLOCKS_IMPORT_CLOSE || (step == REPL_BLOCKS_COMMIT && rc == BASE_OK))
         d->import = 0;
     if (d->closed || d->state == CLEANING_UP) {
-        clean(d);
+        start_cleanup(d);
     } else if (rc != BASE_OK) {
-        fail(d, rc, d->op.err.text);
+        fail_attempt(d, rc, d->op.err.text);
     } else if (step == REPL_BLOCKS_COMMIT) {
-        release_source(d);
+        close_export(d);
         d->in_table = false;
         open_table(d);
     } else {
-        if (step == REPL_BLOCKS_TAKE) {
+        if (step == REPL_BLOCKS_APPEND) {
             d->tries = 0;
             d->stream.bytes_done += d->piece.len;
         }
@@ -226,19 +226,19 @@ static void finish_store_op(struct repli_stream_session *d)
 static void call_done(struct repl *repl, struct repli_call *call, int rc,
                       const struct base_message *reply);
 
-static void send(struct repli_stream_session *d, const struct repli_blocks_request *request)
+static void send_request(struct repli_stream_session *d, const struct repli_blocks_request *request)
 {
     struct repl *repl = d->repl;
     struct repli_peer source;
     bool opens = request->kind == REPLI_BLOCKS_OPEN;
     base_buf_reset(&d->body);
     if (!find_source(d, &source) || !repl_is_alive(repl, d->source)) {
-        d->tries = TRIES; /* do not retry */
-        fail(d, BASE_E_UNAVAILABLE, "the source node is down or no longer a member");
+        d->tries = TRIES_MAX; /* do not retry */
+        fail_attempt(d, BASE_E_UNAVAILABLE, "the source node is down or no longer a member");
         return;
     }
     if (repli_blocks_request_put(request, &d->body) != BASE_OK) {
-        fail(d, BASE_E_NOMEM, "out of memory");
+        fail_attempt(d, BASE_E_NOMEM, "out of memory");
         return;
     }
     d->call.done = call_done;
@@ -249,10 +249,10 @@ static void send(struct repli_stream_session *d, const struct repli_blocks_reque
 
 static void request_piece(struct repli_stream_session *d)
 {
-    send(d, &(struct repli_blocks_request){.kind = REPLI_BLOCKS_READ,
-                                           .number = d->export,
-                                           .size_max = PIECE_SIZE,
-                                           .place = base_buf_view(&d->place)});
+    send_request(d, &(struct repli_blocks_request){.kind = REPLI_BLOCKS_READ,
+                                                   .number = d->export,
+                                                   .size_max = PIECE_SIZE,
+                                                   .place = base_buf_view(&d->place)});
 }
 
 static void retry_piece(struct repl *repl, struct repli_timer *timer)
@@ -273,9 +273,9 @@ static void advance_transfer(struct repli_stream_session *d)
         if (!d->all_arrived)
             request_piece(d);
         if (d->state == TRANSFERRING) /* the request did not fail */
-            submit(d, REPL_BLOCKS_TAKE);
+            submit_store_op(d, REPL_BLOCKS_APPEND);
     } else if (d->all_arrived) {
-        submit(d, REPL_BLOCKS_COMMIT);
+        submit_store_op(d, REPL_BLOCKS_COMMIT);
     }
 }
 
@@ -286,12 +286,12 @@ static void handle_open_reply(struct repli_stream_session *d, struct base_slice 
     *stream = (struct repl_stream){.peer = d->source, .table_id = d->table_id};
     if (!base_get_varint(&in, &d->export) || !base_get_varint(&in, &stream->files) ||
         !base_get_varint(&in, &stream->bytes)) {
-        fail(d, BASE_E_CORRUPT, "malformed response");
+        fail_attempt(d, BASE_E_CORRUPT, "malformed response");
         return;
     }
     d->is_open = true;
     if (stream->files == 0) {
-        release_source(d);
+        close_export(d);
         d->in_table = false;
         open_table(d);
         return;
@@ -301,24 +301,24 @@ static void handle_open_reply(struct repli_stream_session *d, struct base_slice 
     base_buf_reset(&d->place);
     request_piece(d);
     if (d->state == TRANSFERRING)
-        submit(d, REPL_BLOCKS_IMPORT);
+        submit_store_op(d, REPL_BLOCKS_IMPORT);
 }
 
 /* Decodes a response to READ: the piece, the next position, and that position's length (le32). An
  * empty position marks the last piece. */
-static void piece_arrived(struct repli_stream_session *d, struct base_slice body)
+static void handle_read_reply(struct repli_stream_session *d, struct base_slice body)
 {
     uint32_t len = body.len >= 4 ? base_get_le32(body.data + body.len - 4) : 0;
     base_buf_reset(&d->place);
     base_buf_reset(&d->arrived);
     if (body.len < 4 || len > body.len - 4) {
-        fail(d, BASE_E_CORRUPT, "malformed response");
+        fail_attempt(d, BASE_E_CORRUPT, "malformed response");
         return;
     }
     size_t piece_len = body.len - 4 - len;
     if (base_buf_put(&d->place, body.data + piece_len, len) != BASE_OK ||
         base_buf_put(&d->arrived, body.data, piece_len) != BASE_OK) {
-        fail(d, BASE_E_NOMEM, "out of memory");
+        fail_attempt(d, BASE_E_NOMEM, "out of memory");
         return;
     }
     d->repl->streaming->stats.bytes_received += piece_len;
@@ -339,13 +339,13 @@ static void call_done(struct repl *repl, struct repli_call *call, int rc,
     if (rc == BASE_OK && d->state == OPENING) {
         handle_open_reply(d, reply->body);
     } else if (rc == BASE_OK) {
-        piece_arrived(d, reply->body);
-    } else if (d->state == TRANSFERRING && lost && ++d->tries < TRIES) {
+        handle_read_reply(d, reply->body);
+    } else if (d->state == TRANSFERRING && lost && ++d->tries < TRIES_MAX) {
         d->timer.fired = retry_piece;
         repli_timer_arm_after(repl, &d->timer, RETRY_NS);
     } else { /* a full disk at the source does not prevent copying by rows */
-        fail(d, rc == BASE_E_NOSPACE ? BASE_E_UNAVAILABLE : rc,
-             "the source node did not provide the data");
+        fail_attempt(d, rc == BASE_E_NOSPACE ? BASE_E_UNAVAILABLE : rc,
+                     "the source node did not provide the data");
     }
 }
 
@@ -372,17 +372,17 @@ static void open_table(struct repli_stream_session *d)
         d->in_table ? base_schema_table_by_id(d->repl->schema, d->table_id) : NULL;
     if (!table) {
         table = next_table(d);
-        d->begun = 0;
+        d->restarts = 0;
     }
     for (; table && table->view_count; table = next_table(d)) {
         d->table_id = table->id;
         if (base_buf_put(&d->skipped, &table->id, sizeof table->id) != BASE_OK) {
-            end(d, BASE_E_NOMEM);
+            end_session(d, BASE_E_NOMEM);
             return;
         }
     }
     if (!table) {
-        end(d, BASE_OK);
+        end_session(d, BASE_OK);
         return;
     }
     d->state = OPENING;
@@ -394,13 +394,13 @@ static void open_table(struct repli_stream_session *d)
                                            .truncated_us = table->truncated_us,
                                            .span_count = d->span_count};
     memcpy(request.spans, d->spans, d->span_count * sizeof *d->spans);
-    send(d, &request);
+    send_request(d, &request);
 }
 
 struct repli_stream_session *repli_stream_session_start(
     struct repl *repl, struct base_slice keyspace, struct base_uuid source,
     const struct repl_span *spans, size_t count,
-    void (*ended)(struct repl *repl, struct repli_stream_session *delivery, int rc))
+    void (*ended)(struct repl *repl, struct repli_stream_session *session, int rc))
 {
     BASE_ASSERT(count > 0 && count <= REPL_BLOCKS_SPANS_MAX);
     struct repli_stream_session *d = calloc(1, sizeof *d + keyspace.len);
@@ -416,8 +416,8 @@ struct repli_stream_session *repli_stream_session_start(
     struct base_buf *bufs[] = {&d->place, &d->piece, &d->arrived, &d->body, &d->skipped};
     for (size_t i = 0; i < BASE_COUNT(bufs); i++)
         base_buf_init(bufs[i], PIECE_MAX + 4096);
-    d->next = repl->streaming->deliveries;
-    repl->streaming->deliveries = d;
+    d->next = repl->streaming->sessions;
+    repl->streaming->sessions = d;
     d->timer.fired = timer_fired;
     repli_timer_arm_after(repl, &d->timer, 0);
     return d;
@@ -434,15 +434,15 @@ void repli_stream_session_close(struct repli_stream_session *d)
     repli_call_cancel(d->repl, &d->call);
     repli_timer_disarm(d->repl, &d->timer);
     if (!d->repl->closing)
-        release_source(d);
+        close_export(d);
     d->closed = true;
-    clean(d);
+    start_cleanup(d);
 }
 
-size_t repli_blocks_in_get(const struct repl *repl, struct repl_stream *out, size_t max)
+size_t repli_blocks_list_incoming(const struct repl *repl, struct repl_stream *out, size_t max)
 {
     size_t count = 0;
-    for (const struct repli_stream_session *d = repl->streaming->deliveries; d && count < max;
+    for (const struct repli_stream_session *d = repl->streaming->sessions; d && count < max;
          d = d->next)
         if (d->state == TRANSFERRING)
             out[count++] = d->stream;

@@ -16,16 +16,16 @@
 #include "replication/streaming/streaming_private.h"
 #include "ring/members.h"
 
-#define HANDOUTS_MAX 128u
+#define EXPORTS_MAX 128u
 #define IDLE_NS UINT64_C(120000000000)
 #define POLL_NS UINT64_C(1000000)
 #define PIECE_MAX ((size_t)15 << 20) /* a message is limited to 16 MiB */
 #define PIECE_MIN ((size_t)64 << 10)
-#define PIECES_S 256u /* approximate pieces per second at the rate limit */
+#define PIECES_PER_S 256u /* approximate pieces per second at the rate limit */
 
 /* An export that is open in the store for one receiver. */
-struct handout {
-    struct handout *next;
+struct open_export {
+    struct open_export *next;
     uint64_t number, used_ns; /* the store's ID for the export; the time of its last use */
     struct repl_stream stream;
 };
@@ -40,7 +40,7 @@ struct task {
     struct base_buf body, next; /* the reply's body; the position of the next piece */
 };
 struct repli_blocks_out {
-    struct handout *handouts;
+    struct open_export *exports;
     /* requests that wait for older writes or for the throttle */
     struct repl_inbound *held, **held_end;
     struct repli_timer poll_timer, idle_timer;
@@ -90,9 +90,9 @@ static void task_submit(struct task *task)
 }
 
 /* Returns the list link that points to the export with this ID, or the final NULL link. */
-static struct handout **find(struct repl *repl, uint64_t number)
+static struct open_export **find_export(struct repl *repl, uint64_t number)
 {
-    struct handout **at = &repl->streaming->out->handouts;
+    struct open_export **at = &repl->streaming->out->exports;
     while (*at && (*at)->number != number)
         at = &(*at)->next;
     return at;
@@ -101,10 +101,10 @@ static struct handout **find(struct repl *repl, uint64_t number)
 /* Closes an export. If memory runs out, the store retains the files until it is closed itself. */
 static void close_export(struct repl *repl, uint64_t number)
 {
-    struct handout **at = find(repl, number), *handout = *at;
-    if (handout)
-        *at = handout->next;
-    free(handout);
+    struct open_export **at = find_export(repl, number), *open_export = *at;
+    if (open_export)
+        *at = open_export->next;
+    free(open_export);
     struct task *task = repl->closing ? NULL : task_new(repl, NULL);
     if (!task)
         return;
@@ -116,13 +116,14 @@ static void close_export(struct repl *repl, uint64_t number)
 static void close_idle_exports(struct repl *repl, struct repli_timer *timer)
 {
     uint64_t now = repli_now(repl);
-    struct handout *next;
-    for (struct handout *handout = repl->streaming->out->handouts; handout; handout = next) {
-        next = handout->next;
-        if (now - handout->used_ns >= IDLE_NS)
-            close_export(repl, handout->number);
+    struct open_export *next;
+    for (struct open_export *open_export = repl->streaming->out->exports; open_export;
+         open_export = next) {
+        next = open_export->next;
+        if (now - open_export->used_ns >= IDLE_NS)
+            close_export(repl, open_export->number);
     }
-    if (repl->streaming->out->handouts)
+    if (repl->streaming->out->exports)
         repli_timer_arm_after(repl, timer, IDLE_NS / 4);
 }
 
@@ -133,13 +134,13 @@ static int register_export(struct task *task)
     struct repl *repl = task->repl;
     struct repli_blocks_out *out = repl->streaming->out;
     const struct repl_blocks *blocks = &task->blocks;
-    struct handout *handout = calloc(1, sizeof *handout);
-    if (!handout) {
+    struct open_export *open_export = calloc(1, sizeof *open_export);
+    if (!open_export) {
         close_export(repl, blocks->number);
         return base_err_no_memory(&task->op.err, "export SSTable blocks");
     }
-    *handout = (struct handout){
-        .next = out->handouts,
+    *open_export = (struct open_export){
+        .next = out->exports,
         .number = blocks->number,
         .used_ns = repli_now(repl),
         .stream = {.peer = task->in ? task->in->message.sender : (struct base_uuid){{0}},
@@ -148,7 +149,7 @@ static int register_export(struct task *task)
                    .files = blocks->files,
                    .bytes = blocks->size_bytes},
     };
-    out->handouts = handout;
+    out->exports = open_export;
     if (!repli_timer_is_armed(&out->idle_timer))
         repli_timer_arm_after(repl, &out->idle_timer, IDLE_NS / 4);
     if (!task->in || task->fence < repl->ring->fence) { /* invariant 1 */
@@ -166,17 +167,18 @@ static int register_export(struct task *task)
 
 /* Completes the reply to READ. The body already holds the piece, and this appends the next position
  * and that position's length. */
-static int piece_read(struct task *task)
+static int finish_read_reply(struct task *task)
 {
     struct repl *repl = task->repl;
-    struct handout *handout = *find(repl, task->blocks.number);
+    struct open_export *open_export = *find_export(repl, task->blocks.number);
     size_t len = task->body.len;
-    if (handout) {
-        handout->used_ns = repli_now(repl);
-        handout->stream.bytes_done += len;
+    if (open_export) {
+        open_export->used_ns = repli_now(repl);
+        open_export->stream.bytes_done += len;
         uint64_t file = 0;
         struct base_reader next = base_reader(base_buf_view(&task->next));
-        handout->stream.files_done = base_get_varint(&next, &file) ? file : handout->stream.files;
+        open_export->stream.files_done =
+            base_get_varint(&next, &file) ? file : open_export->stream.files;
     }
     repl->streaming->stats.bytes_sent += len;
     repli_stream_throttle_charge(repl, len);
@@ -192,7 +194,7 @@ static void finish_task(struct task *task)
     if (rc == BASE_OK && task->blocks.step == REPL_BLOCKS_EXPORT)
         rc = register_export(task);
     else if (rc == BASE_OK && task->blocks.step == REPL_BLOCKS_READ)
-        rc = piece_read(task);
+        rc = finish_read_reply(task);
     if (in && repli_is_expired(repl, in)) {
         repl->stats.messages_expired++;
         repli_drop(repl, in);
@@ -206,7 +208,7 @@ static void finish_task(struct task *task)
 
 /* Requests. */
 
-static bool is_read(const struct ring_range *range, int self)
+static bool is_read_replica(const struct ring_range *range, int self)
 {
     uint16_t i = 0;
     while (i < range->read.count && range->read.members[i] != self)
@@ -221,8 +223,8 @@ static bool has_rows(const struct repl *repl, const struct ring_placement *place
 {
     const struct ring_range *range = ring_placement_find(placement, span->after + 1),
                             *end = placement->ranges + placement->range_count;
-    int self = repli_self(repl);
-    while (range < end && is_read(range, self)) {
+    int self = repli_self_index(repl);
+    while (range < end && is_read_replica(range, self)) {
         if (range->upto >= span->upto)
             return true;
         range++;
@@ -240,8 +242,8 @@ static bool has_lost_paxos_state(struct repl *repl, struct base_uuid table_id,
 }
 
 /* Checks that this node can serve an OPEN request. Returns OK, STALE, BUSY, OVERLOADED or NOMEM. */
-static int admit(struct repl *repl, struct task *task, const struct repli_blocks_request *request,
-                 struct base_err *err)
+static int check_open_request(struct repl *repl, struct task *task,
+                              const struct repli_blocks_request *request, struct base_err *err)
 {
     const struct base_table *table = base_schema_table_by_id(repl->schema, request->table_id);
     const struct base_keyspace *keyspace =
@@ -264,12 +266,12 @@ static int admit(struct repl *repl, struct task *task, const struct repli_blocks
                                 "its other replicas are up and have completed all earlier rounds");
     }
     size_t open = 0;
-    for (const struct handout *h = repl->streaming->out->handouts; h; h = h->next)
+    for (const struct open_export *h = repl->streaming->out->exports; h; h = h->next)
         open++;
-    return open < HANDOUTS_MAX
+    return open < EXPORTS_MAX
                ? BASE_OK
                : base_err_set(err, BASE_E_OVERLOADED,
-                              "too many outgoing stream sessions (limit %u)", HANDOUTS_MAX);
+                              "too many outgoing stream sessions (limit %u)", EXPORTS_MAX);
 }
 
 /* Returns the size of the next piece. A throttled node is assumed to be serving clients, so it
@@ -277,7 +279,7 @@ static int admit(struct repl *repl, struct task *task, const struct repli_blocks
 static size_t piece_size(const struct repl *repl, uint64_t wanted)
 {
     uint64_t rate = repl->config.stream_bytes_s,
-             most = rate ? rate / PIECES_S + PIECE_MIN : PIECE_MAX;
+             most = rate ? rate / PIECES_PER_S + PIECE_MIN : PIECE_MAX;
     most = most < PIECE_MAX ? most : PIECE_MAX;
     return wanted < most ? wanted : most;
 }
@@ -292,7 +294,8 @@ static void execute_request(struct repl *repl, struct repl_inbound *in,
         return;
     }
     struct repl_blocks *blocks = &task->blocks;
-    int rc = request->kind == REPLI_BLOCKS_OPEN ? admit(repl, task, request, &err) : BASE_OK;
+    int rc = request->kind == REPLI_BLOCKS_OPEN ? check_open_request(repl, task, request, &err)
+                                                : BASE_OK;
     if (rc != BASE_OK) {
         refuse(repl, in, rc, err.text);
         task_free(task);
@@ -311,10 +314,10 @@ static void execute_request(struct repl *repl, struct repl_inbound *in,
 
 /* Returns whether the request must wait: OPEN for the writes and Paxos rounds from before the last
  * ownership change, and READ for the throttle. */
-static bool is_early(struct repl *repl, const struct repli_blocks_request *request)
+static bool must_wait(struct repl *repl, const struct repli_blocks_request *request)
 {
     return request->kind == REPLI_BLOCKS_OPEN
-               ? repl->older_writes > 0 || repl->decisions->is_older_open(repl)
+               ? repl->writes_before_move > 0 || repl->decisions->has_unresolved_before_move(repl)
                : repli_now(repl) < repli_stream_throttle_until_ns(repl);
 }
 
@@ -333,7 +336,7 @@ static void retry_held_requests(struct repl *repl, struct repli_timer *timer)
 }
 
 /* Queues a request that must wait, and schedules its retry. */
-static void hold(struct repl *repl, struct repl_inbound *in)
+static void queue_request(struct repl *repl, struct repl_inbound *in)
 {
     struct repli_blocks_out *out = repl->streaming->out;
     uint64_t now = repli_now(repl), from = repli_stream_throttle_until_ns(repl);
@@ -342,7 +345,7 @@ static void hold(struct repl *repl, struct repl_inbound *in)
     out->held_end = &in->next;
     if (!repli_timer_is_armed(&out->poll_timer))
         repli_timer_arm(repl, &out->poll_timer,
-                        from > now && repl->older_writes == 0 ? from : now + POLL_NS);
+                        from > now && repl->writes_before_move == 0 ? from : now + POLL_NS);
 }
 
 void repli_blocks_handle(struct repl *repl, struct repl_inbound *in)
@@ -355,12 +358,12 @@ void repli_blocks_handle(struct repl *repl, struct repl_inbound *in)
         refuse(repl, in, BASE_E_CORRUPT, "malformed streaming request");
     } else if (request.kind == REPLI_BLOCKS_CLOSE) {
         repli_drop(repl, in);
-        if (*find(repl, request.number))
+        if (*find_export(repl, request.number))
             close_export(repl, request.number);
-    } else if (request.kind == REPLI_BLOCKS_READ && !*find(repl, request.number)) {
+    } else if (request.kind == REPLI_BLOCKS_READ && !*find_export(repl, request.number)) {
         refuse(repl, in, BASE_E_NOTFOUND, "the stream session no longer exists; restart it");
-    } else if (is_early(repl, &request)) {
-        hold(repl, in);
+    } else if (must_wait(repl, &request)) {
+        queue_request(repl, in);
     } else {
         execute_request(repl, in, &request);
     }
@@ -388,18 +391,18 @@ void repli_blocks_close(struct repl *repl)
         out->held = in->next;
         repli_drop(repl, in);
     }
-    for (struct handout *handout; (handout = out->handouts) != NULL;) {
-        out->handouts = handout->next;
-        free(handout); /* the store closes its open exports itself */
+    for (struct open_export *open_export; (open_export = out->exports) != NULL;) {
+        out->exports = open_export->next;
+        free(open_export); /* the store closes its open exports itself */
     }
     free(out);
     repl->streaming->out = NULL;
 }
 
-size_t repli_blocks_out_get(const struct repl *repl, struct repl_stream *out, size_t max)
+size_t repli_blocks_list_outgoing(const struct repl *repl, struct repl_stream *out, size_t max)
 {
     size_t count = 0;
-    for (const struct handout *h = repl->streaming->out->handouts; h && count < max; h = h->next)
+    for (const struct open_export *h = repl->streaming->out->exports; h && count < max; h = h->next)
         out[count++] = h->stream;
     return count;
 }

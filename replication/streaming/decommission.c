@@ -21,20 +21,20 @@ static void try_leave_ring(struct repl *repl, struct repli_timer *timer)
 {
     struct repli_streaming *subsystem = repl->streaming;
     const struct repl_stats *stats = &repl->stats;
-    if (!repli_is_leaving(repl) || subsystem->gone.pending || repl->closing)
+    if (!repli_is_leaving(repl) || subsystem->removal.pending || repl->closing)
         return;
-    if (has_pending_ranges(repl->ring, repli_self(repl)) || stats->hints_bytes ||
+    if (has_pending_ranges(repl->ring, repli_self_index(repl)) || stats->hints_bytes ||
         stats->batches_kept || repl->store_writes) {
         repli_timer_arm_after(repl, timer, POLL_NS);
         return;
     }
     repli_topology_propose(
-        repl, &subsystem->gone,
+        repl, &subsystem->removal,
         &(struct ring_change){.kind = RING_CHANGE_REMOVE, .host_id = repl->config.host_id});
 }
 
-static void remove_done(struct repl *repl, struct repli_topology *topology,
-                        const struct repl_outcome *outcome)
+static void on_removal_decided(struct repl *repl, struct repli_topology_proposal *topology,
+                               const struct repl_outcome *outcome)
 {
     (void)topology;
     if (outcome->rc != BASE_OK)
@@ -44,7 +44,7 @@ static void remove_done(struct repl *repl, struct repli_topology *topology,
 void repli_decommission_open(struct repl *repl)
 {
     repl->streaming->decommission_timer.fired = try_leave_ring;
-    repl->streaming->gone.done = remove_done;
+    repl->streaming->removal.done = on_removal_decided;
 }
 
 void repli_decommission_on_epoch(struct repl *repl)
@@ -55,6 +55,6 @@ void repli_decommission_on_epoch(struct repl *repl)
 
 void repli_decommission_close(struct repl *repl)
 {
-    repli_topology_close(repl, &repl->streaming->gone);
+    repli_topology_close(repl, &repl->streaming->removal);
     repli_timer_disarm(repl, &repl->streaming->decommission_timer);
 }

@@ -15,7 +15,7 @@
 
 #define POLL_NS UINT64_C(5000000)
 #define POLL_MAX_NS UINT64_C(500000000)
-#define ECHO_NS UINT64_C(1000000000)
+#define ECHO_TIMEOUT_NS UINT64_C(1000000000)
 #define RANK_DELAY_NS UINT64_C(2000000000) /* delay per live new owner that precedes this node */
 
 static bool has_reached_epoch(const struct repl *repl, uint16_t member, uint64_t epoch)
@@ -55,7 +55,7 @@ static bool can_finalize(const struct repl *repl, const struct ring_move *move)
 }
 
 /* Returns whether all new owners have the range's data and the move changes its replicas. */
-static bool has_arrived(const struct ring_move *move)
+static bool is_streamed(const struct ring_move *move)
 {
     return move->lacking.count == 0 && (move->from.count != move->to.count ||
                                         memcmp(move->from.members, move->to.members,
@@ -75,35 +75,35 @@ static int proposer_rank(const struct repl *repl, const struct ring_move *move)
     return -1;
 }
 
-static void echoed(struct repl *repl, struct repli_call *call, int rc,
-                   const struct base_message *reply)
+static void on_echo_reply(struct repl *repl, struct repli_call *call, int rc,
+                          const struct base_message *reply)
 {
     (void)call, (void)reply; /* the reply's epoch has already been recorded */
     if (rc == BASE_OK)
         repli_timer_arm_after(repl, &repl->streaming->finalize_timer, 0);
 }
 
-/* Sends an ECHO to a live member, at most once per ECHO_NS. */
+/* Sends an ECHO to a live member, at most once per ECHO_TIMEOUT_NS. */
 static void send_echo(struct repl *repl, uint16_t member)
 {
-    struct repli_echo *echoes = repl->streaming->echoes, *free_one = NULL;
+    struct repli_echo *echoes = repl->streaming->echoes, *free_slot = NULL;
     struct base_uuid host_id = repl->ring->members[member].host_id;
     uint64_t now = repli_now(repl);
     if (!repl_is_alive(repl, host_id))
         return;
     for (size_t i = 0; i < REPLI_ECHOES_MAX; i++) {
-        if (base_uuid_equal(echoes[i].call.to, host_id) && now - echoes[i].sent_ns < ECHO_NS &&
-            echoes[i].sent_ns)
+        if (base_uuid_equal(echoes[i].call.to, host_id) &&
+            now - echoes[i].sent_ns < ECHO_TIMEOUT_NS && echoes[i].sent_ns)
             return;
         if (!echoes[i].call.pending)
-            free_one = &echoes[i];
+            free_slot = &echoes[i];
     }
-    if (!free_one)
+    if (!free_slot)
         return; /* retried at the next check */
-    free_one->call.done = echoed;
-    free_one->sent_ns = now;
-    repli_call_start(repl, &free_one->call, repli_member_peer(repl, member), REPL_LANE_GOSSIP,
-                     REPL_VERB_ECHO, (struct base_slice){0}, ECHO_NS);
+    free_slot->call.done = on_echo_reply;
+    free_slot->sent_ns = now;
+    repli_call_start(repl, &free_slot->call, repli_member_peer(repl, member), REPL_LANE_GOSSIP,
+                     REPL_VERB_ECHO, (struct base_slice){0}, ECHO_TIMEOUT_NS);
 }
 
 /* Fills `spans` with the ranges that this node should finalize now, and returns their number. Sets
@@ -118,7 +118,7 @@ static size_t collect_finalizable(struct repl *repl, struct ring_span *spans, si
         for (size_t n = 0; n < moves->keyspace_count; n++)
             for (size_t i = 0; i < moves->count && count < max; i++) {
                 const struct ring_move *move = &moves->moves[i];
-                int rank = has_arrived(move) ? proposer_rank(repl, move) : -1;
+                int rank = is_streamed(move) ? proposer_rank(repl, move) : -1;
                 if (rank < 0)
                     continue;
                 if ((uint64_t)rank * RANK_DELAY_NS > repl->streaming->waited_ns ||
@@ -148,7 +148,7 @@ static void finalize_ranges(struct repl *repl, struct repli_timer *timer)
     struct repli_streaming *subsystem = repl->streaming;
     size_t max = 0;
     bool waits = false;
-    int self = repli_self(repl);
+    int self = repli_self_index(repl);
     if (subsystem->finalized.pending || repl->closing || self < 0)
         return;
     for (size_t g = 0; g < repl->ring->moves_count; g++)
@@ -173,7 +173,7 @@ static void finalize_ranges(struct repl *repl, struct repli_timer *timer)
     free(spans);
 }
 
-static void finalized(struct repl *repl, struct repli_topology *topology,
+static void finalized(struct repl *repl, struct repli_topology_proposal *topology,
                       const struct repl_outcome *outcome)
 {
     (void)topology;

@@ -46,24 +46,31 @@
 #define HEALING_POLL_NS UINT64_C(500000000)
 #define RECORDS_RETRY_NS UINT64_C(100000000)
 
-enum state { WAITS, STREAMS_BLOCKS, READS, WRITES, SYNCS, READS_RECORDS, READY };
+enum state {
+    QUEUED,
+    STREAMING_BLOCKS,
+    READING_ROWS,
+    WRITING,
+    SYNCING,
+    READING_PAXOS_RECORDS,
+    READY
+};
 
 /* The transfer of one token range of one keyspace. Its `state` is one of:
- *  - `WAITS`: queued until fewer than ACTIVE_MAX transfers are running.
- *  - `STREAMS_BLOCKS`: part of a stream session.
- *  - `READS`, `WRITES`: reading a page of rows from the replicas; writing to the local store.
- *  - `SYNCS`: making the rows durable.
- *  - `READS_RECORDS`: fetching the records of completed Paxos rounds.
+ *  - `QUEUED`: queued until fewer than ACTIVE_MAX transfers are running.
+ *  - `STREAMING_BLOCKS`: part of a stream session.
+ *  - `READING_ROWS`, `WRITING`: reading a page of rows from the replicas; writing to the local store.
+ *  - `SYNCING`: making the rows durable.
+ *  - `READING_PAXOS_RECORDS`: fetching the records of completed Paxos rounds.
  *  - `READY`: complete, and waiting to be announced in the metadata log. */
 struct repli_copy {
     struct repli_copy *next;
     enum state state;
-    bool closed;  /* cancelled */
-    bool by_rows; /* block streaming failed or skipped some tables */
-    struct repli_stream_session
-        *delivery;         /* the stream session, if any; shared by several copies */
-    bool is_single_source; /* only `source` is read */
-    bool warned;           /* the keyspace's dead departing replicas have been logged */
+    bool closed;                          /* cancelled */
+    bool by_rows;                         /* block streaming failed or skipped some tables */
+    struct repli_stream_session *session; /* the stream session, if any; shared by several copies */
+    bool is_single_source;                /* only `source` is read */
+    bool warned; /* the keyspace's dead departing replicas have been logged */
     struct base_uuid source;
     struct base_uuid *tables; /* owned: the tables that the session skipped, or NULL */
     uint64_t paused_ns;       /* when it was last requeued; 0 if never */
@@ -85,7 +92,7 @@ struct repli_copy {
     uint8_t keyspace[]; /* the keyspace's name, which `scan` points to */
 };
 
-static void begin_more(struct repl *repl);
+static void schedule_queued_copies(struct repl *repl);
 
 /* Lifecycle of one copy. */
 
@@ -104,19 +111,19 @@ static void copy_free(struct repli_copy *copy)
  * copies. */
 static bool is_active(const struct repli_copy *copy)
 {
-    return copy->state != WAITS && copy->state != STREAMS_BLOCKS && copy->state != READY;
+    return copy->state != QUEUED && copy->state != STREAMING_BLOCKS && copy->state != READY;
 }
 
 /* Closes the stream session if no copy uses it any more. */
-static void close_session_if_unused(struct repl *repl, struct repli_stream_session *delivery)
+static void close_session_if_unused(struct repl *repl, struct repli_stream_session *session)
 {
     const struct repli_copy *copy = repl->streaming->copies;
-    while (copy && copy->delivery != delivery)
+    while (copy && copy->session != session)
         copy = copy->next;
     if (copy)
         return;
     repl->streaming->active--;
-    repli_stream_session_close(delivery);
+    repli_stream_session_close(session);
 }
 
 /* Cancels a copy that has been removed from the list, and frees it subject to invariant 3. */
@@ -125,15 +132,15 @@ static void copy_close(struct repli_copy *copy)
     struct repli_streaming *subsystem = copy->scan.repl->streaming;
     subsystem->active -= is_active(copy);
     copy->closed = true;
-    if (copy->delivery)
-        close_session_if_unused(copy->scan.repl, copy->delivery);
-    if (copy->state != WRITES && copy->state != SYNCS)
+    if (copy->session)
+        close_session_if_unused(copy->scan.repl, copy->session);
+    if (copy->state != WRITING && copy->state != SYNCING)
         copy_free(copy);
 }
 
 static void copy_retry(struct repli_copy *copy, int rc, const char *text)
 {
-    copy->state = READS;
+    copy->state = READING_ROWS;
     repli_keyspace_scan_retry(&copy->scan, rc, text);
 }
 
@@ -162,13 +169,13 @@ static void finish_rows(struct repl *repl, struct repli_copy *copy)
 {
     copy->has_rows = true;
     copy->paused_ns = 0;
-    copy->state = WAITS;
-    if (!repl_has(repl, REPL_FEATURE_PAXOS_RECORDS) ||
+    copy->state = QUEUED;
+    if (!repl_has_feature(repl, REPL_FEATURE_PAXOS_RECORDS) ||
         base_keyspace_is_diagnostic(copy->scan.keyspace))
         set_ready(repl, copy);
 }
 
-static void copy_synced(struct repli_copy *copy)
+static void finish_sync(struct repli_copy *copy)
 {
     struct repl *repl = copy->scan.repl;
     if (copy->closed) {
@@ -178,24 +185,24 @@ static void copy_synced(struct repli_copy *copy)
     } else {
         repl->streaming->active--;
         finish_rows(repl, copy);
-        begin_more(repl);
+        schedule_queued_copies(repl);
     }
 }
 
 static void sync_done(struct repl_store_op *op)
 {
-    copy_synced(op->ctx);
+    finish_sync(op->ctx);
 }
 
 /* Syncs the store after all tables have been copied. */
-static void walk_ended(struct repli_keyspace_scan *scan, int rc)
+static void on_scan_ended(struct repli_keyspace_scan *scan, int rc)
 {
     struct repli_copy *copy = BASE_CONTAINER(scan, struct repli_copy, scan);
     BASE_ASSERT(rc == BASE_OK); /* this scan retries until it succeeds */
-    copy->state = SYNCS;
+    copy->state = SYNCING;
     copy->op = (struct repl_store_op){.kind = REPL_STORE_SYNC, .done = sync_done, .ctx = copy};
     if (repli_store_submit(scan->repl, &copy->op) == REPL_DONE)
-        copy_synced(copy);
+        finish_sync(copy);
 }
 
 /* Returns the move that contains (after, upto], or NULL if there is none or `member` does not lack
@@ -203,7 +210,7 @@ static void walk_ended(struct repli_keyspace_scan *scan, int rc)
 static const struct ring_move *find_move(const struct ring_state *ring, struct base_slice keyspace,
                                          int64_t after, int64_t upto, uint16_t member)
 {
-    const struct ring_moves *moves = ring_moves_of(ring, keyspace);
+    const struct ring_moves *moves = ring_find_keyspace_moves(ring, keyspace);
     for (size_t i = 0; moves && i < moves->count; i++) {
         const struct ring_move *move = &moves->moves[i];
         if (move->after > after || move->upto < upto)
@@ -215,7 +222,7 @@ static const struct ring_move *find_move(const struct ring_state *ring, struct b
 
 /* Copying by rows. */
 
-static void copy_written(struct repli_copy *copy)
+static void finish_page_write(struct repli_copy *copy)
 {
     if (copy->closed) {
         copy_free(copy);
@@ -225,47 +232,47 @@ static void copy_written(struct repli_copy *copy)
         copy_retry(copy, copy->op.rc, copy->op.err.text);
         return;
     }
-    copy->state = READS;
+    copy->state = READING_ROWS;
     /* A new snapshot may be being published, and streaming may not have been notified yet. If the
      * move is gone, the copy is about to be closed. */
     const struct repl *repl = copy->scan.repl;
     if (find_move(repl->ring, copy->scan.keyspace, copy->scan.after, copy->scan.upto,
-                  (uint16_t)repli_self(repl)))
+                  (uint16_t)repli_self_index(repl)))
         repli_keyspace_scan_next(&copy->scan);
 }
 
 static void write_done(struct repl_store_op *op)
 {
-    copy_written(op->ctx);
+    finish_page_write(op->ctx);
 }
 
 /* Converts the current page to mutations in `copy->group`. */
-static int take_page(struct repli_copy *copy, size_t *count, struct base_err *err)
+static int convert_page(struct repli_copy *copy, size_t *count, struct base_err *err)
 {
     static const struct base_merge_options keep = {.keep_tombstones = true};
-    struct base_source *rows, *nothing;
+    struct base_source *rows, *empty_source;
     struct base_page_end end;
     base_buf_reset(&copy->group);
     if (!base_page_check(copy->scan.read.page, false, &end))
         return base_err_set(err, BASE_E_CORRUPT, "malformed page");
-    int rc = base_merge_open(NULL, 0, &keep, &nothing, err);
+    int rc = base_merge_open(NULL, 0, &keep, &empty_source, err);
     if (rc != BASE_OK)
         return rc;
-    rc = base_page_source(copy->scan.read.page, false, NULL, &rows, err);
+    rc = base_page_open_source(copy->scan.read.page, false, NULL, &rows, err);
     if (rc != BASE_OK) {
-        nothing->ops->close(nothing);
+        empty_source->ops->close(empty_source);
         return rc;
     }
-    return repli_repair_difference(copy->scan.table->id, false, rows, nothing, &copy->group, count,
-                                   err);
+    return repli_repair_compute_difference(copy->scan.table->id, false, rows, empty_source,
+                                           &copy->group, count, err);
 }
 
 /* Logs, once for the keyspace, that the copy goes on without departing replicas that are down. */
 static void warn_of_lost_writes(struct repl *repl, const struct repli_copy *copy)
 {
     const struct repli_keyspace_scan *scan = &copy->scan;
-    const struct ring_move *move =
-        find_move(repl->ring, scan->keyspace, scan->after, scan->upto, (uint16_t)repli_self(repl));
+    const struct ring_move *move = find_move(repl->ring, scan->keyspace, scan->after, scan->upto,
+                                             (uint16_t)repli_self_index(repl));
     bool warned = false;
     if (!move || copy->warned || base_keyspace_is_diagnostic(scan->keyspace))
         return;
@@ -291,7 +298,7 @@ static void write_page(struct repli_keyspace_scan *scan)
     struct repl *repl = scan->repl;
     struct base_err err = {0};
     size_t count = 0;
-    int rc = take_page(copy, &count, &err);
+    int rc = convert_page(copy, &count, &err);
     if (rc != BASE_OK) {
         copy_retry(copy, rc, err.text);
         return;
@@ -299,7 +306,7 @@ static void write_page(struct repli_keyspace_scan *scan)
     warn_of_lost_writes(repl, copy);
     repl->streaming->stats.bytes_received += copy->group.len;
     const struct base_keyspace *keyspace = base_schema_keyspace(scan->schema, scan->keyspace);
-    copy->state = WRITES;
+    copy->state = WRITING;
     copy->op = (struct repl_store_op){
         .kind = REPL_STORE_WRITE,
         .done = write_done,
@@ -313,7 +320,7 @@ static void write_page(struct repli_keyspace_scan *scan)
         .ctx = copy,
     };
     if (count == 0 || repli_store_submit(repl, &copy->op) == REPL_DONE)
-        copy_written(copy);
+        finish_page_write(copy);
 }
 
 static void set_single_source(struct repli_copy *copy, struct base_uuid source)
@@ -331,7 +338,7 @@ static bool can_continue(const struct repl *repl, const struct repli_copy *copy,
         find_move(repl->ring, copy->scan.keyspace, copy->scan.after, copy->scan.upto, self);
     if (!move || !copy->is_single_source)
         return move != NULL;
-    int source = ring_move_source(repl->ring, move, self);
+    int source = ring_move_find_source(repl->ring, move, self);
     return source >= 0 && base_uuid_equal(repl->ring->members[source].host_id, copy->source);
 }
 
@@ -340,11 +347,11 @@ static bool can_continue(const struct repl *repl, const struct repli_copy *copy,
 static void prepare(struct repli_keyspace_scan *scan)
 {
     struct repl *repl = scan->repl;
-    uint16_t self = (uint16_t)repli_self(repl);
+    uint16_t self = (uint16_t)repli_self_index(repl);
     const struct ring_move *move =
         find_move(repl->ring, scan->keyspace, scan->after, scan->upto, self);
     BASE_ASSERT(move); /* otherwise the copy would have been closed */
-    int source = ring_move_source(repl->ring, move, self);
+    int source = ring_move_find_source(repl->ring, move, self);
     bool is_single_source = source >= 0 && repl_is_alive(repl, repl->ring->members[source].host_id);
     scan->cmd.size_bytes_max = PAGE_BYTES;
     scan->read.copies = true;
@@ -358,7 +365,7 @@ static void prepare(struct repli_keyspace_scan *scan)
 
 /* Failures. */
 
-/* Resumes the scan after the tokens that copy_fence() has fenced. */
+/* Resumes the scan after the tokens that fence_remaining_tokens() has fenced. */
 static void end_fencing(struct repl_store_op *op)
 {
     struct repli_copy *copy = op->ctx;
@@ -368,9 +375,9 @@ static void end_fencing(struct repl_store_op *op)
     } else if (op->rc != BASE_OK) {
         copy_retry(copy, op->rc, op->err.text);
     } else {
-        copy->state = READS;
+        copy->state = READING_ROWS;
         if (find_move(scan->repl->ring, scan->keyspace, scan->after, scan->upto,
-                      (uint16_t)repli_self(scan->repl))) /* as in copy_written */
+                      (uint16_t)repli_self_index(scan->repl))) /* as in finish_page_write */
             repli_keyspace_scan_skip(scan, copy->fence.last);
     }
 }
@@ -378,21 +385,21 @@ static void end_fencing(struct repl_store_op *op)
 /* If the only source has lost data that it cannot refetch, fences the rest of the range here too,
  * so that the move can finish. Healing then fetches what the source can still read (decision 47).
  * Returns false if the copy has to wait for the source instead. */
-static bool copy_fence(struct repli_copy *copy)
+static bool fence_remaining_tokens(struct repli_copy *copy)
 {
     const struct repli_keyspace_scan *scan = &copy->scan;
     struct repl *repl = scan->repl;
     const struct base_keyspace *keyspace = base_schema_keyspace(repl->schema, scan->keyspace);
     const struct ring_placement *placement = keyspace ? repl_placement(repl, keyspace) : NULL;
-    if (!placement || !scan->in_table || !repl_has(repl, REPL_FEATURE_FENCES))
+    if (!placement || !scan->in_table || !repl_has_feature(repl, REPL_FEATURE_FENCES))
         return false;
     const struct ring_range *range = ring_placement_find(placement, scan->table_after + 1);
-    if (!repli_move_copies_fences(range->move))
+    if (!repli_can_move_inherit_fences(range->move))
         return false;
     copy->fence = (struct repl_fence){.table_id = scan->table_id,
                                       .first = scan->table_after + 1,
                                       .last = range->upto < scan->upto ? range->upto : scan->upto};
-    copy->state = WRITES;
+    copy->state = WRITING;
     copy->op = (struct repl_store_op){
         .kind = REPL_STORE_RAISE_FENCE, .done = end_fencing, .fence = &copy->fence, .ctx = copy};
     if (repli_store_submit(repl, &copy->op) == REPL_DONE)
@@ -404,16 +411,16 @@ static bool copy_fence(struct repli_copy *copy)
 static void requeue(struct repli_copy *copy)
 {
     struct repl *repl = copy->scan.repl;
-    copy->state = WAITS;
+    copy->state = QUEUED;
     copy->paused_ns = repli_now(repl);
     repl->streaming->active--;
-    begin_more(repl);
+    schedule_queued_copies(repl);
 }
 
 static void handle_failure(struct repli_keyspace_scan *scan, int rc)
 {
     struct repli_copy *copy = BASE_CONTAINER(scan, struct repli_copy, scan);
-    if (rc == BASE_E_CORRUPT && copy_fence(copy))
+    if (rc == BASE_E_CORRUPT && fence_remaining_tokens(copy))
         return;
     copy->by_rows = true;
     requeue(copy);
@@ -422,7 +429,7 @@ static void handle_failure(struct repli_keyspace_scan *scan, int rc)
 /* Streaming whole blocks. */
 
 /* Restricts the copy's walk to an array of table IDs. Without memory, it still reads all tables. */
-static void restrict_walk(struct repli_copy *copy, struct base_slice table_ids)
+static void restrict_scan(struct repli_copy *copy, struct base_slice table_ids)
 {
     copy->tables = malloc(table_ids.len);
     if (!copy->tables)
@@ -432,34 +439,35 @@ static void restrict_walk(struct repli_copy *copy, struct base_slice table_ids)
     copy->scan.table_count = table_ids.len / sizeof *copy->tables;
 }
 
-static void stream_session_ended(struct repl *repl, struct repli_stream_session *delivery, int rc)
+static void stream_session_ended(struct repl *repl, struct repli_stream_session *session, int rc)
 {
     struct repli_streaming *subsystem = repl->streaming;
-    const struct base_slice skipped = repli_stream_session_get_skipped(delivery);
+    const struct base_slice skipped = repli_stream_session_get_skipped(session);
     const bool is_complete = rc == BASE_OK && !skipped.len;
     subsystem->active--;
     for (struct repli_copy *copy = subsystem->copies; copy; copy = copy->next) {
-        if (copy->delivery != delivery)
+        if (copy->session != session)
             continue;
-        copy->delivery = NULL;
-        copy->state = WAITS;
+        copy->session = NULL;
+        copy->state = QUEUED;
         copy->by_rows = !is_complete;
         if (is_complete)
             finish_rows(repl, copy);
         else if (rc == BASE_OK)
-            restrict_walk(copy, skipped);
+            restrict_scan(copy, skipped);
     }
-    begin_more(repl);
+    schedule_queued_copies(repl);
 }
 
 /* Returns the index of the live member that can stream all of the copy as blocks, or -1. */
-static int source_of(struct repl *repl, const struct repli_copy *copy)
+static int find_block_source(struct repl *repl, const struct repli_copy *copy)
 {
-    uint16_t self = (uint16_t)repli_self(repl);
+    uint16_t self = (uint16_t)repli_self_index(repl);
     const struct ring_move *move =
         find_move(repl->ring, copy->scan.keyspace, copy->scan.after, copy->scan.upto, self);
-    int source =
-        move && !copy->by_rows && !copy->has_rows ? ring_move_source(repl->ring, move, self) : -1;
+    int source = move && !copy->by_rows && !copy->has_rows
+                     ? ring_move_find_source(repl->ring, move, self)
+                     : -1;
     return source >= 0 && repl_is_alive(repl, repl->ring->members[source].host_id) ? source : -1;
 }
 
@@ -471,31 +479,31 @@ static bool start_stream_session(struct repl *repl, struct repli_copy *first)
     struct repl_span spans[REPL_BLOCKS_SPANS_MAX];
     struct repli_copy *copies[REPL_BLOCKS_SPANS_MAX];
     size_t count = 0, all = 0;
-    int source = source_of(repl, first);
+    int source = find_block_source(repl, first);
     if (source < 0)
         return false;
     for (const struct repli_copy *copy = repl->streaming->copies; copy; copy = copy->next)
-        all += copy->state <= STREAMS_BLOCKS &&
+        all += copy->state <= STREAMING_BLOCKS &&
                base_slice_equal(copy->scan.keyspace, first->scan.keyspace) &&
-               source_of(repl, copy) == source;
+               find_block_source(repl, copy) == source;
     size_t most = (all + 1) / 2 < BASE_COUNT(spans) ? (all + 1) / 2 : BASE_COUNT(spans);
     for (struct repli_copy *copy = first; copy && count < most; copy = copy->next) {
-        if (copy->state != WAITS || !base_slice_equal(copy->scan.keyspace, first->scan.keyspace) ||
-            source_of(repl, copy) != source)
+        if (copy->state != QUEUED || !base_slice_equal(copy->scan.keyspace, first->scan.keyspace) ||
+            find_block_source(repl, copy) != source)
             continue;
         copies[count] = copy;
         spans[count++] = (struct repl_span){copy->scan.after, copy->scan.upto};
     }
-    struct repli_stream_session *delivery =
+    struct repli_stream_session *session =
         repli_stream_session_start(repl, first->scan.keyspace, repl->ring->members[source].host_id,
                                    spans, count, stream_session_ended);
-    for (size_t i = 0; delivery && i < count; i++) {
-        copies[i]->state = STREAMS_BLOCKS;
+    for (size_t i = 0; session && i < count; i++) {
+        copies[i]->state = STREAMING_BLOCKS;
         set_single_source(copies[i], repl->ring->members[source].host_id);
-        copies[i]->delivery = delivery;
+        copies[i]->session = session;
     }
-    repl->streaming->active += delivery != NULL;
-    return delivery != NULL;
+    repl->streaming->active += session != NULL;
+    return session != NULL;
 }
 
 /* Records of completed Paxos rounds. */
@@ -518,7 +526,7 @@ static bool has_enough_records(struct repl *repl, const struct repli_copy *copy,
                                const struct ring_move *move)
 {
     const struct ring_member *members = repl->ring->members;
-    const int source = ring_move_source(repl->ring, move, (uint16_t)repli_self(repl));
+    const int source = ring_move_find_source(repl->ring, move, (uint16_t)repli_self_index(repl));
     if (source >= 0 && has_records_of(repl, copy, (uint16_t)source))
         return true;
     const struct base_keyspace *keyspace = base_schema_keyspace(repl->schema, copy->scan.keyspace);
@@ -547,7 +555,7 @@ static void request_records(struct repl *repl, struct repli_timer *timer)
 {
     struct repli_copy *copy = BASE_CONTAINER(timer, struct repli_copy, records.next);
     const struct ring_move *move = find_move(repl->ring, copy->scan.keyspace, copy->scan.after,
-                                             copy->scan.upto, (uint16_t)repli_self(repl));
+                                             copy->scan.upto, (uint16_t)repli_self_index(repl));
     if (!move || repl->closing || repl->draining)
         return;
     for (uint16_t i = 0; i < move->from.count; i++) {
@@ -567,7 +575,7 @@ static void request_records(struct repl *repl, struct repli_timer *timer)
     if (has_enough_records(repl, copy, move)) {
         repl->streaming->active--;
         set_ready(repl, copy);
-        begin_more(repl);
+        schedule_queued_copies(repl);
     } else {
         requeue(copy);
     }
@@ -586,7 +594,7 @@ static void finish_records_page(struct repl_store_op *op)
         rc = base_buf_put(&copy->records.finished, copy->records.host_id.b,
                           sizeof copy->records.host_id.b);
     if (rc == BASE_OK) {
-        copy->state = READS_RECORDS;
+        copy->state = READING_PAXOS_RECORDS;
         repli_timer_arm_after(copy->scan.repl, &copy->records.next, 0);
     } else {
         copy->records.after = copy->scan.after;
@@ -596,8 +604,8 @@ static void finish_records_page(struct repl_store_op *op)
 
 /* Decodes a page of Paxos records, which starts with the last token that it covers, and writes it
  * to the store. */
-static void take_records(struct repl *repl, struct repli_call *call, int rc,
-                         const struct base_message *reply)
+static void handle_records_reply(struct repl *repl, struct repli_call *call, int rc,
+                                 const struct base_message *reply)
 {
     struct repli_copy *copy = BASE_CONTAINER(call, struct repli_copy, records.call);
     struct base_reader in = base_reader(rc == BASE_OK ? reply->body : (struct base_slice){0});
@@ -613,7 +621,7 @@ static void take_records(struct repl *repl, struct repli_call *call, int rc,
         return;
     }
     copy->records.after = (int64_t)last;
-    copy->state = WRITES;
+    copy->state = WRITING;
     copy->op = (struct repl_store_op){.kind = REPL_STORE_WRITE,
                                       .done = finish_records_page,
                                       .group = base_buf_view(&copy->group),
@@ -628,25 +636,25 @@ static void take_records(struct repl *repl, struct repli_call *call, int rc,
 /* Scheduling of copies. */
 
 /* Returns the waiting copy to run next, or NULL. */
-static struct repli_copy *find_next(const struct repli_streaming *subsystem)
+static struct repli_copy *find_next_queued(const struct repli_streaming *subsystem)
 {
     struct repli_copy *next = NULL;
     for (struct repli_copy *copy = subsystem->copies; copy; copy = copy->next)
-        if (copy->state == WAITS && (!next || copy->paused_ns < next->paused_ns))
+        if (copy->state == QUEUED && (!next || copy->paused_ns < next->paused_ns))
             next = copy;
     return next;
 }
 
 /* Starts waiting copies until ACTIVE_MAX transfers are running. */
-static void begin_fired(struct repl *repl, struct repli_timer *timer)
+static void start_queued_copies(struct repl *repl, struct repli_timer *timer)
 {
     struct repli_streaming *subsystem = repl->streaming;
     (void)timer;
     for (struct repli_copy *copy;
-         subsystem->active < ACTIVE_MAX && (copy = find_next(subsystem));) {
+         subsystem->active < ACTIVE_MAX && (copy = find_next_queued(subsystem));) {
         if (start_stream_session(repl, copy))
             continue;
-        copy->state = copy->has_rows ? READS_RECORDS : READS;
+        copy->state = copy->has_rows ? READING_PAXOS_RECORDS : READING_ROWS;
         subsystem->active++;
         if (copy->has_rows)
             repli_timer_arm_after(repl, &copy->records.next,
@@ -658,11 +666,11 @@ static void begin_fired(struct repl *repl, struct repli_timer *timer)
 
 /* Starts waiting copies from a separate event, because a copy that completes immediately would
  * otherwise recurse. */
-static void begin_more(struct repl *repl)
+static void schedule_queued_copies(struct repl *repl)
 {
     struct repli_streaming *subsystem = repl->streaming;
     if (!repl->closing && !repl->draining && repl->started)
-        repli_timer_arm_after(repl, &subsystem->begin, 0);
+        repli_timer_arm_after(repl, &subsystem->start_timer, 0);
 }
 
 static struct repli_copy *copy_new(struct repl *repl, struct base_slice keyspace, int64_t after,
@@ -679,19 +687,20 @@ static struct repli_copy *copy_new(struct repl *repl, struct base_slice keyspace
         .upto = upto,
         .prepare = prepare,
         .page = write_page,
-        .ended = walk_ended,
+        .ended = on_scan_ended,
         .paused = handle_failure,
     };
     base_buf_init(&copy->group, GROUP_MAX);
     base_buf_init(&copy->records.finished, GROUP_MAX);
-    copy->records.call.done = take_records;
+    copy->records.call.done = handle_records_reply;
     copy->records.next.fired = request_records;
     return copy;
 }
 
 /* Returns the list link at which the copy that covers the tokens following `after` is, or would be
  * inserted. */
-static struct repli_copy **position(struct repl *repl, struct base_slice keyspace, int64_t after)
+static struct repli_copy **find_list_position(struct repl *repl, struct base_slice keyspace,
+                                              int64_t after)
 {
     struct repli_copy **at = &repl->streaming->copies;
     while (*at) {
@@ -709,7 +718,7 @@ static void add_missing_copies(struct repl *repl, struct base_slice keyspace, in
                                int64_t upto)
 {
     while (after < upto) {
-        struct repli_copy **at = position(repl, keyspace, after), *next = *at;
+        struct repli_copy **at = find_list_position(repl, keyspace, after), *next = *at;
         bool same = next && base_slice_equal(next->scan.keyspace, keyspace);
         int64_t end = same && next->scan.after < upto ? next->scan.after : upto;
         if (end > after) {
@@ -724,10 +733,10 @@ static void add_missing_copies(struct repl *repl, struct base_slice keyspace, in
     }
 }
 
-void repli_copies_on_epoch(struct repl *repl)
+void repli_range_streamer_on_epoch(struct repl *repl)
 {
     struct repli_streaming *subsystem = repl->streaming;
-    int self = repli_self(repl);
+    int self = repli_self_index(repl);
     struct ring_state *before = subsystem->ring;
     bool skipped_snapshot = !before || repl_epoch(repl) > before->epoch + 1; /* invariant 1 */
     subsystem->ring = ring_state_acquire(repl->ring);
@@ -754,14 +763,14 @@ void repli_copies_on_epoch(struct repl *repl)
     for (const struct repli_copy *copy = subsystem->copies; copy; copy = copy->next)
         subsystem->stats.ranges_left++;
     if (subsystem->copies) {
-        begin_more(repl);
+        schedule_queued_copies(repl);
         schedule_announcement(repl);
     }
 }
 
 /* Proposing READY. */
 
-static void announcement_done(struct repl *repl, struct repli_topology *topology,
+static void announcement_done(struct repl *repl, struct repli_topology_proposal *topology,
                               const struct repl_outcome *outcome)
 {
     (void)topology;
@@ -779,7 +788,7 @@ static void announcement_done(struct repl *repl, struct repli_topology *topology
  * has finished joining: fewer than two other replicas in its data centre could hand it back. */
 static bool needs_complete_join(const struct repl *repl, const struct repli_copy *copy)
 {
-    const int self = repli_self(repl);
+    const int self = repli_self_index(repl);
     const struct ring_member *members = repl->ring->members;
     const struct ring_move *move = find_move(repl->ring, copy->scan.keyspace, copy->scan.after,
                                              copy->scan.upto, (uint16_t)self);
@@ -802,7 +811,7 @@ static bool must_heal_first(const struct repl *repl, const struct repli_copy *co
             fence->last <= copy->scan.after || fence->first > copy->scan.upto)
             continue;
         const struct ring_move *move = find_move(repl->ring, copy->scan.keyspace, copy->scan.after,
-                                                 copy->scan.upto, (uint16_t)repli_self(repl));
+                                                 copy->scan.upto, (uint16_t)repli_self_index(repl));
         return move && move->to.count == 1;
     }
     return false;
@@ -856,24 +865,24 @@ static void announce_ready(struct repl *repl, struct repli_timer *timer)
     free(spans);
 }
 
-void repli_copies_open(struct repl *repl)
+void repli_range_streamer_open(struct repl *repl)
 {
     struct repli_streaming *subsystem = repl->streaming;
-    subsystem->begin.fired = begin_fired;
+    subsystem->start_timer.fired = start_queued_copies;
     subsystem->announce_timer.fired = announce_ready;
     subsystem->ready.done = announcement_done;
 }
 
-void repli_copies_close(struct repl *repl)
+void repli_range_streamer_close(struct repl *repl)
 {
     struct repli_streaming *subsystem = repl->streaming;
     repli_topology_close(repl, &subsystem->ready);
-    repli_timer_disarm(repl, &subsystem->begin);
+    repli_timer_disarm(repl, &subsystem->start_timer);
     repli_timer_disarm(repl, &subsystem->announce_timer);
     for (struct repli_copy *copy; (copy = subsystem->copies) != NULL;) {
         subsystem->copies = copy->next;
         /* no store operation is pending */
-        BASE_ASSERT(copy->state != WRITES && copy->state != SYNCS);
+        BASE_ASSERT(copy->state != WRITING && copy->state != SYNCING);
         copy_close(copy);
     }
     ring_state_release(subsystem->ring);

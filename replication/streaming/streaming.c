@@ -14,7 +14,7 @@ static int streaming_open(struct repl *repl, struct base_err *err)
     int rc = repli_blocks_open(repl, err);
     if (rc != BASE_OK)
         return rc;
-    repli_copies_open(repl);
+    repli_range_streamer_open(repl);
     repli_finalize_open(repl);
     repli_decommission_open(repl);
     return BASE_OK;
@@ -24,7 +24,7 @@ static void streaming_on_epoch(struct repl *repl)
 {
     if (!repl->streaming)
         return;
-    repli_copies_on_epoch(repl);
+    repli_range_streamer_on_epoch(repl);
     repli_finalize_on_epoch(repl);
     repli_decommission_on_epoch(repl);
 }
@@ -33,7 +33,7 @@ static void streaming_close(struct repl *repl)
 {
     if (!repl->streaming)
         return;
-    repli_copies_close(repl);
+    repli_range_streamer_close(repl);
     repli_blocks_close(repl);
     repli_finalize_close(repl);
     repli_decommission_close(repl);
@@ -58,8 +58,8 @@ void repl_streaming_get(const struct repl *repl, struct repl_streaming_stats *ou
 
 size_t repl_streams_get(const struct repl *repl, struct repl_stream *out, size_t max)
 {
-    size_t count = repl->streaming ? repli_blocks_in_get(repl, out, max) : 0;
-    return repl->streaming ? count + repli_blocks_out_get(repl, out + count, max - count) : 0;
+    size_t count = repl->streaming ? repli_blocks_list_incoming(repl, out, max) : 0;
+    return repl->streaming ? count + repli_blocks_list_outgoing(repl, out + count, max - count) : 0;
 }
 
 const struct repli_subsystem repli_streaming_subsystem = {

@@ -22,28 +22,28 @@ struct repli_echo {
 /* The state of the streaming subsystem. A copy is the transfer of one token range of one keyspace
  * to this node. */
 struct repli_streaming {
-    struct repli_copy *copies;               /* sorted by keyspace and token; disjoint */
-    size_t active;                           /* running copies and stream sessions */
-    struct ring_state *ring;                 /* the snapshot that the copies are based on */
-    struct repli_stream_session *deliveries; /* incoming stream sessions */
-    struct repli_blocks_out *out;            /* the sending side */
+    struct repli_copy *copies;             /* sorted by keyspace and token; disjoint */
+    size_t active;                         /* running copies and stream sessions */
+    struct ring_state *ring;               /* the snapshot that the copies are based on */
+    struct repli_stream_session *sessions; /* incoming stream sessions */
+    struct repli_blocks_out *out;          /* the sending side */
     /* These start waiting copies and propose READY, respectively. */
-    struct repli_timer begin, announce_timer;
-    struct repli_topology ready;       /* the READY proposal for the copied ranges */
-    struct repli_timer finalize_timer; /* checks for ranges that can be finalized */
-    uint64_t waited_ns;                /* time spent waiting to finalize in this epoch */
-    struct repli_topology finalized;   /* the FINALIZED proposal */
+    struct repli_timer start_timer, announce_timer;
+    struct repli_topology_proposal ready;     /* the READY proposal for the copied ranges */
+    struct repli_timer finalize_timer;        /* checks for ranges that can be finalized */
+    uint64_t waited_ns;                       /* time spent waiting to finalize in this epoch */
+    struct repli_topology_proposal finalized; /* the FINALIZED proposal */
     struct repli_echo echoes[REPLI_ECHOES_MAX];
     struct repli_timer decommission_timer;
-    struct repli_topology gone; /* the proposal that removes this node from the ring */
+    struct repli_topology_proposal removal; /* the proposal that removes this node from the ring */
     struct repl_streaming_stats stats;
 };
 
 /* Fetching the ranges that this node lacks (range_streamer.c). */
-void repli_copies_open(struct repl *repl);
+void repli_range_streamer_open(struct repl *repl);
 /* Updates the list of copies to match the current snapshot. */
-void repli_copies_on_epoch(struct repl *repl);
-void repli_copies_close(struct repl *repl);
+void repli_range_streamer_on_epoch(struct repl *repl);
+void repli_range_streamer_close(struct repl *repl);
 
 /* Starts a stream session that fetches token ranges of a keyspace from `source` as whole SSTable
  * blocks (blocks_in.c). The spans must be ascending and disjoint. Returns NULL if memory runs out.
@@ -54,12 +54,12 @@ void repli_copies_close(struct repl *repl);
 struct repli_stream_session *repli_stream_session_start(
     struct repl *repl, struct base_slice keyspace, struct base_uuid source,
     const struct repl_span *spans, size_t count,
-    void (*ended)(struct repl *repl, struct repli_stream_session *delivery, int rc));
+    void (*ended)(struct repl *repl, struct repli_stream_session *session, int rc));
 /* Returns the IDs of the tables that the session has skipped because they have materialized views,
  * as an array of struct base_uuid that the session owns. The caller must copy them by rows. */
-struct base_slice repli_stream_session_get_skipped(const struct repli_stream_session *delivery);
+struct base_slice repli_stream_session_get_skipped(const struct repli_stream_session *session);
 /* Aborts and frees the session without calling `ended`. */
-void repli_stream_session_close(struct repli_stream_session *delivery);
+void repli_stream_session_close(struct repli_stream_session *session);
 
 /* Sending blocks to other nodes (blocks_out.c). */
 BASE_MUST int repli_blocks_open(struct repl *repl, struct base_err *err);
@@ -68,8 +68,8 @@ void repli_blocks_close(struct repl *repl);
 
 /* Fill `out` with up to `max` incoming or outgoing streams respectively, and return their
  * number. */
-size_t repli_blocks_in_get(const struct repl *repl, struct repl_stream *out, size_t max);
-size_t repli_blocks_out_get(const struct repl *repl, struct repl_stream *out, size_t max);
+size_t repli_blocks_list_incoming(const struct repl *repl, struct repl_stream *out, size_t max);
+size_t repli_blocks_list_outgoing(const struct repl *repl, struct repl_stream *out, size_t max);
 
 /* Finalizing the ranges that have been streamed completely (finalize.c). */
 void repli_finalize_open(struct repl *repl);

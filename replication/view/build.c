@@ -28,8 +28,8 @@
 
 #define PAGE_BYTES (128u * 1024u)
 #define RETRY_NS (UINT64_C(1000) * 1000000u)
-#define SOON_NS (UINT64_C(10) * 1000000u)
-#define SAVE_NS (UINT64_C(5000) * 1000000u)
+#define OLDER_WRITES_POLL_NS (UINT64_C(10) * 1000000u)
+#define SAVE_INTERVAL_NS (UINT64_C(5000) * 1000000u)
 
 /* The build state of a view, which may have been dropped. `saved` means that `progress` needs no
  * saving, and `reported` that the view_built port has received its status. */
@@ -102,7 +102,7 @@ static void op_init(struct repli_view_build *b, enum repl_store_kind kind,
 /* Loading saved progress. */
 
 /* Moves one view's saved progress into its state, leaving *progress empty. */
-static int take_progress(void *ctx, struct base_uuid view_id, struct repl_view_progress *progress)
+static int adopt_progress(void *ctx, struct base_uuid view_id, struct repl_view_progress *progress)
 {
     struct view_state *state = find_view_state(ctx, view_id, true);
     if (!state)
@@ -119,7 +119,7 @@ static int take_progress(void *ctx, struct base_uuid view_id, struct repl_view_p
 static int read_progress(struct repl_store_op *op, struct base_source *source, struct base_err *err)
 {
     struct repli_view_build *b = BASE_CONTAINER(op, struct repli_view_build, store_op);
-    return repl_view_progress_read(source, b->cmd.now_s, take_progress, b, err);
+    return repl_view_progress_read(source, b->cmd.now_s, adopt_progress, b, err);
 }
 
 static void finish_load(struct repl *repl)
@@ -225,13 +225,13 @@ static void page_written(struct repl_write *write)
 }
 
 /* Sends the view rows that were generated from a page to the view's replicas. */
-static void page_read(struct repl *repl)
+static void send_view_rows(struct repl *repl)
 {
     struct repli_view_build *b = repl->view_build;
     if (repl->is_too_old) /* the node found its data stale during the read */
         b->store_op.rc = BASE_E_UNAVAILABLE;
     if (b->store_op.rc == BASE_OK)
-        b->store_op.rc = repli_stamp(repl, &b->out, b->cmd.epoch);
+        b->store_op.rc = repli_stamp_epoch(repl, &b->out, b->cmd.epoch);
     if (b->store_op.rc != BASE_OK || b->writer.count == 0) {
         finish_page(repl, b->store_op.rc == BASE_OK);
         return;
@@ -241,17 +241,18 @@ static void page_read(struct repl *repl)
     b->write.spec.mutation_count = b->writer.count;
     b->write.spec.consistency = BASE_CL_ONE;
     b->write.done = page_written;
-    repli_write_replay(repl, &b->write, repli_date_view_updates(repl, b->write.spec.mutations));
+    repli_write_replay(repl, &b->write, repli_get_view_updates_time(repl, b->write.spec.mutations));
 }
 
 static void read_done(struct repl_store_op *op)
 {
-    page_read(BASE_CONTAINER(op, struct repli_view_build, store_op)->repl);
+    send_view_rows(BASE_CONTAINER(op, struct repli_view_build, store_op)->repl);
 }
 
 /* Generates the view updates for one page of base rows. May block; uses only the operation's own
  * memory. */
-static int read_rows(struct repl_store_op *op, struct base_source *source, struct base_err *err)
+static int generate_view_rows(struct repl_store_op *op, struct base_source *source,
+                              struct base_err *err)
 {
     struct repli_view_build *b = BASE_CONTAINER(op, struct repli_view_build, store_op);
     return base_view_scan_rows(&b->scan, &b->writer, source, PAGE_BYTES, &b->end, err);
@@ -263,7 +264,7 @@ static void begin_page(struct repl *repl, const struct base_table *view)
     b->cmd = BASE_READ_INIT;
     b->cmd.table_id = view->view->table_id;
     b->cmd.epoch = repl_epoch(repl);
-    if (base_view_scan_next(&b->scan, b->after, b->upto, &b->cmd) != BASE_OK) {
+    if (base_view_scan_prepare_read(&b->scan, b->after, b->upto, &b->cmd) != BASE_OK) {
         schedule_step(repl, RETRY_NS);
         return;
     }
@@ -276,9 +277,9 @@ static void begin_page(struct repl *repl, const struct base_table *view)
         .now_s = repli_now_s(repl),
         .out = &b->out};
     b->store_op.cmd = &b->cmd;
-    b->store_op.consume = read_rows;
+    b->store_op.consume = generate_view_rows;
     if (repli_store_submit(repl, &b->store_op) == REPL_DONE)
-        page_read(repl);
+        send_view_rows(repl);
 }
 
 /* Scheduling. */
@@ -294,9 +295,10 @@ static bool find_unbuilt_range(struct repl *repl, const struct base_table *view,
     int64_t *bounds = placement ? malloc((2 * placement->range_count + 2) * sizeof *bounds) : NULL;
     if (!bounds)
         return false;
-    size_t count = ring_placement_read(placement, repl->config.host_id, bounds);
-    repl_view_progress_keep(&state->progress, bounds, count);
-    bool found = repl_view_progress_next(&state->progress, bounds, count, &b->after, &b->upto);
+    size_t count = ring_placement_get_read_ranges(placement, repl->config.host_id, bounds);
+    repl_view_progress_retain_within(&state->progress, bounds, count);
+    bool found =
+        repl_view_progress_find_unbuilt(&state->progress, bounds, count, &b->after, &b->upto);
     if (found)
         b->current = state;
     if (state->progress.done != !found || !state->reported) {
@@ -322,7 +324,7 @@ static void run_next_step(struct repl *repl, struct repli_timer *timer)
 {
     struct repli_view_build *b = repl->view_build;
     (void)timer;
-    if (b->busy || repl->closing || repl->draining || repli_self(repl) < 0)
+    if (b->busy || repl->closing || repl->draining || repli_self_index(repl) < 0)
         return;
     if (!b->loaded) {
         load_progress(repl);
@@ -343,7 +345,7 @@ static void run_next_step(struct repl *repl, struct repli_timer *timer)
     }
     const struct base_table *view =
         b->current ? base_schema_table_by_id(repl->schema, b->current->id) : NULL;
-    if (view && !b->current->saved && repli_now(repl) - b->saved_ns >= SAVE_NS) {
+    if (view && !b->current->saved && repli_now(repl) - b->saved_ns >= SAVE_INTERVAL_NS) {
         save_progress(repl, b->current, false);
         return;
     }
@@ -357,8 +359,8 @@ static void run_next_step(struct repl *repl, struct repli_timer *timer)
             return;
         }
     }
-    if (view && repl->before_views > 0)
-        schedule_step(repl, SOON_NS);
+    if (view && repl->writes_before_views > 0)
+        schedule_step(repl, OLDER_WRITES_POLL_NS);
     else if (view)
         begin_page(repl, view);
 }

@@ -41,7 +41,8 @@ int repl_view_progress_add(struct repl_view_progress *p, int64_t after, int64_t 
     return BASE_OK;
 }
 
-void repl_view_progress_keep(struct repl_view_progress *p, const int64_t *bounds, size_t count)
+void repl_view_progress_retain_within(struct repl_view_progress *p, const int64_t *bounds,
+                                      size_t count)
 {
     size_t n = 0;
     for (size_t i = 0, k = 0; i < p->count; i++) {
@@ -56,8 +57,8 @@ void repl_view_progress_keep(struct repl_view_progress *p, const int64_t *bounds
     p->count = n;
 }
 
-bool repl_view_progress_next(const struct repl_view_progress *p, const int64_t *bounds,
-                             size_t count, int64_t *after, int64_t *upto)
+bool repl_view_progress_find_unbuilt(const struct repl_view_progress *p, const int64_t *bounds,
+                                     size_t count, int64_t *after, int64_t *upto)
 {
     for (size_t i = 0, k = 0; i < count; i++) {
         *after = bounds[2 * i];
@@ -122,7 +123,7 @@ int repl_view_progress_delete(struct base_buf *out, struct base_uuid view_id, in
 }
 
 /* Decodes a row's value. Returns false if it is malformed or memory runs out. */
-static bool read_value(struct base_slice value, struct repl_view_progress *out)
+static bool decode_value(struct base_slice value, struct repl_view_progress *out)
 {
     struct base_reader in = base_reader(value);
     uint8_t done;
@@ -160,7 +161,7 @@ int repl_view_progress_read(struct base_source *source, int64_t now_s,
             base_pkey_decode(partition.pkey, &id, NULL) != BASE_OK || id.len != sizeof view_id.b)
             continue;
         memcpy(view_id.b, id.data, sizeof view_id.b);
-        if (read_value(value, &progress))
+        if (decode_value(value, &progress))
             rc = each(ctx, view_id, &progress);
         repl_view_progress_fini(&progress);
         if (rc != BASE_OK)

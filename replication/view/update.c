@@ -35,7 +35,7 @@
 
 #define SLOTS BASE_VIEW_SLOTS
 #define UPDATES_MAX ((size_t)32 << 20) /* maximum bytes of view updates for one write */
-#define SHORT_READ 16u                 /* maximum rows in a read that counts as short */
+#define SHORT_READ_ROWS 16u            /* maximum rows in a read that counts as short */
 
 /* A write's entry in the FIFO queue of one partition hash slot. Only the first may run. */
 struct queue_entry {
@@ -48,8 +48,8 @@ struct write_queue {
 };
 /* A write to tables with views, from its interception until it is stored. */
 struct view_write {
-    struct repl_store_op store_op; /* used for the reads, then for the write */
-    struct repl_store_op *outer;   /* the original write */
+    struct repl_store_op store_op;  /* used for the reads, then for the write */
+    struct repl_store_op *original; /* the original write */
     struct repl *repl;
     struct view_write *next_ready;
     struct base_arena arena;
@@ -58,16 +58,16 @@ struct view_write {
     struct base_view_partition *partitions, *at;
     struct queue_entry *queue_entries; /* one entry for each queue that it is in */
     size_t queue_entry_count;
-    size_t ahead;                     /* queues in which another write precedes it */
+    size_t blocked_queue_count;       /* queues in which another write precedes it */
     bool writing;                     /* the reads are done and the write has started */
     size_t local_count, local_offset; /* count and offset of the local view mutations in `group` */
     struct base_read cmd;
     struct base_view_writer updates;
     /* the encoded view updates; the commit log group to write */
     struct base_buf updates_bytes, group;
-    struct repli_deferred *batchlog_entry;
-    uint8_t head[REPLI_BATCH_HEAD]; /* the batchlog entry's id and creation time */
-    int64_t deferred_us;            /* time from which the updates' age counts, or 0 for now */
+    struct repli_batchlog_entry *batchlog_entry;
+    uint8_t head[REPLI_BATCH_HEADER_LEN]; /* the batchlog entry's id and creation time */
+    int64_t deferred_us; /* time from which the updates' age counts, or 0 for now */
 };
 /* View updates that are being sent to the view's replicas. */
 struct delivery {
@@ -90,8 +90,8 @@ struct repli_view_writes {
 
 /* Sending view updates. */
 
-static const struct ring_range *range_of(struct repl *repl, const struct base_table *table,
-                                         int64_t token)
+static const struct ring_range *find_range(struct repl *repl, const struct base_table *table,
+                                           int64_t token)
 {
     const struct base_keyspace *keyspace =
         table ? base_schema_keyspace(repl->schema, table->keyspace) : NULL;
@@ -103,8 +103,8 @@ static const struct ring_range *range_of(struct repl *repl, const struct base_ta
 static bool is_first_live_replica(struct repl *repl, const struct base_view_partition *partition)
 {
     const struct ring_range *range =
-        range_of(repl, base_schema_table_by_id(repl->schema, partition->table->id),
-                 base_token_get(partition->pkey.data));
+        find_range(repl, base_schema_table_by_id(repl->schema, partition->table->id),
+                   base_token_get(partition->pkey.data));
     for (uint16_t i = 0; range && i < range->write.count; i++) {
         struct base_uuid host_id = repl->ring->members[range->write.members[i]].host_id;
         if (repli_is_self(repl, host_id) || repl_is_alive(repl, host_id))
@@ -117,7 +117,7 @@ static bool is_first_live_replica(struct repl *repl, const struct base_view_part
 static void notify_base_replicas(struct repl *repl, const struct delivery *d)
 {
     const struct ring_range *range =
-        range_of(repl, base_schema_table_by_id(repl->schema, d->table_id), d->token);
+        find_range(repl, base_schema_table_by_id(repl->schema, d->table_id), d->token);
     for (uint16_t i = 0; range && i < range->write.count; i++) {
         struct base_uuid host_id = repl->ring->members[range->write.members[i]].host_id;
         if (!repli_is_self(repl, host_id))
@@ -161,7 +161,7 @@ static void deliver_next(struct repl *repl, struct repli_timer *timer)
 
 /* Queues the view updates for sending if this node is the first live base replica (invariant 5).
  * Takes over w->updates_bytes. */
-static void deliver(struct repl *repl, struct view_write *w)
+static void queue_delivery(struct repl *repl, struct view_write *w)
 {
     struct repli_view_writes *views = repl->view_writes;
     struct delivery *d = is_first_live_replica(repl, w->partitions) ? calloc(1, sizeof *d) : NULL;
@@ -198,13 +198,14 @@ static void store_op_init(struct view_write *w, enum repl_store_kind kind)
 }
 
 /* Computes the view updates for one partition. May block; uses only the operation's own memory. */
-static int find_updates(struct repl_store_op *op, struct base_source *source, struct base_err *err)
+static int compute_updates(struct repl_store_op *op, struct base_source *source,
+                           struct base_err *err)
 {
     struct view_write *w = BASE_CONTAINER(op, struct view_write, store_op);
     return base_view_update(&w->updates, base_buf_view(&w->at->mutations), source, err);
 }
 
-/* Starts reading the existing rows of the current base partition, from which find_updates()
+/* Starts reading the existing rows of the current base partition, from which compute_updates()
  * computes the view updates. */
 static enum repl_progress read_partition(struct repl *repl, struct view_write *w)
 {
@@ -218,9 +219,9 @@ static enum repl_progress read_partition(struct repl *repl, struct view_write *w
     w->updates.now_s = repli_now_s(repl);
     w->cmd.epoch = repl_epoch(repl);
     w->store_op.cmd = &w->cmd;
-    w->store_op.consume = find_updates;
-    w->store_op.salvage = w->outer->salvage;
-    w->store_op.is_short = w->cmd.slices.count <= SHORT_READ && w->cmd.slices.count > 0 &&
+    w->store_op.consume = compute_updates;
+    w->store_op.salvage = w->original->salvage;
+    w->store_op.is_short = w->cmd.slices.count <= SHORT_READ_ROWS && w->cmd.slices.count > 0 &&
                            w->cmd.slices.ranges[0].lo.len > 0;
     return repli_store_submit(repl, &w->store_op);
 }
@@ -232,11 +233,11 @@ static int put_batchlog_entry(struct repl *repl, struct view_write *w)
 {
     struct base_slice updates = base_buf_view(&w->updates_bytes);
     base_digest(updates.data, updates.len, w->head);
-    enum repli_deferred_state state = repli_batchlog_find(repl, w->head);
-    if (state == REPLI_DEFERRED_STORED)
+    enum repli_batchlog_entry_state state = repli_batchlog_get_state(repl, w->head);
+    if (state == REPLI_BATCHLOG_STORED)
         return BASE_OK;
-    if (state == REPLI_DEFERRED_WRITING)
-        repli_batch_head_put(repl, w->head);
+    if (state == REPLI_BATCHLOG_WRITING)
+        repli_batch_put_header(repl, w->head);
     else
         repli_batch_time_put(repl, w->head);
     if (w->deferred_us)
@@ -268,39 +269,39 @@ static int put_local_updates(struct repl *repl, struct view_write *w)
 static enum repl_progress submit_group(struct repl *repl, struct view_write *w,
                                        struct base_slice group)
 {
-    const struct repl_store_op *outer = w->outer;
+    const struct repl_store_op *original = w->original;
     store_op_init(w, REPL_STORE_WRITE);
     w->store_op.views_known = true;
     w->store_op.group = group;
-    w->store_op.accepted_epoch = outer->accepted_epoch;
+    w->store_op.accepted_epoch = original->accepted_epoch;
     w->store_op.mutation_count =
-        outer->mutation_count + (w->batchlog_entry != NULL) + w->local_count;
-    w->store_op.durability = outer->durability;
-    w->store_op.timeout_ns = outer->timeout_ns;
+        original->mutation_count + (w->batchlog_entry != NULL) + w->local_count;
+    w->store_op.durability = original->durability;
+    w->store_op.timeout_ns = original->timeout_ns;
     return repli_store_submit(repl, &w->store_op);
 }
 
 /* Writes the batchlog entry, the base mutations and the local view updates as one group. */
-static enum repl_progress write_all(struct repl *repl, struct view_write *w)
+static enum repl_progress write_with_updates(struct repl *repl, struct view_write *w)
 {
     w->writing = true;
     if (w->updates.count == 0)
-        return submit_group(repl, w, w->outer->group);
-    w->deferred_us = repli_date_view_updates(repl, base_buf_view(&w->updates_bytes));
-    int rc = repli_stamp(repl, &w->updates_bytes, w->outer->accepted_epoch);
+        return submit_group(repl, w, w->original->group);
+    w->deferred_us = repli_get_view_updates_time(repl, base_buf_view(&w->updates_bytes));
+    int rc = repli_stamp_epoch(repl, &w->updates_bytes, w->original->accepted_epoch);
     if (rc == BASE_OK)
-        rc = base_buf_reserve(&w->group, w->outer->group.len + 2 * w->updates_bytes.len +
+        rc = base_buf_reserve(&w->group, w->original->group.len + 2 * w->updates_bytes.len +
                                              REPLI_BATCH_RECORD_OVERHEAD);
     if (rc == BASE_OK)
         rc = put_batchlog_entry(repl, w);
     if (rc == BASE_OK)
-        rc = base_buf_put_slice(&w->group, w->outer->group);
+        rc = base_buf_put_slice(&w->group, w->original->group);
     if (rc == BASE_OK)
         rc = put_local_updates(repl, w);
     if (rc == BASE_OK)
         return submit_group(repl, w, base_buf_view(&w->group));
     w->store_op.rc =
-        base_err_set(&w->store_op.err, rc, "materialized views: %s", base_err_words(rc));
+        base_err_set(&w->store_op.err, rc, "materialized views: %s", base_err_describe(rc));
     return REPL_DONE;
 }
 
@@ -325,7 +326,7 @@ static enum repl_progress advance_write(struct repl *repl, struct view_write *w)
         if (w->store_op.rc != BASE_OK || w->writing)
             return REPL_DONE;
         w->at = w->at ? w->at->next : w->partitions;
-        status = w->at ? read_partition(repl, w) : write_all(repl, w);
+        status = w->at ? read_partition(repl, w) : write_with_updates(repl, w);
     }
     return status;
 }
@@ -354,7 +355,7 @@ static int join_queues(struct repli_view_writes *views, struct view_write *w)
             continue; /* two of its partitions share a slot */
         struct queue_entry *queue_entry = &w->queue_entries[w->queue_entry_count++];
         *queue_entry = (struct queue_entry){.write = w, .slot = p->slot};
-        w->ahead += write_queue->first != NULL;
+        w->blocked_queue_count += write_queue->first != NULL;
         *(write_queue->first ? &write_queue->last->next : &write_queue->first) = queue_entry;
         write_queue->last = queue_entry;
     }
@@ -370,7 +371,7 @@ static void leave_queues(struct repli_view_writes *views, struct view_write *w)
         struct queue_entry *next = w->queue_entries[i].next;
         BASE_ASSERT(views->queues[w->queue_entries[i].slot].first == &w->queue_entries[i]);
         views->queues[w->queue_entries[i].slot].first = next;
-        if (!next || --next->write->ahead > 0)
+        if (!next || --next->write->blocked_queue_count > 0)
             continue;
         *views->ready_end = next->write;
         views->ready_end = &next->write->next_ready;
@@ -384,20 +385,20 @@ static void finish_write(struct repl *repl, struct view_write *w)
 {
     int rc = w->store_op.rc;
     leave_queues(repl->view_writes, w);
-    w->outer->rc = rc;
+    w->original->rc = rc;
     if (rc != BASE_OK)
-        w->outer->err = w->store_op.err;
+        w->original->err = w->store_op.err;
     /* The existing rows could not be read because of local corruption. CORRUPT would mean that the
      * write is bad; this error makes the sender keep it as a hint. */
     if (rc == BASE_E_CORRUPT && !w->writing)
-        w->outer->rc = w->outer->err.code = BASE_E_UNAVAILABLE;
+        w->original->rc = w->original->err.code = BASE_E_UNAVAILABLE;
     if (w->batchlog_entry && w->local_count == w->updates.count &&
-        w->outer->durability != REPL_DURABLE_MEMORY)
-        repli_batchlog_applied(repl, w->batchlog_entry);
+        w->original->durability != REPL_DURABLE_MEMORY)
+        repli_batchlog_mark_applied(repl, w->batchlog_entry);
     if (w->batchlog_entry)
-        repli_batchlog_written(repl, w->batchlog_entry, rc);
+        repli_batchlog_on_written(repl, w->batchlog_entry, rc);
     if (rc == BASE_OK && w->updates.count)
-        deliver(repl, w);
+        queue_delivery(repl, w);
     view_write_free(w);
 }
 
@@ -405,14 +406,14 @@ static void run_ready(struct repl *repl)
 {
     struct repli_view_writes *views = repl->view_writes;
     for (struct view_write *w; (w = views->ready) != NULL;) {
-        struct repl_store_op *outer = w->outer;
+        struct repl_store_op *original = w->original;
         views->ready = w->next_ready;
         if (!views->ready)
             views->ready_end = &views->ready;
         if (advance_write(repl, w) == REPL_PENDING)
             continue;
         finish_write(repl, w);
-        outer->done(outer);
+        original->done(original);
     }
 }
 
@@ -420,23 +421,23 @@ static void store_op_done(struct repl_store_op *op)
 {
     struct view_write *w = BASE_CONTAINER(op, struct view_write, store_op);
     struct repl *repl = w->repl;
-    struct repl_store_op *outer = w->outer;
+    struct repl_store_op *original = w->original;
     if (advance_write(repl, w) == REPL_PENDING)
         return;
     finish_write(repl, w);
-    outer->done(outer);
+    original->done(original);
     run_ready(repl);
 }
 
 /* Accepting a write. */
 
-static struct view_write *view_write_new(struct repl *repl, struct repl_store_op *outer)
+static struct view_write *view_write_new(struct repl *repl, struct repl_store_op *original)
 {
     struct view_write *w = calloc(1, sizeof *w);
     if (!w)
         return NULL;
     w->repl = repl;
-    w->outer = outer;
+    w->original = original;
     w->schema = base_schema_acquire(repl->schema);
     base_arena_init(&w->arena);
     base_buf_init(&w->updates_bytes, UPDATES_MAX);
@@ -447,13 +448,13 @@ static struct view_write *view_write_new(struct repl *repl, struct repl_store_op
 
 /* Sets *out to a new, queued view_write for the group's mutations of tables with views, or to NULL
  * if there are none. */
-static int take_group(struct repl *repl, struct repl_store_op *op, struct view_write **out)
+static int enqueue_group(struct repl *repl, struct repl_store_op *op, struct view_write **out)
 {
     struct view_write *w = view_write_new(repl, op);
     *out = w;
     if (!w)
         return BASE_E_NOMEM;
-    int rc = base_view_partitions(repl->schema, op->group, &w->arena, &w->partitions);
+    int rc = base_view_find_partitions(repl->schema, op->group, &w->arena, &w->partitions);
     if (rc == BASE_OK && w->partitions)
         rc = join_queues(repl->view_writes, w);
     if (rc == BASE_OK && w->partitions)
@@ -487,14 +488,14 @@ static enum repl_progress submit_with_views(struct repl *repl, struct repl_store
         op->rc = BASE_OK;
         return REPL_DONE;
     }
-    int rc = take_group(repl, op, &w);
+    int rc = enqueue_group(repl, op, &w);
     if (rc != BASE_OK) {
-        op->rc = base_err_set(&op->err, rc, "materialized views: %s", base_err_words(rc));
+        op->rc = base_err_set(&op->err, rc, "materialized views: %s", base_err_describe(rc));
         return REPL_DONE;
     }
     if (!w)
         return repl->ports.store->ops->submit(repl->ports.store, op);
-    if (w->ahead || advance_write(repl, w) == REPL_PENDING)
+    if (w->blocked_queue_count || advance_write(repl, w) == REPL_PENDING)
         return REPL_PENDING;
     finish_write(repl, w);
     run_ready(repl); /* A synchronous store may have unblocked queued writes. */

@@ -39,60 +39,62 @@
 #include "ring/members.h"
 
 #define ENTRIES_MAX 262144u /* maximum number of local entries; more are rejected */
-#define SCAN_AGAIN_NS (UINT64_C(5) * 1000000000u)
+#define SCAN_RETRY_NS (UINT64_C(5) * 1000000000u)
 #define ID_LEN REPLI_BATCH_ID_LEN
 #define OP_COST 512u
 
-const uint8_t repli_deferred_ckey[1] = {BASE_KEY_AT};
+const uint8_t repli_batchlog_ckey[1] = {BASE_KEY_AT};
 
 /* The in-memory index of entries. */
 
-static struct repli_deferred *find_entry(struct repli_batchlog *subsystem, const uint8_t id[ID_LEN])
+static struct repli_batchlog_entry *find_entry(struct repli_batchlog *subsystem,
+                                               const uint8_t id[ID_LEN])
 {
-    BASE_HASH_FOREACH_MATCH (struct repli_deferred, kept, &subsystem->entries, base_get_le64(id),
-                             by_id)
-        if (memcmp(kept->id, id, ID_LEN) == 0)
-            return kept;
+    BASE_HASH_FOREACH_MATCH (struct repli_batchlog_entry, entry, &subsystem->entries,
+                             base_get_le64(id), by_id)
+        if (memcmp(entry->id, id, ID_LEN) == 0)
+            return entry;
     return NULL;
 }
 
-void repli_deferred_unlist(struct repli_batchlog *subsystem, struct repli_deferred *kept)
+void repli_batchlog_cancel_replay(struct repli_batchlog *subsystem,
+                                  struct repli_batchlog_entry *entry)
 {
-    if (kept->listed)
-        TAILQ_REMOVE(&subsystem->replay_list, kept, replay_link);
-    kept->listed = false;
+    if (entry->listed)
+        TAILQ_REMOVE(&subsystem->replay_list, entry, replay_link);
+    entry->listed = false;
 }
 
-void repli_deferred_schedule_replay(struct repl *repl, struct repli_deferred *kept)
+void repli_batchlog_schedule_replay(struct repl *repl, struct repli_batchlog_entry *entry)
 {
     struct repli_batchlog *subsystem = repl->batchlog;
-    repli_deferred_unlist(subsystem, kept);
-    kept->due_ns = repli_now(repl) + 2 * repl->config.write_timeout_ns;
-    TAILQ_INSERT_TAIL(&subsystem->replay_list, kept, replay_link);
-    kept->listed = true;
-    repli_batchlog_arm(repl);
+    repli_batchlog_cancel_replay(subsystem, entry);
+    entry->due_ns = repli_now(repl) + 2 * repl->config.write_timeout_ns;
+    TAILQ_INSERT_TAIL(&subsystem->replay_list, entry, replay_link);
+    entry->listed = true;
+    repli_batchlog_arm_replay_timer(repl);
 }
 
-static struct repli_deferred *entry_new(struct repl *repl, const uint8_t id[ID_LEN])
+static struct repli_batchlog_entry *entry_new(struct repl *repl, const uint8_t id[ID_LEN])
 {
     struct repli_batchlog *subsystem = repl->batchlog;
-    struct repli_deferred *kept = calloc(1, sizeof *kept);
-    if (!kept)
+    struct repli_batchlog_entry *entry = calloc(1, sizeof *entry);
+    if (!entry)
         return NULL;
-    memcpy(kept->id, id, ID_LEN);
+    memcpy(entry->id, id, ID_LEN);
     BASE_ASSERT(!find_entry(subsystem, id));
-    base_hash_insert(&subsystem->entries, &kept->by_id, base_get_le64(id));
+    base_hash_insert(&subsystem->entries, &entry->by_id, base_get_le64(id));
     repl->stats.batches_kept = subsystem->entries.count;
-    return kept;
+    return entry;
 }
 
-static void entry_free(struct repl *repl, struct repli_deferred *kept)
+static void entry_free(struct repl *repl, struct repli_batchlog_entry *entry)
 {
     struct repli_batchlog *subsystem = repl->batchlog;
-    base_hash_remove(&subsystem->entries, &kept->by_id);
-    repli_deferred_unlist(subsystem, kept);
+    base_hash_remove(&subsystem->entries, &entry->by_id);
+    repli_batchlog_cancel_replay(subsystem, entry);
     repl->stats.batches_kept = subsystem->entries.count;
-    free(kept);
+    free(entry);
 }
 
 /* Writing and deleting rows. */
@@ -102,7 +104,7 @@ struct put_op {
     struct repl_store_op store_op;
     struct repl *repl;
     struct base_buf group;
-    struct repli_deferred *kept;
+    struct repli_batchlog_entry *entry;
     struct repl_inbound *in;               /* the peer's request, or NULL */
     size_t admitted;                       /* admission cost to release; 0 for a local batch */
     struct repli_batch_endpoint *endpoint; /* the local batch's endpoint, or NULL */
@@ -125,9 +127,9 @@ static void put_op_free(struct put_op *op)
 }
 
 /* Initializes `store_op` as a commit log write of `count` mutations. Does not submit it. */
-static void store_write(const struct repl *repl, struct repl_store_op *store_op,
-                        struct base_slice group, size_t count,
-                        void (*done)(struct repl_store_op *op))
+static void init_store_write(const struct repl *repl, struct repl_store_op *store_op,
+                             struct base_slice group, size_t count,
+                             void (*done)(struct repl_store_op *op))
 {
     memset(store_op, 0, sizeof *store_op);
     store_op->kind = REPL_STORE_WRITE;
@@ -143,20 +145,20 @@ static void store_write(const struct repl *repl, struct repl_store_op *store_op,
 struct delete_op {
     struct repl_store_op store_op;
     struct repl *repl;
-    struct repli_deferred *list;
+    struct repli_batchlog_entry *list;
     size_t count;
     struct base_buf group;
 };
 
 static void finish_delete(struct repl *repl, struct delete_op *f)
 {
-    for (struct repli_deferred *kept = f->list, *next; kept; kept = next) {
-        next = kept->next_deleted;
-        kept->busy = false;
+    for (struct repli_batchlog_entry *entry = f->list, *next; entry; entry = next) {
+        next = entry->next_deleted;
+        entry->busy = false;
         if (f->store_op.rc == BASE_OK)
-            entry_free(repl, kept);
+            entry_free(repl, entry);
         else /* the row remains; the deletion is retried after a replay */
-            repli_deferred_schedule_replay(repl, kept);
+            repli_batchlog_schedule_replay(repl, entry);
     }
     base_buf_fini(&f->group);
     free(f);
@@ -170,30 +172,30 @@ static void delete_done(struct repl_store_op *store_op)
 
 /* Adds the entry to the group of deletions. Returns false if out of memory, in which case the
  * deletion is retried after the batch's replay. */
-static bool delete_add(struct repl *repl, struct delete_op *f, struct repli_deferred *kept)
+static bool delete_add(struct repl *repl, struct delete_op *f, struct repli_batchlog_entry *entry)
 {
     struct base_deletion deletion = {repli_take_sequence(repl), repli_now_s(repl)};
     struct base_buf pkey;
-    BASE_ASSERT(!kept->busy && kept->stored);
-    base_buf_init(&pkey, REPLI_DEFERRED_PKEY_MAX);
-    int rc = base_pkey_put(base_slice(kept->id, ID_LEN), &pkey);
+    BASE_ASSERT(!entry->busy && entry->stored);
+    base_buf_init(&pkey, REPLI_BATCHLOG_PKEY_MAX);
+    int rc = base_pkey_put(base_slice(entry->id, ID_LEN), &pkey);
     if (rc == BASE_OK)
         rc = base_mutation_put(&f->group, repl_batches_table_id, base_buf_view(&pkey), deletion,
                                (struct base_slice){0}, NULL, 0, NULL, 0);
     base_buf_fini(&pkey);
     if (rc != BASE_OK) {
-        repli_deferred_schedule_replay(repl, kept);
+        repli_batchlog_schedule_replay(repl, entry);
         return false;
     }
-    repli_deferred_unlist(repl->batchlog, kept);
-    kept->busy = true;
-    kept->next_deleted = f->list;
-    f->list = kept;
+    repli_batchlog_cancel_replay(repl->batchlog, entry);
+    entry->busy = true;
+    entry->next_deleted = f->list;
+    f->list = entry;
     f->count++;
     return true;
 }
 
-static struct delete_op *delete_begin(struct repl *repl)
+static struct delete_op *delete_op_new(struct repl *repl)
 {
     struct delete_op *f = calloc(1, sizeof *f);
     if (!f)
@@ -210,32 +212,32 @@ static void delete_submit(struct repl *repl, struct delete_op *f)
         free(f);
         return;
     }
-    store_write(repl, &f->store_op, base_buf_view(&f->group), f->count, delete_done);
+    init_store_write(repl, &f->store_op, base_buf_view(&f->group), f->count, delete_done);
     if (repli_store_submit(repl, &f->store_op) == REPL_DONE)
         finish_delete(repl, f);
 }
 
-void repli_deferred_delete(struct repl *repl, struct repli_deferred *kept)
+void repli_batchlog_delete_entry(struct repl *repl, struct repli_batchlog_entry *entry)
 {
-    struct delete_op *f = delete_begin(repl);
+    struct delete_op *f = delete_op_new(repl);
     if (!f) {
-        repli_deferred_schedule_replay(repl, kept);
+        repli_batchlog_schedule_replay(repl, entry);
         return;
     }
-    (void)delete_add(repl, f, kept);
+    (void)delete_add(repl, f, entry);
     delete_submit(repl, f);
 }
 
 /* Storing entries. */
 
-int repli_batchlog_put(struct repl *repl, const uint8_t head[REPLI_BATCH_HEAD],
+int repli_batchlog_put(struct repl *repl, const uint8_t head[REPLI_BATCH_HEADER_LEN],
                        size_t mutation_count, struct base_slice mutations, struct base_buf *out,
-                       struct repli_deferred **kept)
+                       struct repli_batchlog_entry **entry)
 {
     struct base_buf value, pkey;
     base_buf_init(&value, SIZE_MAX);
-    base_buf_init(&pkey, REPLI_DEFERRED_PKEY_MAX);
-    *kept = NULL;
+    base_buf_init(&pkey, REPLI_BATCHLOG_PKEY_MAX);
+    *entry = NULL;
     int rc = repl->batchlog->entries.count < ENTRIES_MAX ? BASE_OK : BASE_E_OVERLOADED;
     if (rc == BASE_OK)
         rc = repli_deferred_value_put(&value, (int64_t)base_get_le64(head + ID_LEN), mutation_count,
@@ -244,16 +246,16 @@ int repli_batchlog_put(struct repl *repl, const uint8_t head[REPLI_BATCH_HEAD],
         rc = base_pkey_put(base_slice(head, ID_LEN), &pkey);
     if (rc == BASE_OK) /* use local time, so that a later local deletion supersedes the row */
         rc = repli_internal_row_put(out, repl_batches_table_id, base_buf_view(&pkey),
-                                    base_slice(repli_deferred_ckey, 1), repli_take_sequence(repl),
+                                    base_slice(repli_batchlog_ckey, 1), repli_take_sequence(repl),
                                     0, base_buf_view(&value));
     base_buf_fini(&value);
     base_buf_fini(&pkey);
     if (rc == BASE_OK) {
-        *kept = entry_new(repl, head);
-        rc = *kept ? BASE_OK : BASE_E_NOMEM;
+        *entry = entry_new(repl, head);
+        rc = *entry ? BASE_OK : BASE_E_NOMEM;
     }
     if (rc == BASE_OK)
-        (*kept)->busy = true;
+        (*entry)->busy = true;
     return rc;
 }
 
@@ -263,37 +265,37 @@ static bool may_be_stored(int rc)
     return rc == BASE_E_IO || rc == BASE_E_INTERNAL;
 }
 
-void repli_batchlog_written(struct repl *repl, struct repli_deferred *kept, int rc)
+void repli_batchlog_on_written(struct repl *repl, struct repli_batchlog_entry *entry, int rc)
 {
-    BASE_ASSERT(kept->busy && !kept->stored);
-    kept->busy = false;
+    BASE_ASSERT(entry->busy && !entry->stored);
+    entry->busy = false;
     if (rc != BASE_OK && !may_be_stored(rc)) {
-        entry_free(repl, kept);
+        entry_free(repl, entry);
         return;
     }
-    kept->stored = true;
-    if (kept->done)
-        repli_deferred_delete(repl, kept);
+    entry->stored = true;
+    if (entry->done)
+        repli_batchlog_delete_entry(repl, entry);
     else
-        repli_deferred_schedule_replay(repl, kept);
+        repli_batchlog_schedule_replay(repl, entry);
 }
 
-void repli_batchlog_applied(struct repl *repl, struct repli_deferred *kept)
+void repli_batchlog_mark_applied(struct repl *repl, struct repli_batchlog_entry *entry)
 {
-    BASE_ASSERT(!kept->stored);
-    kept->applied_epoch = repl_epoch(repl);
+    BASE_ASSERT(!entry->stored);
+    entry->applied_epoch = repl_epoch(repl);
 }
 
 static void finish_put(struct repl *repl, struct put_op *op)
 {
     int rc = op->store_op.rc;
-    repli_batchlog_written(repl, op->kept, rc);
+    repli_batchlog_on_written(repl, op->entry, rc);
     if (op->in && rc == BASE_OK)
         repli_reply(repl, op->in, (struct base_slice){0});
     else if (op->in)
         repli_reply_failure(repl, op->in, rc, (struct base_slice){0}, op->store_op.err.text);
     if (op->admitted)
-        repli_leave(repl, op->admitted);
+        repli_release_admission(repl, op->admitted);
     if (op->endpoint)
         repli_batch_endpoint_ended(repl, op->endpoint, rc, !may_be_stored(rc));
     put_op_free(op);
@@ -306,43 +308,46 @@ static void put_done(struct repl_store_op *store_op)
 }
 /* Starts writing an entry for the requester named in `op`. Takes ownership of `op` on success. On
  * failure nothing is stored and the caller still owns it. */
-static int store_batch(struct repl *repl, struct put_op *op, const uint8_t head[REPLI_BATCH_HEAD],
-                       size_t mutation_count, struct base_slice mutations)
+static int store_batch(struct repl *repl, struct put_op *op,
+                       const uint8_t head[REPLI_BATCH_HEADER_LEN], size_t mutation_count,
+                       struct base_slice mutations)
 {
-    int rc = repli_batchlog_put(repl, head, mutation_count, mutations, &op->group, &op->kept);
+    int rc = repli_batchlog_put(repl, head, mutation_count, mutations, &op->group, &op->entry);
     if (rc != BASE_OK)
         return rc;
-    store_write(repl, &op->store_op, base_buf_view(&op->group), 1, put_done);
+    init_store_write(repl, &op->store_op, base_buf_view(&op->group), 1, put_done);
     if (repli_store_submit(repl, &op->store_op) == REPL_DONE)
         finish_put(repl, op);
     return BASE_OK;
 }
 
-enum repli_deferred_state repli_batchlog_find(const struct repl *repl, const uint8_t id[ID_LEN])
+enum repli_batchlog_entry_state repli_batchlog_get_state(const struct repl *repl,
+                                                         const uint8_t id[ID_LEN])
 {
-    const struct repli_deferred *kept = find_entry(repl->batchlog, id);
-    return !kept          ? REPLI_DEFERRED_ABSENT
-           : kept->stored ? REPLI_DEFERRED_STORED
-                          : REPLI_DEFERRED_WRITING;
+    const struct repli_batchlog_entry *entry = find_entry(repl->batchlog, id);
+    return !entry          ? REPLI_BATCHLOG_ABSENT
+           : entry->stored ? REPLI_BATCHLOG_STORED
+                           : REPLI_BATCHLOG_WRITING;
 }
 
 bool repli_batchlog_is_applied(const struct repl *repl, const uint8_t id[ID_LEN])
 {
-    const struct repli_deferred *kept = find_entry(repl->batchlog, id);
-    return kept && kept->stored && kept->applied_epoch && kept->applied_epoch >= repl->ring->fence;
+    const struct repli_batchlog_entry *entry = find_entry(repl->batchlog, id);
+    return entry && entry->stored && entry->applied_epoch &&
+           entry->applied_epoch >= repl->ring->fence;
 }
 
-int repli_batchlog_record(struct repl *repl, const uint8_t head[REPLI_BATCH_HEAD],
+int repli_batchlog_record(struct repl *repl, const uint8_t head[REPLI_BATCH_HEADER_LEN],
                           uint64_t accepted_epoch, size_t mutation_count,
                           struct base_slice mutations, struct base_buf *group,
-                          struct repli_deferred **out)
+                          struct repli_batchlog_entry **out)
 {
     int rc = base_buf_reserve(group, 2 * mutations.len + REPLI_BATCH_RECORD_OVERHEAD);
     struct base_buf stamped;
     base_buf_init(&stamped, SIZE_MAX);
     *out = NULL;
     if (rc == BASE_OK)
-        rc = repli_put_stamped(repl, &stamped, mutations, accepted_epoch);
+        rc = repli_put_with_epoch(repl, &stamped, mutations, accepted_epoch);
     if (rc == BASE_OK)
         rc = repli_batchlog_put(repl, head, mutation_count, base_buf_view(&stamped), group, out);
     base_buf_fini(&stamped);
@@ -362,8 +367,9 @@ static void handle_batch(struct repl *repl, struct repl_inbound *in)
     struct put_op *op = NULL;
     bool admitted = false;
     const char *text = "malformed batch";
-    if (body.len > REPLI_BATCH_HEAD)
-        mutations = base_slice(body.data + REPLI_BATCH_HEAD, body.len - REPLI_BATCH_HEAD);
+    if (body.len > REPLI_BATCH_HEADER_LEN)
+        mutations =
+            base_slice(body.data + REPLI_BATCH_HEADER_LEN, body.len - REPLI_BATCH_HEADER_LEN);
     int rc = repli_mutations_check(mutations, &count) ? BASE_OK : BASE_E_CORRUPT;
     if (rc == BASE_OK) {
         admitted = repli_admit(repl, cost);
@@ -386,24 +392,24 @@ static void handle_batch(struct repl *repl, struct repl_inbound *in)
     if (op)
         put_op_free(op);
     if (admitted)
-        repli_leave(repl, cost);
+        repli_release_admission(repl, cost);
     repli_reply_failure(repl, in, rc, (struct base_slice){0}, text);
 }
 
-bool repli_batchlog_done(struct repl *repl, struct base_slice ids)
+bool repli_batchlog_delete_completed(struct repl *repl, struct base_slice ids)
 {
-    struct delete_op *f = delete_begin(repl);
+    struct delete_op *f = delete_op_new(repl);
     if (!f || ids.len == 0 || ids.len % ID_LEN != 0) {
         free(f);
         return !f; /* if out of memory, the batches will be replayed instead */
     }
     for (size_t at = 0; at < ids.len; at += ID_LEN) {
-        struct repli_deferred *kept = find_entry(repl->batchlog, ids.data + at);
-        if (!kept)
+        struct repli_batchlog_entry *entry = find_entry(repl->batchlog, ids.data + at);
+        if (!entry)
             continue;
-        kept->done = true;
-        if (!kept->busy)
-            (void)delete_add(repl, f, kept);
+        entry->done = true;
+        if (!entry->busy)
+            (void)delete_add(repl, f, entry);
     }
     delete_submit(repl, f);
     return true;
@@ -411,7 +417,7 @@ bool repli_batchlog_done(struct repl *repl, struct base_slice ids)
 
 static void handle_done(struct repl *repl, struct repl_inbound *in)
 {
-    if (repli_batchlog_done(repl, in->message.body))
+    if (repli_batchlog_delete_completed(repl, in->message.body))
         repli_reply(repl, in, (struct base_slice){0});
     else
         repli_reply_failure(repl, in, BASE_E_CORRUPT, (struct base_slice){0},
@@ -426,14 +432,14 @@ static void batchlog_handle(struct repl *repl, struct repl_inbound *in)
         return;
     }
     int rc = repli_write_check_allowed(repl, false, &err);
-    enum repli_deferred_state state = in->message.body.len < ID_LEN
-                                          ? REPLI_DEFERRED_ABSENT
-                                          : repli_batchlog_find(repl, in->message.body.data);
+    enum repli_batchlog_entry_state state =
+        in->message.body.len < ID_LEN ? REPLI_BATCHLOG_ABSENT
+                                      : repli_batchlog_get_state(repl, in->message.body.data);
     if (rc != BASE_OK)
         repli_reply_failure(repl, in, rc, (struct base_slice){0}, err.text);
-    else if (state == REPLI_DEFERRED_STORED) /* duplicate request */
+    else if (state == REPLI_BATCHLOG_STORED) /* duplicate request */
         repli_reply(repl, in, (struct base_slice){0});
-    else if (state == REPLI_DEFERRED_WRITING)
+    else if (state == REPLI_BATCHLOG_WRITING)
         repli_drop(repl, in);
     else
         handle_batch(repl, in);
@@ -498,10 +504,10 @@ static void scanned(struct repl *repl, struct scan_op *scan)
     for (size_t at = 0; rc == BASE_OK && at < scan->ids.len; at += ID_LEN) {
         if (find_entry(subsystem, scan->ids.data + at)) /* added during the scan */
             continue;
-        struct repli_deferred *kept = entry_new(repl, scan->ids.data + at);
-        if (kept) {
-            kept->stored = true;
-            repli_deferred_schedule_replay(repl, kept);
+        struct repli_batchlog_entry *entry = entry_new(repl, scan->ids.data + at);
+        if (entry) {
+            entry->stored = true;
+            repli_batchlog_schedule_replay(repl, entry);
         } else {
             rc = BASE_E_NOMEM;
         }
@@ -510,7 +516,7 @@ static void scanned(struct repl *repl, struct scan_op *scan)
     if (rc != BASE_OK && !repl->closing) {
         base_logf(repl->ports.log, BASE_LOG_WARN, "batchlog: cannot read the entries: %s",
                   rc == BASE_E_NOMEM ? "out of memory" : scan->store_op.err.text);
-        repli_timer_arm_after(repl, &subsystem->scan_timer, SCAN_AGAIN_NS);
+        repli_timer_arm_after(repl, &subsystem->scan_timer, SCAN_RETRY_NS);
     }
     base_buf_fini(&scan->ids);
     free(scan);
@@ -526,7 +532,7 @@ static void scan(struct repl *repl, struct repli_timer *timer)
 {
     struct scan_op *op = calloc(1, sizeof *op);
     if (!op) {
-        repli_timer_arm_after(repl, timer, SCAN_AGAIN_NS);
+        repli_timer_arm_after(repl, timer, SCAN_RETRY_NS);
         return;
     }
     op->repl = repl;
@@ -550,7 +556,7 @@ static void scan(struct repl *repl, struct repli_timer *timer)
 static void batchlog_on_fences(struct repl *repl)
 {
     if (repli_table_has_fence(repl, repl_batches_table_id))
-        repli_timer_arm_after(repl, &repl->batchlog->scan_timer, SCAN_AGAIN_NS);
+        repli_timer_arm_after(repl, &repl->batchlog->scan_timer, SCAN_RETRY_NS);
 }
 
 /* Subsystem lifecycle. */
@@ -582,10 +588,10 @@ static void batchlog_close(struct repl *repl)
         return;
     repli_timer_disarm(repl, &subsystem->timer);
     repli_timer_disarm(repl, &subsystem->scan_timer);
-    BASE_HASH_FOREACH (struct repli_deferred, kept, &subsystem->entries, by_id) {
-        BASE_ASSERT(!kept->busy);
-        base_hash_remove(&subsystem->entries, &kept->by_id);
-        free(kept);
+    BASE_HASH_FOREACH (struct repli_batchlog_entry, entry, &subsystem->entries, by_id) {
+        BASE_ASSERT(!entry->busy);
+        base_hash_remove(&subsystem->entries, &entry->by_id);
+        free(entry);
     }
     base_hash_fini(&subsystem->entries);
     free(subsystem);

@@ -7,12 +7,12 @@
 
 #include "replication/write/write_private.h"
 
-#define REPLI_DEFERRED_PKEY_MAX (8 + 2 * REPLI_BATCH_ID_LEN + 2)
+#define REPLI_BATCHLOG_PKEY_MAX (8 + 2 * REPLI_BATCH_ID_LEN + 2)
 
 /* A batchlog entry that is in the local store or is being written to it. */
-struct repli_deferred {
+struct repli_batchlog_entry {
     struct base_hash_entry by_id;
-    TAILQ_ENTRY(repli_deferred) replay_link;
+    TAILQ_ENTRY(repli_batchlog_entry) replay_link;
     uint8_t id[REPLI_BATCH_ID_LEN];
     uint64_t due_ns;        /* when it is replayed */
     uint64_t applied_epoch; /* epoch at which its mutations were written together with it, or 0 */
@@ -21,30 +21,31 @@ struct repli_deferred {
     bool done;              /* BATCH_DONE has arrived; the entry is to be deleted */
     bool busy;              /* a store operation or a replay is in progress */
     /* in the list of entries that are being deleted together */
-    struct repli_deferred *next_deleted;
+    struct repli_batchlog_entry *next_deleted;
 };
 struct repli_batchlog {
-    struct base_hash_table entries;           /* all entries, by id */
-    TAILQ_HEAD(, repli_deferred) replay_list; /* ascending by due_ns */
-    unsigned replays;                         /* replays in progress */
-    bool scanned;                             /* the last scan of the table succeeded */
+    struct base_hash_table entries;                 /* all entries, by id */
+    TAILQ_HEAD(, repli_batchlog_entry) replay_list; /* ascending by due_ns */
+    unsigned replays;                               /* replays in progress */
+    bool scanned;                                   /* the last scan of the table succeeded */
     /* These start the next replay and the next scan, respectively. */
     struct repli_timer timer, scan_timer;
 };
 
-extern const uint8_t repli_deferred_ckey[1]; /* clustering key of an entry's only row */
+extern const uint8_t repli_batchlog_ckey[1]; /* clustering key of an entry's only row */
 
 /* Moves the entry to the end of the replay list, due in twice the write timeout. */
-void repli_deferred_schedule_replay(struct repl *repl, struct repli_deferred *kept);
+void repli_batchlog_schedule_replay(struct repl *repl, struct repli_batchlog_entry *entry);
 /* Removes the entry from the replay list, if it is in it. */
-void repli_deferred_unlist(struct repli_batchlog *subsystem, struct repli_deferred *kept);
+void repli_batchlog_cancel_replay(struct repli_batchlog *subsystem,
+                                  struct repli_batchlog_entry *entry);
 /* Deletes the entry's row, then frees the entry. If the deletion fails, the entry returns to the
  * replay list. The entry must be stored and not busy. */
-void repli_deferred_delete(struct repl *repl, struct repli_deferred *kept);
+void repli_batchlog_delete_entry(struct repl *repl, struct repli_batchlog_entry *entry);
 
 /* Arms the replay timer for the first entry of the replay list, unless the node is closing or the
  * limit of concurrent replays is reached. */
-void repli_batchlog_arm(struct repl *repl);
+void repli_batchlog_arm_replay_timer(struct repl *repl);
 /* Handles the replay timer: starts replaying the first entry if it is due. */
 void repli_batchlog_replay_due(struct repl *repl, struct repli_timer *timer);
 

@@ -19,8 +19,8 @@
 struct replay_op {
     struct repl_store_op store_op;
     struct repl *repl;
-    struct repli_deferred *kept;
-    uint8_t pkey[REPLI_DEFERRED_PKEY_MAX];
+    struct repli_batchlog_entry *entry;
+    uint8_t pkey[REPLI_BATCHLOG_PKEY_MAX];
     struct base_read cmd;
     struct base_range range;
     struct base_buf value, mutations; /* the entry's value; the mutations to replay */
@@ -28,24 +28,24 @@ struct replay_op {
     struct repl_write write;
 };
 
-static struct replay_op *replay_op_new(struct repl *repl, struct repli_deferred *kept)
+static struct replay_op *replay_op_new(struct repl *repl, struct repli_batchlog_entry *entry)
 {
     struct replay_op *op = calloc(1, sizeof *op);
     struct base_buf pkey;
     if (!op)
         return NULL;
-    base_buf_init(&pkey, REPLI_DEFERRED_PKEY_MAX);
+    base_buf_init(&pkey, REPLI_BATCHLOG_PKEY_MAX);
     base_buf_init(&op->value, SIZE_MAX);
     base_buf_init(&op->mutations, SIZE_MAX);
     op->repl = repl;
-    op->kept = kept;
-    if (base_pkey_put(base_slice(kept->id, REPLI_BATCH_ID_LEN), &pkey) != BASE_OK) {
+    op->entry = entry;
+    if (base_pkey_put(base_slice(entry->id, REPLI_BATCH_ID_LEN), &pkey) != BASE_OK) {
         base_buf_fini(&pkey);
         free(op);
         return NULL;
     }
     memcpy(op->pkey, pkey.data, pkey.len);
-    op->range = (struct base_range){{repli_deferred_ckey, 1}, {repli_deferred_ckey, 1}};
+    op->range = (struct base_range){{repli_batchlog_ckey, 1}, {repli_batchlog_ckey, 1}};
     op->cmd = BASE_READ_INIT;
     op->cmd.table_id = repl_batches_table_id;
     op->cmd.epoch = repl_epoch(repl);
@@ -85,21 +85,21 @@ static int read_row(struct repl_store_op *store_op, struct base_source *source,
 
 /* Frees the replay. Deletes the entry if it was delivered or BATCH_DONE has arrived, and otherwise
  * schedules another replay. */
-static void replay_ended(struct repl *repl, struct replay_op *op, bool delivered)
+static void finish_replay(struct repl *repl, struct replay_op *op, bool delivered)
 {
     struct repli_batchlog *subsystem = repl->batchlog;
-    struct repli_deferred *kept = op->kept;
-    BASE_ASSERT(subsystem->replays > 0 && kept->busy);
+    struct repli_batchlog_entry *entry = op->entry;
+    BASE_ASSERT(subsystem->replays > 0 && entry->busy);
     subsystem->replays--;
-    kept->busy = false;
+    entry->busy = false;
     base_trace(repl->ports.log, "batchlog: %s",
-               delivered || kept->done ? "replay completed" : "replay will be retried later");
+               delivered || entry->done ? "replay completed" : "replay will be retried later");
     replay_op_free(op);
-    if (delivered || kept->done)
-        repli_deferred_delete(repl, kept);
+    if (delivered || entry->done)
+        repli_batchlog_delete_entry(repl, entry);
     else
-        repli_deferred_schedule_replay(repl, kept);
-    repli_batchlog_arm(repl);
+        repli_batchlog_schedule_replay(repl, entry);
+    repli_batchlog_arm_replay_timer(repl);
 }
 
 static void replay_written(struct repl_write *write)
@@ -108,12 +108,12 @@ static void replay_written(struct repl_write *write)
     struct repl *repl = op->repl;
     if (repl->closing) {
         repl->batchlog->replays--;
-        op->kept->busy = false;
+        op->entry->busy = false;
         replay_op_free(op);
         return;
     }
     repl->stats.batches_replayed += write->outcome.rc == BASE_OK;
-    replay_ended(repl, op, write->outcome.rc == BASE_OK);
+    finish_replay(repl, op, write->outcome.rc == BASE_OK);
 }
 
 /* Copies the mutations that may still be written to op->mutations and counts them. A corrupt entry
@@ -140,7 +140,7 @@ static int filter_mutations(struct repl *repl, struct replay_op *op, size_t *cou
 
 /* Writes the entry's valid mutations to their replicas, or ends the replay if there is nothing to
  * write. */
-static void row_was_read(struct repl *repl, struct replay_op *op)
+static void replay_mutations(struct repl *repl, struct replay_op *op)
 {
     size_t count = 0;
     int rc = op->store_op.rc;
@@ -149,8 +149,8 @@ static void row_was_read(struct repl *repl, struct replay_op *op)
                   op->store_op.err.text);
     else if (op->value.len > 0)
         rc = filter_mutations(repl, op, &count);
-    if (rc != BASE_OK || count == 0 || op->kept->done) {
-        replay_ended(repl, op, rc == BASE_OK);
+    if (rc != BASE_OK || count == 0 || op->entry->done) {
+        finish_replay(repl, op, rc == BASE_OK);
         return;
     }
     op->write.spec.mutations = base_buf_view(&op->mutations);
@@ -163,35 +163,35 @@ static void row_was_read(struct repl *repl, struct replay_op *op)
 static void read_done(struct repl_store_op *store_op)
 {
     struct replay_op *op = BASE_CONTAINER(store_op, struct replay_op, store_op);
-    row_was_read(op->repl, op);
+    replay_mutations(op->repl, op);
 }
 
-static void replay(struct repl *repl, struct repli_deferred *kept)
+static void start_replay(struct repl *repl, struct repli_batchlog_entry *entry)
 {
-    struct replay_op *op = replay_op_new(repl, kept);
+    struct replay_op *op = replay_op_new(repl, entry);
     struct base_err err = {0};
     if (!op || repl->is_too_old || repli_write_check_allowed(repl, false, &err) != BASE_OK) {
         if (op)
             replay_op_free(op);
-        repli_deferred_schedule_replay(repl, kept);
+        repli_batchlog_schedule_replay(repl, entry);
         return;
     }
     base_trace(repl->ports.log, "batchlog: replaying an overdue batch");
-    repli_deferred_unlist(repl->batchlog, kept);
+    repli_batchlog_cancel_replay(repl->batchlog, entry);
     repl->batchlog->replays++;
-    kept->busy = true;
+    entry->busy = true;
     op->store_op.kind = REPL_STORE_READ;
     op->store_op.cmd = &op->cmd;
     op->store_op.consume = read_row;
     op->store_op.done = read_done;
     if (repli_store_submit(repl, &op->store_op) == REPL_DONE)
-        row_was_read(repl, op);
+        replay_mutations(repl, op);
 }
 
-void repli_batchlog_arm(struct repl *repl)
+void repli_batchlog_arm_replay_timer(struct repl *repl)
 {
     struct repli_batchlog *subsystem = repl->batchlog;
-    const struct repli_deferred *first = TAILQ_FIRST(&subsystem->replay_list);
+    const struct repli_batchlog_entry *first = TAILQ_FIRST(&subsystem->replay_list);
     if (first && subsystem->replays < REPLAYS_MAX && !repl->closing)
         repli_timer_arm(repl, &subsystem->timer, first->due_ns);
 }
@@ -201,8 +201,8 @@ void repli_batchlog_replay_due(struct repl *repl, struct repli_timer *timer)
 {
     struct repli_batchlog *subsystem = repl->batchlog;
     (void)timer;
-    struct repli_deferred *first = TAILQ_FIRST(&subsystem->replay_list);
+    struct repli_batchlog_entry *first = TAILQ_FIRST(&subsystem->replay_list);
     if (first && first->due_ns <= repli_now(repl) && subsystem->replays < REPLAYS_MAX)
-        replay(repl, first);
-    repli_batchlog_arm(repl);
+        start_replay(repl, first);
+    repli_batchlog_arm_replay_timer(repl);
 }

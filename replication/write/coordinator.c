@@ -58,7 +58,7 @@ static struct repli_write_op *op_new(struct repl *repl, struct repl_write *write
             return NULL;
         base_arena_init(&arena);
     }
-    memset(op, 0, offsetof(struct repli_write_op, own_op));
+    memset(op, 0, offsetof(struct repli_write_op, first_store_op));
     op->arena = arena;
     op->repl = repl;
     op->write = write;
@@ -85,7 +85,7 @@ static void op_free(struct repl *repl, struct repli_write_op *op)
     repli_timer_disarm(repl, &op->timer);
     if (op->batch)
         repli_batch_cancel(repl, op->batch);
-    repli_leave(repl, op->admitted);
+    repli_release_admission(repl, op->admitted);
     *op->prev = op->next;
     if (op->next)
         op->next->prev = op->prev;
@@ -120,27 +120,27 @@ static void complete_write(struct repl *repl, struct repli_write_op *op, int rc,
     struct repl_write *write = op->write;
     struct repl_outcome *outcome = &write->outcome;
     BASE_ASSERT(write);
-    if (op->again && rc != BASE_OK && rc != BASE_E_UNKNOWN)
+    if (op->is_replanned && rc != BASE_OK && rc != BASE_E_UNKNOWN)
         rc = BASE_E_TIMEOUT; /* the first attempt may have taken effect */
     op->write = NULL;
     repli_timer_disarm(repl, &op->timer);
-    repli_write_counts(unit, outcome);
+    repli_write_get_counts(unit, outcome);
     /* A counter's leader reports one code and no list of replicas to its coordinator. */
-    for (uint16_t i = 0; rc != BASE_OK && op->leads && i < unit->slot_count; i++)
+    for (uint16_t i = 0; rc != BASE_OK && op->is_counter_leader && i < unit->slot_count; i++)
         if (unit->slots[i].rc == BASE_E_NOTFOUND)
             rc = base_err_set(&outcome->err, BASE_E_NOTFOUND, "write: the table was dropped");
     outcome->rc = rc;
     if (op->log != REPLI_LOG_NONE && !op->logged && rc == BASE_E_TIMEOUT)
         op->type = REPL_WRITE_BATCH_LOG;
     outcome->write_type = op->type;
-    base_trace(repl->ports.log, "write: %s, %u of %u acknowledged", base_err_words(rc),
+    base_trace(repl->ports.log, "write: %s, %u of %u acknowledged", base_err_describe(rc),
                outcome->received, outcome->required);
     outcome->repeat_safe = rc == BASE_E_TIMEOUT || rc == BASE_E_UNKNOWN;
     if (outcome->repeat_safe)
-        repli_write_explain(repl, op, outcome, rc);
+        repli_write_set_error_message(repl, op, outcome, rc);
     else if (rc != BASE_OK && outcome->err.code == BASE_OK)
-        (void)base_err_set(&outcome->err, rc, "write: %s", base_err_words(rc));
-    if (op->leads) {
+        (void)base_err_set(&outcome->err, rc, "write: %s", base_err_describe(rc));
+    if (op->is_counter_leader) {
         outcome->write_type = REPL_WRITE_COUNTER;
         outcome->repeat_safe = false;
         repl->client_requests--;
@@ -171,10 +171,10 @@ static void check_unit_progress(struct repl *repl, struct repli_replica_batch *u
     /* An unreachable replica may have left the ring. A coordinator-only node learns that from the
      * other replicas' responses, so it waits for them (invariant 5). */
     if (!possible && !op->outdated && !(open && repli_is_coordinator_only(repl))) {
-        complete_write(repl, op, repli_write_failure(unit), unit);
+        complete_write(repl, op, repli_write_get_failure_code(unit), unit);
     } else if (met) {
         unit->met = true;
-        if (--op->unmet == 0 && op->holds == 0)
+        if (--op->unmet == 0 && op->awaited_hints == 0)
             complete_write(repl, op, BASE_OK, op->units);
     }
 }
@@ -204,7 +204,7 @@ static void hint_done(struct repl *repl, void *ctx, int rc)
     struct repli_replica_batch *unit = slot->unit;
     struct repli_write_op *op = unit->op;
     BASE_ASSERT(slot->hint == REPLI_HINT_PENDING);
-    slot->hint = rc == BASE_OK ? REPLI_HINT_STORED : REPLI_HINT_LOST;
+    slot->hint = rc == BASE_OK ? REPLI_HINT_STORED : REPLI_HINT_FAILED;
     /* While a range moves, a hint counts for its old and its new replicas: it is sent to both. */
     for (uint16_t i = 0; op->consistency == BASE_CL_ANY && i < unit->scope_count; i++) {
         unit->scopes[i].open--;
@@ -212,8 +212,8 @@ static void hint_done(struct repl *repl, void *ctx, int rc)
     }
     if (slot->held) {
         slot->held = false;
-        op->holds--;
-        if (op->write && op->unmet == 0 && op->holds == 0)
+        op->awaited_hints--;
+        if (op->write && op->unmet == 0 && op->awaited_hints == 0)
             complete_write(repl, op, BASE_OK, op->units);
     }
     check_unit_progress(repl, unit);
@@ -221,7 +221,7 @@ static void hint_done(struct repl *repl, void *ctx, int rc)
 }
 
 /* Returns the index of the slot's replica in the current ring, or -1 if it has left. */
-static int slot_member(const struct repl *repl, const struct repli_slot *slot)
+static int find_slot_member(const struct repl *repl, const struct repli_slot *slot)
 {
     return slot->unit->op->epoch == repl_epoch(repl) ? slot->member
                                                      : ring_member_find(repl->ring, slot->host_id);
@@ -229,11 +229,11 @@ static int slot_member(const struct repl *repl, const struct repli_slot *slot)
 
 /* Stores a hint for the slot's replica if it is eligible. The response waits for the hint at
  * consistency level ANY, and on a coordinator-only node, whose process may exit at any time. */
-static void slot_hint(struct repl *repl, struct repli_slot *slot)
+static void store_slot_hint(struct repl *repl, struct repli_slot *slot)
 {
     struct repli_replica_batch *unit = slot->unit;
     struct repli_write_op *op = unit->op;
-    int member = slot_member(repl, slot);
+    int member = find_slot_member(repl, slot);
     if (op->log == REPLI_LOG_REPLICAS && !op->logged)
         return; /* postponed until a replica has the batchlog entry (invariant 6) */
     /* A write that its only replica, this node, has refused must not take effect later. */
@@ -251,9 +251,9 @@ static void slot_hint(struct repl *repl, struct repli_slot *slot)
     }
     slot->hint = REPLI_HINT_PENDING;
     slot->held = hold;
-    op->holds += hold;
+    op->awaited_hints += hold;
     op->pending++;
-    op->untimed = true;
+    op->needs_timer = true;
     for (uint16_t i = 0; any && i < unit->scope_count; i++)
         unit->scopes[i].open++;
     if (op->write && !op->deliver_or_hint) /* the client's deadline also applies to its hints */
@@ -273,13 +273,13 @@ static void mark_batch_logged(struct repl *repl, struct repli_replica_batch *uni
         struct repli_slot *slot = &unit->slots[i];
         if (slot->state == REPLI_SLOT_DEAD || slot->state == REPLI_SLOT_FAILED ||
             slot->state == REPLI_SLOT_LOST)
-            slot_hint(repl, slot);
+            store_slot_hint(repl, slot);
     }
 }
 
 /* Records the replica's final state, stores a hint unless it acknowledged, and answers the write if
  * that decides it. Releases the slot's reference to the op. */
-static void slot_ended(struct repl *repl, struct repli_slot *slot, enum repli_slot_state state)
+static void finish_slot(struct repl *repl, struct repli_slot *slot, enum repli_slot_state state)
 {
     struct repli_replica_batch *unit = slot->unit;
     struct repli_write_op *op = unit->op;
@@ -294,7 +294,7 @@ static void slot_ended(struct repl *repl, struct repli_slot *slot, enum repli_sl
         scope->received += state == REPLI_SLOT_ACKED;
     }
     if (state != REPLI_SLOT_ACKED)
-        slot_hint(repl, slot);
+        store_slot_hint(repl, slot);
     else if (op->log == REPLI_LOG_REPLICAS && !op->logged)
         mark_batch_logged(repl, unit);
     check_unit_progress(repl, unit);
@@ -306,7 +306,7 @@ static void note_failure(const struct repl *repl, struct repli_slot *slot, int r
                          struct base_slice text)
 {
     struct repli_write_op *op = slot->unit->op;
-    int member = slot_member(repl, slot);
+    int member = find_slot_member(repl, slot);
     struct base_slice replica_name =
         member < 0 ? BASE_SLICE_LIT("a replica") : repl->ring->members[member].address;
     /* If one of several tables was dropped, the others still need the batch. Hint delivery and
@@ -317,7 +317,7 @@ static void note_failure(const struct repl *repl, struct repli_slot *slot, int r
         dropped || rc == BASE_E_CORRUPT || rc == BASE_E_INVALID || rc == BASE_E_VERSION;
     if (!op->failure[0])
         (void)snprintf(op->failure, sizeof op->failure, "%.*s reported: %s%s%.*s",
-                       BASE_SLICE_ARG(replica_name), base_err_words(rc), text.len ? ": " : "",
+                       BASE_SLICE_ARG(replica_name), base_err_describe(rc), text.len ? ": " : "",
                        (int)(text.len < 100 ? text.len : 100), (const char *)text.data);
 }
 
@@ -348,7 +348,7 @@ static void call_done(struct repl *repl, struct repli_call *call, int rc,
 {
     struct repli_slot *slot = BASE_CONTAINER(call, struct repli_slot, call);
     if (rc == BASE_OK) {
-        slot_ended(repl, slot, REPLI_SLOT_ACKED);
+        finish_slot(repl, slot, REPLI_SLOT_ACKED);
         return;
     }
     if (reply) {
@@ -358,17 +358,17 @@ static void call_done(struct repl *repl, struct repli_call *call, int rc,
         if (rc == BASE_E_STALE && slot->unit->op->write)
             op_mark_outdated(repl, slot->unit->op);
     }
-    slot_ended(repl, slot, reply ? REPLI_SLOT_FAILED : REPLI_SLOT_LOST);
+    finish_slot(repl, slot, reply ? REPLI_SLOT_FAILED : REPLI_SLOT_LOST);
 }
 
 static void slot_send(struct repl *repl, struct repli_slot *slot)
 {
     struct repli_replica_batch *unit = slot->unit;
-    int member = slot_member(repl, slot);
+    int member = find_slot_member(repl, slot);
     unit->op->pending++;
     slot->state = REPLI_SLOT_SENT;
     if (member < 0) { /* it left the ring while the batchlog was being written */
-        slot_ended(repl, slot, REPLI_SLOT_LOST);
+        finish_slot(repl, slot, REPLI_SLOT_LOST);
         return;
     }
     slot->call.done = call_done;
@@ -382,13 +382,13 @@ static void finish_local_write(struct repl *repl, struct repl_store_op *store_op
 {
     struct repli_slot *slot = store_op->ctx;
     if (slot->unit->kept)
-        repli_batchlog_written(repl, slot->unit->kept, store_op->rc);
+        repli_batchlog_on_written(repl, slot->unit->kept, store_op->rc);
     slot->unit->kept = NULL;
     if (store_op->rc != BASE_OK)
         note_failure(repl, slot, store_op->rc, base_slice_str(store_op->err.text));
     if (store_op->rc == BASE_E_STALE && slot->unit->op->write)
         op_mark_outdated(repl, slot->unit->op);
-    slot_ended(repl, slot, store_op->rc == BASE_OK ? REPLI_SLOT_ACKED : REPLI_SLOT_FAILED);
+    finish_slot(repl, slot, store_op->rc == BASE_OK ? REPLI_SLOT_ACKED : REPLI_SLOT_FAILED);
 }
 
 static void local_write_done(struct repl_store_op *store_op)
@@ -397,18 +397,18 @@ static void local_write_done(struct repl_store_op *store_op)
 }
 
 /* Applies the unit to the local replica. */
-static void slot_write(struct repl *repl, struct repli_slot *slot)
+static void apply_locally(struct repl *repl, struct repli_slot *slot)
 {
     struct repli_replica_batch *unit = slot->unit;
     struct repli_write_op *op = unit->op;
     struct repl_store_op *store_op =
-        unit == op->units ? &op->own_op : base_arena_alloc(&op->arena, sizeof *store_op);
+        unit == op->units ? &op->first_store_op : base_arena_alloc(&op->arena, sizeof *store_op);
     struct base_buf group;
     int rc = store_op ? BASE_OK : BASE_E_NOMEM;
     op->pending++;
     slot->state = REPLI_SLOT_SENT;
-    if (op->leads) {
-        slot_ended(repl, slot, REPLI_SLOT_ACKED);
+    if (op->is_counter_leader) {
+        finish_slot(repl, slot, REPLI_SLOT_ACKED);
         return;
     }
     base_buf_init_in_arena(&group, &op->arena, SIZE_MAX);
@@ -417,7 +417,7 @@ static void slot_write(struct repl *repl, struct repli_slot *slot)
                                    unit->body, &group, &unit->kept);
     if (rc != BASE_OK) {
         note_failure(repl, slot, rc, (struct base_slice){0});
-        slot_ended(repl, slot, REPLI_SLOT_FAILED);
+        finish_slot(repl, slot, REPLI_SLOT_FAILED);
         return;
     }
     memset(store_op, 0, offsetof(struct repl_store_op, err));
@@ -433,7 +433,7 @@ static void slot_write(struct repl *repl, struct repli_slot *slot)
     if (repli_store_submit(repl, store_op) == REPL_DONE)
         finish_local_write(repl, store_op);
     else
-        op->untimed = true;
+        op->needs_timer = true;
 }
 
 /* Sends the unit to its live replicas and stores hints for the others. The local write comes last,
@@ -447,14 +447,14 @@ static void unit_send(struct repl *repl, struct repli_replica_batch *unit)
     for (uint16_t i = 0; i < unit->slot_count; i++) {
         struct repli_slot *slot = &unit->slots[i];
         if (slot->state == REPLI_SLOT_DEAD)
-            slot_hint(repl, slot);
+            store_slot_hint(repl, slot);
         else if (slot->self)
             own = slot;
         else
             slot_send(repl, slot);
     }
     if (own)
-        slot_write(repl, own);
+        apply_locally(repl, own);
 }
 
 static void send_all(struct repl *repl, struct repli_write_op *op)
@@ -462,7 +462,7 @@ static void send_all(struct repl *repl, struct repli_write_op *op)
     BASE_ASSERT(op->pending > 0); /* the caller's reference keeps the op alive */
     for (struct repli_replica_batch *unit = op->units; unit; unit = unit->next)
         unit_send(repl, unit);
-    if (op->write && op->untimed && !op->deliver_or_hint)
+    if (op->write && op->needs_timer && !op->deliver_or_hint)
         repli_timer_arm(repl, &op->timer, op->deadline_ns);
 }
 
@@ -485,14 +485,14 @@ static void notify_batch_done(struct repl *repl, const struct repli_write_op *op
 
 /* Stores hints for the replicas that returned STALE, for a write that was answered without being
  * replanned. Returns true if a hint write is in flight. */
-static bool hint_outdated(struct repl *repl, struct repli_write_op *op)
+static bool hint_stale_replicas(struct repl *repl, struct repli_write_op *op)
 {
     op->outdated = false;
     op->pending = 1;
     for (struct repli_replica_batch *unit = op->units; unit; unit = unit->next)
         for (uint16_t i = 0; i < unit->slot_count; i++)
             if (unit->slots[i].state == REPLI_SLOT_FAILED && unit->slots[i].rc == BASE_E_STALE)
-                slot_hint(repl, &unit->slots[i]);
+                store_slot_hint(repl, &unit->slots[i]);
     return --op->pending > 0;
 }
 
@@ -503,15 +503,15 @@ static void op_release(struct repl *repl, struct repli_write_op *op)
         return;
     if (op->write && op->outdated)
         return; /* it waits for replanning or for its deadline */
-    if (op->outdated && !op->dropped && hint_outdated(repl, op))
+    if (op->outdated && !op->dropped && hint_stale_replicas(repl, op))
         return;
     if (op->write) {
-        const struct repli_replica_batch *unit = repli_write_unsettled(op);
+        const struct repli_replica_batch *unit = repli_write_find_undelivered(op);
         /* A client's write was already answered when its last replica was counted. */
         BASE_ASSERT(op->deliver_or_hint);
         complete_write(repl, op, unit ? BASE_E_TIMEOUT : BASE_OK, unit ? unit : op->units);
     }
-    if (op->logged && !op->dropped && !repli_write_unsettled(op))
+    if (op->logged && !op->dropped && !repli_write_find_undelivered(op))
         notify_batch_done(repl, op);
     op_free(repl, op);
 }
@@ -520,7 +520,7 @@ static void op_release(struct repl *repl, struct repli_write_op *op)
 
 /* Continues a logged batch after the write to its batchlog endpoints has ended: sends the
  * mutations, waits for replanning, or fails. */
-static void log_ended(struct repl *repl, struct repli_write_op *op)
+static void finish_batchlog_write(struct repl *repl, struct repli_write_op *op)
 {
     int rc = op->batch->rc;
     BASE_ASSERT(op->pending > 0);
@@ -540,20 +540,20 @@ static void log_ended(struct repl *repl, struct repli_write_op *op)
             (void)base_err_set(
                 &op->write->outcome.err, rc,
                 "batch: no node could store the batchlog entry (%s); nothing was written",
-                base_err_words(rc));
+                base_err_describe(rc));
         repl->stats.write_unavailables += rc == BASE_E_UNAVAILABLE;
         complete_write(repl, op, rc, op->units);
     }
 }
 
-static void log_done(struct repl *repl, struct repli_batch *batch)
+static void on_batchlog_done(struct repl *repl, struct repli_batch *batch)
 {
     struct repli_write_op *op = batch->ctx;
-    log_ended(repl, op);
+    finish_batchlog_write(repl, op);
     op_release(repl, op);
 }
 
-static void start_log(struct repl *repl, struct repli_write_op *op)
+static void start_batchlog_write(struct repl *repl, struct repli_write_op *op)
 {
     struct repl_write *write = op->write;
     op->batch = base_arena_zalloc(&op->arena, sizeof *op->batch);
@@ -561,7 +561,7 @@ static void start_log(struct repl *repl, struct repli_write_op *op)
         complete_write(repl, op, BASE_E_NOMEM, op->units);
         return;
     }
-    op->batch->done = log_done;
+    op->batch->done = on_batchlog_done;
     op->batch->ctx = op;
     op->pending++;
     if (repli_batch_store(repl, op->batch, write->spec.mutations, write->spec.mutation_count,
@@ -569,7 +569,7 @@ static void start_log(struct repl *repl, struct repli_write_op *op)
         repli_timer_arm(repl, &op->timer, op->deadline_ns);
         return;
     }
-    log_ended(repl, op);
+    finish_batchlog_write(repl, op);
     op_release(repl, op);
 }
 
@@ -603,15 +603,15 @@ void repli_write_refuse(struct repl *repl, struct repl_write *write, int rc)
 {
     BASE_ASSERT(rc != BASE_OK);
     if (write->outcome.err.code == BASE_OK)
-        (void)base_err_set(&write->outcome.err, rc, "write: %s", base_err_words(rc));
+        (void)base_err_set(&write->outcome.err, rc, "write: %s", base_err_describe(rc));
     write->outcome.rc = rc;
     repl->stats.write_unavailables += rc == BASE_E_UNAVAILABLE;
     write->done(write);
 }
 
 /* The kind of a write: a client's, an internal one (repli_write_deliver_or_hint()), or a counter
- * write that this node leads (repli_write_lead()). */
-enum origin { BY_CLIENT, BY_NODE, BY_LEADER };
+ * write that this node leads (repli_write_replicate_counter()). */
+enum origin { ORIGIN_CLIENT, ORIGIN_INTERNAL, ORIGIN_COUNTER_LEADER };
 
 /* Admits, plans and sends a write. `deadline_ns` is the original deadline of a replanned write, or
  * 0 for a new write, which uses its own timeout. `deferred_us` is as for repli_write_replay(). */
@@ -620,12 +620,12 @@ static void start_write(struct repl *repl, struct repl_write *write, enum origin
 {
     struct base_err *err = &write->outcome.err;
     size_t cost = write->spec.mutations.len + REPLI_WRITE_OP_COST;
-    int rc = repli_write_check_allowed(repl, origin == BY_CLIENT, err);
+    int rc = repli_write_check_allowed(repl, origin == ORIGIN_CLIENT, err);
     struct repli_write_op *op = NULL;
     if (rc == BASE_OK && deadline_ns && deferred_us && !repli_may_replay(repl, write, deferred_us))
         rc = base_err_set(err, BASE_E_STALE, "the replayed mutations have become obsolete");
-    if (rc == BASE_OK && origin == BY_LEADER)
-        repli_enter(repl, cost); /* already admitted before the local write */
+    if (rc == BASE_OK && origin == ORIGIN_COUNTER_LEADER)
+        repli_admit_unconditionally(repl, cost); /* already admitted before the local write */
     else if (rc == BASE_OK && !repli_admit(repl, cost))
         rc = base_err_set(err, BASE_E_OVERLOADED,
                           "write: too many requests are in flight on this node; nothing was "
@@ -633,14 +633,14 @@ static void start_write(struct repl *repl, struct repl_write *write, enum origin
     if (rc == BASE_OK) {
         op = op_new(repl, write, cost);
         if (!op)
-            repli_leave(repl, cost);
+            repli_release_admission(repl, cost);
         rc = op ? BASE_OK : BASE_E_NOMEM;
     }
     if (rc == BASE_OK) {
-        op->deliver_or_hint = origin == BY_NODE;
-        op->leads = origin == BY_LEADER;
+        op->deliver_or_hint = origin == ORIGIN_INTERNAL;
+        op->is_counter_leader = origin == ORIGIN_COUNTER_LEADER;
         op->deferred_us = deferred_us;
-        op->again = deadline_ns > 0;
+        op->is_replanned = deadline_ns > 0;
         if (deadline_ns)
             op->deadline_ns = deadline_ns;
         rc = repli_write_plan(repl, op, &write->outcome);
@@ -662,17 +662,17 @@ static void start_write(struct repl *repl, struct repl_write *write, enum origin
     op->type = op->mutation_count == 1 ? REPL_WRITE_SIMPLE
                : write->spec.logged    ? REPL_WRITE_BATCH
                                        : REPL_WRITE_UNLOGGED_BATCH;
-    repl->client_requests += origin != BY_NODE;
-    if (origin == BY_CLIENT) {
+    repl->client_requests += origin != ORIGIN_INTERNAL;
+    if (origin == ORIGIN_CLIENT) {
         repl->stats.writes++;
         repl->stats.batches += op->log != REPLI_LOG_NONE;
     }
     op->pending = 1;
     arm_drain_timer(repl); /* internal writes continue during a drain */
-    if (origin != BY_NODE && !repli_gossip_allows_writes(repl))
+    if (origin != ORIGIN_INTERNAL && !repli_gossip_allows_writes(repl))
         op_delay(repl, op);
     else if (op->log == REPLI_LOG_ENDPOINTS)
-        start_log(repl, op);
+        start_batchlog_write(repl, op);
     else
         send_all(repl, op);
     op_release(repl, op);
@@ -682,7 +682,7 @@ void repli_write_start_plain(struct repl *repl, struct repl_write *write)
 {
     BASE_ASSERT(repl->depth > 0 && write->done);
     repli_write_reset_outcome(write);
-    start_write(repl, write, BY_CLIENT, 0, 0);
+    start_write(repl, write, ORIGIN_CLIENT, 0, 0);
 }
 
 void repli_write_replay(struct repl *repl, struct repl_write *write, int64_t deferred_us)
@@ -690,7 +690,7 @@ void repli_write_replay(struct repl *repl, struct repl_write *write, int64_t def
     BASE_ASSERT(repl->depth > 0 && write->done && !write->spec.logged &&
                 !write->spec.condition.len);
     repli_write_reset_outcome(write);
-    start_write(repl, write, BY_NODE, 0, deferred_us);
+    start_write(repl, write, ORIGIN_INTERNAL, 0, deferred_us);
 }
 
 void repli_write_deliver_or_hint(struct repl *repl, struct repl_write *write)
@@ -698,11 +698,11 @@ void repli_write_deliver_or_hint(struct repl *repl, struct repl_write *write)
     repli_write_replay(repl, write, 0);
 }
 
-void repli_write_lead(struct repl *repl, struct repl_write *write)
+void repli_write_replicate_counter(struct repl *repl, struct repl_write *write)
 {
     BASE_ASSERT(repl->depth > 0 && write->done);
     repli_write_reset_outcome(write);
-    start_write(repl, write, BY_LEADER, 0, 0);
+    start_write(repl, write, ORIGIN_COUNTER_LEADER, 0, 0);
 }
 
 /* Restarts the write in the current epoch. Replicas that already have it apply it again. */
@@ -711,12 +711,14 @@ static void op_replan(struct repl *repl, struct repli_write_op *op)
     struct repl_write *write = op->write;
     const uint64_t deadline_ns = op->deadline_ns;
     const int64_t deferred_us = op->deferred_us;
-    const enum origin origin = op->deliver_or_hint ? BY_NODE : op->leads ? BY_LEADER : BY_CLIENT;
+    const enum origin origin = op->deliver_or_hint     ? ORIGIN_INTERNAL
+                               : op->is_counter_leader ? ORIGIN_COUNTER_LEADER
+                                                       : ORIGIN_CLIENT;
     op->write = NULL;
     op->dropped = true;
     repli_timer_disarm(repl, &op->timer);
-    repl->client_requests -= origin != BY_NODE;
-    repl->stats.writes -= origin == BY_CLIENT;
+    repl->client_requests -= origin != ORIGIN_INTERNAL;
+    repl->stats.writes -= origin == ORIGIN_CLIENT;
     if (op->pending == 0)
         op_free(repl, op);
     start_write(repl, write, origin, deadline_ns, deferred_us);
@@ -724,7 +726,7 @@ static void op_replan(struct repl *repl, struct repli_write_op *op)
 
 /* Replans the outdated ops for which a newer epoch has arrived, and the delayed ops once writes are
  * allowed. */
-static void replan_fired(struct repl *repl, struct repli_timer *timer)
+static void replan_outdated_ops(struct repl *repl, struct repli_timer *timer)
 {
     const bool allows_writes = repli_gossip_allows_writes(repl);
     for (struct repli_write_op *op = repl->writes->ops; op;) {
@@ -765,7 +767,7 @@ static void op_stop_waiting(struct repl *repl, struct repli_write_op *op)
             if (!slot->call.pending)
                 continue;
             repli_call_cancel(repl, &slot->call);
-            slot_ended(repl, slot, REPLI_SLOT_LOST);
+            finish_slot(repl, slot, REPLI_SLOT_LOST);
         }
     op_release(repl, op);
 }
@@ -806,7 +808,7 @@ static int writes_open(struct repl *repl, struct base_err *err)
     repl->writes = calloc(1, sizeof *repl->writes);
     if (!repl->writes)
         return base_err_no_memory(err, "cluster: writes");
-    repl->writes->replan.fired = replan_fired;
+    repl->writes->replan.fired = replan_outdated_ops;
     return BASE_OK;
 }
 

@@ -32,7 +32,8 @@ bool repli_is_truncated(const struct base_table *table, const struct base_mutati
     /* Until all members record epochs in mutations, the timestamps of the cells are the only
      * evidence. */
     int64_t oldest, newest;
-    return table->truncated_us != INT64_MIN && base_mutation_times(m, &oldest, &newest) &&
+    return table->truncated_us != INT64_MIN &&
+           base_mutation_get_timestamp_range(m, &oldest, &newest) &&
            /* a corrupt mutation is left for its receiver to report */
            newest <= table->truncated_us;
 }
@@ -47,9 +48,9 @@ static bool may_be_written(struct repl *repl, const struct base_mutation *m, int
         return false;
     /* If tombstones are purged immediately, no deferred mutation would ever qualify, so
      * gc_grace_seconds is the limit instead. */
-    bool at_once = base_tombstone_gc(&table->options) == BASE_TOMBSTONE_GC_IMMEDIATE;
-    if (created_us / 1000000 <=
-        (at_once ? now_s - table->options.gc_grace_s : repli_gc_before(repl, table, now_s)))
+    bool purges_immediately = base_tombstone_gc(&table->options) == BASE_TOMBSTONE_GC_IMMEDIATE;
+    if (created_us / 1000000 <= (purges_immediately ? now_s - table->options.gc_grace_s
+                                                    : repli_gc_before(repl, table, now_s)))
         return false;
     return !repli_is_truncated(table, m);
 }
@@ -99,7 +100,7 @@ static bool is_confirmed_current(struct repl *repl)
     return true;
 }
 
-int64_t repli_date_view_updates(struct repl *repl, struct base_slice updates)
+int64_t repli_get_view_updates_time(struct repl *repl, struct base_slice updates)
 {
     struct base_reader in = base_reader(updates);
     struct base_mutation m;
@@ -139,9 +140,9 @@ bool repli_deferred_value_get(struct base_slice value, int64_t *created_us,
     *mutations = (struct base_slice){0};
     if (!base_get_u64le(&in, &created) || !base_get_varint(&in, &count) || !base_reader_left(&in))
         return false;
-    size_t sound;
+    size_t valid_count;
     struct base_slice rest = {in.p, base_reader_left(&in)};
-    if (!repli_mutations_check(rest, &sound) || sound != count)
+    if (!repli_mutations_check(rest, &valid_count) || valid_count != count)
         return false;
     *created_us = (int64_t)created;
     *mutations = rest;

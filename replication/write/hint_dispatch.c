@@ -131,13 +131,14 @@ static void dispatch_waiting(struct repl *repl)
 static void pass_end(struct repl *repl, struct repli_hint_pass *pass)
 {
     struct repli_hint_host *host = pass->host;
-    bool whole = !pass->failed && !pass->more, nothing_new = host->arrivals == pass->arrivals;
-    if (whole && pass->all && nothing_new) /* any hints still counted have expired */
+    bool is_complete = !pass->failed && !pass->more, nothing_new = host->arrivals == pass->arrivals;
+    if (is_complete && pass->all && nothing_new) /* any hints still counted have expired */
         repli_hint_subtract(repl, host, host->count, host->bytes);
     host->fails = pass->failed ? host->fails + 1 : 0;
     base_trace(repl->ports.log, "hints: %s %.*s, %llu remaining",
                pass->failed ? "could not be delivered to" : "delivered to",
-               BASE_SLICE_ARG(repli_name(repl, host->host_id)), (unsigned long long)host->count);
+               BASE_SLICE_ARG(repli_member_address(repl, host->host_id)),
+               (unsigned long long)host->count);
     bool failed = pass->failed;
     pass_free(repl, pass);
     uint64_t after = RETRY_MIN_NS << (host->fails < 6 ? host->fails : 6);
@@ -191,8 +192,8 @@ static void deletion_done(struct repl_store_op *op)
     finish_deletion(pass->repl, pass);
 }
 
-static void op_begin(struct repli_hint_pass *pass, enum repl_store_kind kind,
-                     void (*done)(struct repl_store_op *op))
+static void init_store_op(struct repli_hint_pass *pass, enum repl_store_kind kind,
+                          void (*done)(struct repl_store_op *op))
 {
     memset(&pass->store_op, 0, offsetof(struct repl_store_op, err));
     base_err_clear(&pass->store_op.err);
@@ -204,7 +205,7 @@ static void op_begin(struct repli_hint_pass *pass, enum repl_store_kind kind,
 /* Deletes the hints completed so far. Called at the end of a page and when the pass fails. */
 static void pass_delete(struct repl *repl, struct repli_hint_pass *pass)
 {
-    op_begin(pass, REPL_STORE_WRITE, deletion_done);
+    init_store_op(pass, REPL_STORE_WRITE, deletion_done);
     if (pass->done_upto_us == pass->deleted_upto_us) {
         finish_deletion(repl, pass);
         return;
@@ -231,8 +232,8 @@ static void pass_fail(struct repl *repl, struct repli_hint_pass *pass)
 
 /* Returns true if the mutation can be sent to `host` only, and false if it must be written to all
  * current replicas. */
-static bool host_owns(struct repl *repl, const struct repli_hint_host *host, int member,
-                      const struct base_mutation *m)
+static bool can_send_to_host(struct repl *repl, const struct repli_hint_host *host, int member,
+                             const struct base_mutation *m)
 {
     const struct base_table *table = base_schema_table_by_id(repl->schema, m->table_id);
     const struct base_keyspace *keyspace = base_schema_keyspace(repl->schema, table->keyspace);
@@ -265,8 +266,8 @@ static int route_hint(struct repl *repl, struct repli_hint_pass *pass, struct ba
     struct base_mutation m;
     struct base_slice bytes;
     while (rc == BASE_OK && repli_deferred_next(repl, &in, created_us, now_s, &m, &bytes)) {
-        bool to_host =
-            pass->step_upto_us >= repl->hints->fence_us && host_owns(repl, pass->host, member, &m);
+        bool to_host = pass->step_upto_us >= repl->hints->fence_us &&
+                       can_send_to_host(repl, pass->host, member, &m);
         rc = base_buf_put_slice(to_host ? &pass->send : &pass->rewrite, bytes);
         pass->rewrite_count += !to_host;
         if (!to_host && created_us < pass->rewrite_deferred_us)
@@ -294,9 +295,9 @@ static bool collect_step(struct repl *repl, struct repli_hint_pass *pass, int *r
     while (*rc == BASE_OK && base_reader_left(&pass->at) > 0 &&
            pass->send.len + pass->rewrite.len < MESSAGE_BYTES) {
         struct base_slice ckey, value;
-        bool sound = base_get_bytes(&pass->at, &ckey) && base_get_bytes(&pass->at, &value) &&
-                     repli_hint_ckey_get(ckey, &pass->step_upto_us);
-        BASE_ASSERT(sound); /* read_hints wrote the page */
+        bool is_valid = base_get_bytes(&pass->at, &ckey) && base_get_bytes(&pass->at, &value) &&
+                        repli_hint_ckey_get(ckey, &pass->step_upto_us);
+        BASE_ASSERT(is_valid); /* read_hints wrote the page */
         *rc = route_hint(repl, pass, value, member);
         pass->step_hints++;
         pass->step_bytes += repli_hint_cost(value.len);
@@ -305,7 +306,7 @@ static bool collect_step(struct repl *repl, struct repli_hint_pass *pass, int *r
 }
 
 /* Adds the step's hints to those that the pass has completed. */
-static void step_done(struct repl *repl, struct repli_hint_pass *pass)
+static void record_step_progress(struct repl *repl, struct repli_hint_pass *pass)
 {
     pass->done_upto_us = pass->step_upto_us;
     pass->done_hints += pass->step_hints;
@@ -326,7 +327,7 @@ static void step_ended(struct repl *repl, struct repli_hint_pass *pass, int rc)
         pass_fail(repl, pass);
         return;
     }
-    step_done(repl, pass);
+    record_step_progress(repl, pass);
     pass_step(repl, pass);
 }
 
@@ -358,7 +359,7 @@ static void hinted_call_done(struct repl *repl, struct repli_call *call, int rc,
     if (reply && (rc == BASE_E_CORRUPT || rc == BASE_E_INVALID || rc == BASE_E_LIMIT)) {
         /* The host will never accept these hints, and they must not block later ones. */
         base_logf(repl->ports.log, BASE_LOG_ERROR, "hints: %llu were rejected permanently: %s",
-                  (unsigned long long)pass->step_hints, base_err_words(rc));
+                  (unsigned long long)pass->step_hints, base_err_describe(rc));
         repl->stats.hints_failed += pass->step_sent;
         pass->step_sent = 0;
         rc = BASE_OK;
@@ -391,7 +392,7 @@ static void pass_step(struct repl *repl, struct repli_hint_pass *pass)
         }
         if (pass->send.len + pass->rewrite.len > 0)
             break;
-        step_done(repl, pass); /* all of these hints are obsolete */
+        record_step_progress(repl, pass); /* all of these hints are obsolete */
     }
     uint64_t bytes = pass->send.len + pass->rewrite.len, rate = repl->config.hint_dispatch_bytes_s;
     /* The delay is at least 1 ns, so that ports that return DONE cannot cause recursion. */
@@ -451,7 +452,7 @@ static int read_hints(struct repl_store_op *op, struct base_source *source, stru
     return rc;
 }
 
-static void page_read(struct repl *repl, struct repli_hint_pass *pass)
+static void start_page_delivery(struct repl *repl, struct repli_hint_pass *pass)
 {
     if (pass->store_op.rc != BASE_OK) {
         base_logf(repl->ports.log, BASE_LOG_WARN, "hints: cannot read stored hints: %s",
@@ -467,7 +468,7 @@ static void page_read(struct repl *repl, struct repli_hint_pass *pass)
 static void page_done(struct repl_store_op *op)
 {
     struct repli_hint_pass *pass = BASE_CONTAINER(op, struct repli_hint_pass, store_op);
-    page_read(pass->repl, pass);
+    start_page_delivery(pass->repl, pass);
 }
 
 static void pass_read(struct repl *repl, struct repli_hint_pass *pass)
@@ -479,11 +480,11 @@ static void pass_read(struct repl *repl, struct repli_hint_pass *pass)
         pass->range.lo = base_slice(pass->lo, sizeof pass->lo);
     }
     pass->cmd.now_s = repli_now_s(repl);
-    op_begin(pass, REPL_STORE_READ, page_done);
+    init_store_op(pass, REPL_STORE_READ, page_done);
     pass->store_op.cmd = &pass->cmd;
     pass->store_op.consume = read_hints;
     if (repli_store_submit(repl, &pass->store_op) == REPL_DONE)
-        page_read(repl, pass);
+        start_page_delivery(repl, pass);
 }
 
 void repli_hint_dispatch(struct repl *repl, struct repli_hint_host *host)
@@ -503,7 +504,8 @@ void repli_hint_dispatch(struct repl *repl, struct repli_hint_host *host)
     }
     repli_timer_disarm(repl, &host->timer);
     base_trace(repl->ports.log, "hints: delivering %llu hints to %.*s",
-               (unsigned long long)host->count, BASE_SLICE_ARG(repli_name(repl, host->host_id)));
+               (unsigned long long)host->count,
+               BASE_SLICE_ARG(repli_member_address(repl, host->host_id)));
     hints->passes++;
     host->pass = pass;
     pass->repl = repl;
@@ -574,7 +576,7 @@ struct truncation {
     struct base_buf group;
 };
 
-static void truncated(struct repl *repl, struct truncation *t)
+static void finish_truncation(struct repl *repl, struct truncation *t)
 {
     struct repli_hint_host *host = repli_hint_host_find(repl, t->host_id);
     if (t->store_op.rc == BASE_OK && host)
@@ -589,7 +591,7 @@ static void truncated(struct repl *repl, struct truncation *t)
 static void truncation_done(struct repl_store_op *op)
 {
     struct truncation *t = BASE_CONTAINER(op, struct truncation, store_op);
-    truncated(t->repl, t);
+    finish_truncation(t->repl, t);
 }
 
 static void truncate_host(struct repl *repl, struct repli_hint_host *host)
@@ -615,7 +617,7 @@ static void truncate_host(struct repl *repl, struct repli_hint_host *host)
     t->store_op.durability = REPL_DURABLE_LOG;
     t->store_op.timeout_ns = repl->config.write_timeout_ns;
     if (t->store_op.rc != BASE_OK || repli_store_submit(repl, &t->store_op) == REPL_DONE)
-        truncated(repl, t);
+        finish_truncation(repl, t);
 }
 
 void repl_hints_truncate(struct repl *repl, struct base_uuid host_id)

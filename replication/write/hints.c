@@ -25,8 +25,8 @@
 /* Limit on the bytes of hints held in memory while they wait for the store. */
 #define PENDING_BYTES_MAX (UINT64_C(32) << 20)
 #define EXPIRY_CHECK_NS (UINT64_C(60) * 1000000000u)
-#define SCAN_AGAIN_NS (UINT64_C(5) * 1000000000u)
-#define DISPATCH_SOON_NS (UINT64_C(1) * 1000000000u)
+#define SCAN_RETRY_NS (UINT64_C(5) * 1000000000u)
+#define DISPATCH_DELAY_NS (UINT64_C(1) * 1000000000u)
 #define FORWARD_TRIES_MAX 3u /* members that a forwarded hint is offered to */
 
 /* What happens to a hint that the local store rejects. */
@@ -79,7 +79,7 @@ static void host_timer_fired(struct repl *repl, struct repli_timer *timer)
 
 /* Returns the state for a target host, creating it if necessary. Returns NULL if memory runs
  * out. */
-static struct repli_hint_host *host_get(struct repl *repl, struct base_uuid host_id)
+static struct repli_hint_host *get_or_create_host(struct repl *repl, struct base_uuid host_id)
 {
     struct repli_hint_host *host = repli_hint_host_find(repl, host_id);
     if (host)
@@ -121,8 +121,8 @@ void repli_hint_subtract(struct repl *repl, struct repli_hint_host *host, uint64
 }
 
 /* Adds stored hints to the host's totals. `expiry_s` is the earliest of their expiry times. */
-static void host_add(struct repl *repl, struct repli_hint_host *host, uint64_t count,
-                     uint64_t bytes, int64_t expiry_s)
+static void add_to_host_totals(struct repl *repl, struct repli_hint_host *host, uint64_t count,
+                               uint64_t bytes, int64_t expiry_s)
 {
     host->count += count;
     host->bytes += bytes;
@@ -199,7 +199,7 @@ static void free_completed_puts(struct repl *repl, struct repli_hint_host *host)
 
 /* Counts the hint if it was stored, and otherwise forwards it if that was requested. Calls `done`
  * unless the hint was forwarded. */
-static void put_ended(struct repl *repl, struct repli_hint_put *put)
+static void finish_put(struct repl *repl, struct repli_hint_put *put)
 {
     struct repli_hint_host *host = put->host;
     int rc = put->store_op.rc;
@@ -208,7 +208,7 @@ static void put_ended(struct repl *repl, struct repli_hint_put *put)
     if (rc == BASE_OK) {
         repl->stats.hints_created++;
         host->arrivals++;
-        host_add(repl, host, 1, put->size, put->expiry_s);
+        add_to_host_totals(repl, host, 1, put->size, put->expiry_s);
     } else if (put->mutations.len && !repl->closing &&
                forward_hint(repl, host->host_id, put->deferred_us, base_buf_view(&put->mutations),
                             put->mutation_count, done, ctx) == BASE_OK) {
@@ -221,15 +221,15 @@ static void put_ended(struct repl *repl, struct repli_hint_put *put)
     put->ended = true;
     free_completed_puts(repl, host);
     if (rc == BASE_OK)
-        repli_hint_dispatch_soon(repl, host, DISPATCH_SOON_NS);
+        repli_hint_dispatch_soon(repl, host, DISPATCH_DELAY_NS);
     if (done)
         done(repl, ctx, rc);
 }
 
-static void put_stored(struct repl_store_op *op)
+static void on_put_done(struct repl_store_op *op)
 {
     struct repli_hint_put *put = BASE_CONTAINER(op, struct repli_hint_put, store_op);
-    put_ended(put->repl, put);
+    finish_put(put->repl, put);
 }
 
 /* Encodes the hint's row in put->group and adds its size to pending_bytes, even on failure. */
@@ -285,8 +285,8 @@ static int put_start(struct repl *repl, struct base_uuid host_id, int64_t deferr
         return rc;
     }
     base_trace(repl->ports.log, "hints: storing %zu mutations for %.*s", mutation_count,
-               BASE_SLICE_ARG(repli_name(repl, host_id)));
-    struct repli_hint_host *host = host_get(repl, host_id);
+               BASE_SLICE_ARG(repli_member_address(repl, host_id)));
+    struct repli_hint_host *host = get_or_create_host(repl, host_id);
     struct repli_hint_put *put = host ? calloc(1, sizeof *put) : NULL;
     if (!put) {
         repl->stats.hints_failed++;
@@ -311,13 +311,13 @@ static int put_start(struct repl *repl, struct base_uuid host_id, int64_t deferr
     *host->puts_end = put;
     host->puts_end = &put->next;
     put->store_op.kind = REPL_STORE_WRITE;
-    put->store_op.done = put_stored;
+    put->store_op.done = on_put_done;
     put->store_op.group = base_buf_view(&put->group);
     put->store_op.mutation_count = 1;
     put->store_op.durability = REPL_DURABLE_LOG;
     put->store_op.timeout_ns = repl->config.write_timeout_ns;
     if (repli_store_submit(repl, &put->store_op) == REPL_DONE)
-        put_ended(repl, put);
+        finish_put(repl, put);
     return BASE_OK;
 }
 
@@ -427,7 +427,7 @@ static int forward_hint(struct repl *repl, struct base_uuid host_id, int64_t def
     hint->host_id = host_id;
     hint->mutation_count = mutation_count;
     hint->deferred_us = deferred_us;
-    const bool is_dated = deferred_us && repl_has(repl, REPL_FEATURE_DATED_HINTS);
+    const bool is_dated = deferred_us && repl_has_feature(repl, REPL_FEATURE_DATED_HINTS);
     hint->verb = is_dated ? REPL_VERB_HINT_DATED : REPL_VERB_HINT;
     int rc = is_dated ? base_buf_put_le64(&hint->body, (uint64_t)deferred_us) : BASE_OK;
     if (rc == BASE_OK)
@@ -454,7 +454,7 @@ static void store_or_forward_hint(struct repl *repl, struct base_uuid host_id, u
 {
     struct base_buf stamped;
     base_buf_init(&stamped, SIZE_MAX);
-    int rc = repl->closing ? BASE_E_CLOSED : repli_put_stamped(repl, &stamped, mutations, epoch);
+    int rc = repl->closing ? BASE_E_CLOSED : repli_put_with_epoch(repl, &stamped, mutations, epoch);
     mutations = base_buf_view(&stamped);
     if (rc == BASE_OK)
         rc = repli_is_coordinator_only(repl) || repli_is_leaving(repl)
@@ -496,7 +496,7 @@ static void hint_request_done(struct repl *repl, void *ctx, int rc)
     else
         repli_reply_failure(repl, hint_request->in, rc, (struct base_slice){0},
                             "cannot store the hint");
-    repli_leave(repl, hint_request->admitted);
+    repli_release_admission(repl, hint_request->admitted);
     free(hint_request);
 }
 
@@ -526,7 +526,7 @@ static void store_forwarded_hint(struct repl *repl, struct repl_inbound *in,
     } else if (!(hint_request = malloc(sizeof *hint_request))) {
         rc = BASE_E_NOMEM;
         text = "out of memory";
-        repli_leave(repl, cost);
+        repli_release_admission(repl, cost);
     }
     if (rc != BASE_OK) {
         repli_reply_failure(repl, in, rc, (struct base_slice){0}, text);
@@ -567,7 +567,7 @@ static void hints_handle(struct repl *repl, struct repl_inbound *in)
 /* Counting stored hints: those of all hosts at startup, and those of one host when some must have
  * expired. */
 
-struct counted {
+struct host_total {
     struct base_uuid host_id;
     uint64_t count, bytes;
     int64_t expiry_s;
@@ -580,13 +580,13 @@ struct count_op {
     struct base_read cmd;
     struct base_range range;
     uint8_t hi[REPLI_HINT_CKEY_LEN];
-    struct counted *hosts;
+    struct host_total *hosts;
     size_t host_count, host_cap;
 };
 
 /* Adds a zeroed total for the host whose partition key is `pkey`. Sets *out to it, or to NULL if
  * the key is invalid. */
-static int counted_add(struct count_op *c, struct base_slice pkey, struct counted **out)
+static int add_host_total(struct count_op *c, struct base_slice pkey, struct host_total **out)
 {
     struct base_buf id;
     base_buf_init(&id, 64);
@@ -597,7 +597,7 @@ static int counted_add(struct count_op *c, struct base_slice pkey, struct counte
                                 sizeof *c->hosts);
     if (rc == BASE_OK && id.len == 16) {
         *out = &c->hosts[c->host_count++];
-        **out = (struct counted){.expiry_s = INT64_MAX};
+        **out = (struct host_total){.expiry_s = INT64_MAX};
         memcpy((*out)->host_id.b, id.data, 16);
     }
     base_buf_fini(&id);
@@ -610,14 +610,14 @@ static int count_rows(struct repl_store_op *op, struct base_source *source, stru
     struct count_op *c = BASE_CONTAINER(op, struct count_op, store_op);
     for (;;) {
         struct base_partition partition;
-        struct counted *counted;
+        struct host_total *host_total;
         int rc = source->ops->partition(source, &partition, err);
         if (rc != BASE_OK || partition.pkey.len == 0)
             return rc;
-        rc = counted_add(c, partition.pkey, &counted);
+        rc = add_host_total(c, partition.pkey, &host_total);
         if (rc != BASE_OK)
             return base_err_set(err, rc, "hints: out of memory");
-        for (struct base_item item; counted;) {
+        for (struct base_item item; host_total;) {
             struct base_slice value;
             rc = source->ops->next(source, &item, err);
             if (rc != BASE_OK)
@@ -629,10 +629,10 @@ static int count_rows(struct repl_store_op *op, struct base_source *source, stru
                 !repli_internal_row_get(item.row, c->cmd.now_s, &value) ||
                 !base_row_stats(item.row, &stats))
                 continue;
-            counted->count++;
-            counted->bytes += repli_hint_cost(value.len);
-            if (stats.local_s_min < counted->expiry_s)
-                counted->expiry_s = stats.local_s_min;
+            host_total->count++;
+            host_total->bytes += repli_hint_cost(value.len);
+            if (stats.local_s_min < host_total->expiry_s)
+                host_total->expiry_s = stats.local_s_min;
         }
     }
 }
@@ -644,26 +644,27 @@ static void count_end(struct repl *repl, struct count_op *c)
     struct repli_hint_host *host = c->host;
     int rc = c->store_op.rc;
     if (rc == BASE_OK && host) {
-        const struct counted *counted =
-            c->host_count ? &c->hosts[0] : &(struct counted){.expiry_s = INT64_MAX};
+        const struct host_total *host_total =
+            c->host_count ? &c->hosts[0] : &(struct host_total){.expiry_s = INT64_MAX};
         repli_hint_subtract(repl, host, c->count_before, c->bytes_before);
-        host_add(repl, host, counted->count, counted->bytes, counted->expiry_s);
+        add_to_host_totals(repl, host, host_total->count, host_total->bytes, host_total->expiry_s);
         host->needs_count = false;
     }
     for (size_t i = 0; rc == BASE_OK && !host && i < c->host_count; i++) {
-        struct repli_hint_host *found = host_get(repl, c->hosts[i].host_id);
+        struct repli_hint_host *found = get_or_create_host(repl, c->hosts[i].host_id);
         if (!found) {
             rc = BASE_E_NOMEM;
         } else if (repl->hints->scanned && !repl->closing) { /* Only an idle host can be counted. */
             found->needs_count = true;
             repli_timer_arm_after(repl, &repl->hints->expiry_timer, 0);
         } else if (c->hosts[i].count) {
-            host_add(repl, found, c->hosts[i].count, c->hosts[i].bytes, c->hosts[i].expiry_s);
+            add_to_host_totals(repl, found, c->hosts[i].count, c->hosts[i].bytes,
+                               c->hosts[i].expiry_s);
         }
     }
     if (host) {
         host->counting = false;
-        repli_hint_dispatch_soon(repl, host, DISPATCH_SOON_NS);
+        repli_hint_dispatch_soon(repl, host, DISPATCH_DELAY_NS);
     }
     if (!host && rc == BASE_OK) {
         repl->hints->scanned = true;
@@ -671,7 +672,7 @@ static void count_end(struct repl *repl, struct count_op *c)
     } else if (!host && !repl->closing) {
         base_logf(repl->ports.log, BASE_LOG_WARN, "hints: cannot count stored hints: %s",
                   c->store_op.err.text);
-        repli_timer_arm_after(repl, &repl->hints->scan_timer, SCAN_AGAIN_NS);
+        repli_timer_arm_after(repl, &repl->hints->scan_timer, SCAN_RETRY_NS);
     }
     free(c->hosts);
     free(c);
@@ -689,7 +690,7 @@ static void count_start(struct repl *repl, struct repli_hint_host *host)
     struct count_op *c = calloc(1, sizeof *c);
     if (!c) {
         if (!host)
-            repli_timer_arm_after(repl, &repl->hints->scan_timer, SCAN_AGAIN_NS);
+            repli_timer_arm_after(repl, &repl->hints->scan_timer, SCAN_RETRY_NS);
         return;
     }
     c->repl = repl;
@@ -716,7 +717,7 @@ static void count_start(struct repl *repl, struct repli_hint_host *host)
         count_end(repl, c);
 }
 
-static void scan_again(struct repl *repl, struct repli_timer *timer)
+static void recount_all_hints(struct repl *repl, struct repli_timer *timer)
 {
     (void)timer;
     count_start(repl, NULL);
@@ -725,7 +726,7 @@ static void scan_again(struct repl *repl, struct repli_timer *timer)
 /* Recounts the hints of hosts whose oldest hint has expired or whose count is unreliable. Hints for
  * a host that stays down expire silently in the store, and only a recount releases their share of
  * hints_size_max. */
-static void expiry_check(struct repl *repl, struct repli_timer *timer)
+static void recount_expired_hints(struct repl *repl, struct repli_timer *timer)
 {
     int64_t now_s = repli_now_s(repl);
     bool any = false;
@@ -745,7 +746,7 @@ static void expiry_check(struct repl *repl, struct repli_timer *timer)
 static void hints_on_fences(struct repl *repl)
 {
     if (repli_table_has_fence(repl, repl_hints_table_id))
-        repli_timer_arm_after(repl, &repl->hints->scan_timer, SCAN_AGAIN_NS);
+        repli_timer_arm_after(repl, &repl->hints->scan_timer, SCAN_RETRY_NS);
 }
 
 /* Subsystem lifecycle. */
@@ -755,8 +756,8 @@ static int hints_open(struct repl *repl, struct base_err *err)
     repl->hints = calloc(1, sizeof *repl->hints);
     if (!repl->hints)
         return base_err_no_memory(err, "cluster: hints");
-    repl->hints->expiry_timer.fired = expiry_check;
-    repl->hints->scan_timer.fired = scan_again;
+    repl->hints->expiry_timer.fired = recount_expired_hints;
+    repl->hints->scan_timer.fired = recount_all_hints;
     return BASE_OK;
 }
 

@@ -18,11 +18,11 @@
 
 #include <stdlib.h>
 
-#define GATHER_NS (UINT64_C(100) * 1000000u)
+#define NOTIFY_DELAY_NS (UINT64_C(100) * 1000000u)
 /* Bytes of queued batch ids at which a notification is sent without delay. */
-#define IDS_SOON (4096u * REPLI_BATCH_ID_LEN)
+#define ID_BYTES_FLUSH (4096u * REPLI_BATCH_ID_LEN)
 /* Maximum bytes of queued batch ids, which only an unresponsive endpoint reaches. */
-#define IDS_MAX (65536u * REPLI_BATCH_ID_LEN)
+#define ID_BYTES_MAX (65536u * REPLI_BATCH_ID_LEN)
 
 static bool was_tried(const struct repli_batch *batch, struct base_uuid host_id)
 {
@@ -52,7 +52,7 @@ static unsigned score_endpoint(const struct repl *repl, const struct repli_batch
 static int find_endpoint(struct repl *repl, const struct repli_batch *batch)
 {
     const struct ring_state *ring = repl->ring;
-    unsigned best = 0, equals = 0;
+    unsigned best = 0, tie_count = 0;
     int found = -1;
     for (size_t i = 0; i < ring->member_count; i++) {
         const struct ring_member *m = &ring->members[i];
@@ -63,9 +63,9 @@ static int find_endpoint(struct repl *repl, const struct repli_batch *batch)
             1 + score_endpoint(repl, batch, m) + (base_slice_equal(m->dc, repl->config.dc) ? 4 : 0);
         if (score < best)
             continue;
-        equals = score > best ? 1 : equals + 1;
+        tie_count = score > best ? 1 : tie_count + 1;
         best = score;
-        if (base_random_u64(repl->ports.random) % equals == 0)
+        if (base_random_u64(repl->ports.random) % tie_count == 0)
             found = (int)i;
     }
     return found;
@@ -92,7 +92,7 @@ static bool endpoint_start(struct repl *repl, struct repli_batch_endpoint *endpo
 {
     struct repli_batch *batch = endpoint->batch;
     uint64_t now = repli_now(repl);
-    bool self = !repli_is_coordinator_only(repl) && repli_self(repl) >= 0 &&
+    bool self = !repli_is_coordinator_only(repl) && repli_self_index(repl) >= 0 &&
                 !was_tried(batch, repl->config.host_id);
     int member = batch->tried_count < REPLI_BATCH_TRIES_MAX - 1 ? find_endpoint(repl, batch) : -1;
     if (member < 0 && !self)
@@ -116,7 +116,7 @@ static bool endpoint_start(struct repl *repl, struct repli_batch_endpoint *endpo
 
 /* Once all endpoints have a result, sets batch->rc and calls `done` if the caller is waiting for
  * it. */
-static void batch_progress(struct repl *repl, struct repli_batch *batch)
+static void finish_batch_if_complete(struct repl *repl, struct repli_batch *batch)
 {
     if (batch->starting || batch->in_flight > 0)
         return;
@@ -124,39 +124,39 @@ static void batch_progress(struct repl *repl, struct repli_batch *batch)
     for (size_t i = 0; i < REPLI_BATCH_ENDPOINTS; i++)
         kept |= batch->endpoints[i].kept;
     /* As in Cassandra, a single endpoint is enough only if there was no other candidate. */
-    batch->rc = batch->unsure       ? BASE_E_TIMEOUT
-                : kept              ? BASE_OK
-                : batch->overloaded ? BASE_E_OVERLOADED
-                                    : BASE_E_UNAVAILABLE;
+    batch->rc = batch->is_outcome_unknown ? BASE_E_TIMEOUT
+                : kept                    ? BASE_OK
+                : batch->overloaded       ? BASE_E_OVERLOADED
+                                          : BASE_E_UNAVAILABLE;
     if (batch->pending)
         batch->done(repl, batch);
 }
 
 void repli_batch_endpoint_ended(struct repl *repl, struct repli_batch_endpoint *endpoint, int rc,
-                                bool certainly_not)
+                                bool is_not_stored)
 {
     struct repli_batch *batch = endpoint->batch;
     BASE_ASSERT(batch->in_flight > 0);
     batch->in_flight--;
     if (rc == BASE_OK) {
         endpoint->kept = true;
-    } else if (!certainly_not) {
-        batch->unsure = true;
+    } else if (!is_not_stored) {
+        batch->is_outcome_unknown = true;
     } else {
         batch->overloaded |= rc == BASE_E_OVERLOADED;
         if (endpoint_start(repl, endpoint))
             return;
     }
-    batch_progress(repl, batch);
+    finish_batch_if_complete(repl, batch);
 }
 
-void repli_batch_head_put(struct repl *repl, uint8_t out[REPLI_BATCH_HEAD])
+void repli_batch_put_header(struct repl *repl, uint8_t out[REPLI_BATCH_HEADER_LEN])
 {
     repl->ports.random->ops->fill(repl->ports.random, out, REPLI_BATCH_ID_LEN);
     repli_batch_time_put(repl, out);
 }
 
-void repli_batch_time_put(struct repl *repl, uint8_t out[REPLI_BATCH_HEAD])
+void repli_batch_time_put(struct repl *repl, uint8_t out[REPLI_BATCH_HEADER_LEN])
 {
     base_put_le64(out + REPLI_BATCH_ID_LEN, (uint64_t)repl->ports.timestamp(repl->ports.ctx));
 }
@@ -166,12 +166,12 @@ enum repl_progress repli_batch_store(struct repl *repl, struct repli_batch *batc
                                      uint64_t deadline_ns)
 {
     base_buf_init(&batch->body, SIZE_MAX);
-    repli_batch_head_put(repl, batch->head);
+    repli_batch_put_header(repl, batch->head);
     batch->mutation_count = mutation_count;
     batch->deadline_ns = deadline_ns;
     int rc = base_buf_put(&batch->body, batch->head, sizeof batch->head);
     if (rc == BASE_OK)
-        rc = repli_put_stamped(repl, &batch->body, mutations, repl_epoch(repl));
+        rc = repli_put_with_epoch(repl, &batch->body, mutations, repl_epoch(repl));
     if (rc != BASE_OK) {
         batch->rc = rc;
         return REPL_DONE;
@@ -182,7 +182,7 @@ enum repl_progress repli_batch_store(struct repl *repl, struct repli_batch *batc
         (void)endpoint_start(repl, &batch->endpoints[i]);
     }
     batch->starting = false;
-    batch_progress(repl, batch);
+    finish_batch_if_complete(repl, batch);
     batch->pending = batch->in_flight > 0;
     return batch->pending ? REPL_PENDING : REPL_DONE;
 }
@@ -222,7 +222,7 @@ static void schedule_notifications(struct repl *repl)
     struct repli_writes *subsystem = repl->writes;
     subsystem->notify_done.fired = notify_timer_fired;
     if (!repli_timer_is_armed(&subsystem->notify_done))
-        repli_timer_arm_after(repl, &subsystem->notify_done, repl->draining ? 0 : GATHER_NS);
+        repli_timer_arm_after(repl, &subsystem->notify_done, repl->draining ? 0 : NOTIFY_DELAY_NS);
 }
 
 /* Ignores the result, because an endpoint that missed the notification just replays the batches. */
@@ -244,7 +244,7 @@ static void notify_done(struct repl *repl, struct repli_notification *notificati
     if (notifications->ids.len == 0 || notifications->call.pending)
         return;
     if (repli_is_self(repl, notifications->host_id)) {
-        (void)repli_batchlog_done(repl, base_buf_view(&notifications->ids));
+        (void)repli_batchlog_delete_completed(repl, base_buf_view(&notifications->ids));
     } else if (member >= 0) {
         notifications->call.done = notify_call_done;
         repli_call_start(repl, &notifications->call, repli_member_peer(repl, (size_t)member),
@@ -271,13 +271,13 @@ void repli_batch_notify_done(struct repl *repl, struct base_uuid host_id,
         if (!notifications)
             return;
         notifications->host_id = host_id;
-        base_buf_init(&notifications->ids, IDS_MAX);
+        base_buf_init(&notifications->ids, ID_BYTES_MAX);
         notifications->next = repl->writes->notifications;
         repl->writes->notifications = notifications;
     }
     if (base_buf_put(&notifications->ids, id, REPLI_BATCH_ID_LEN) != BASE_OK)
         return; /* the batch will be replayed instead */
-    if (notifications->ids.len >= IDS_SOON)
+    if (notifications->ids.len >= ID_BYTES_FLUSH)
         notify_done(repl, notifications);
     else
         schedule_notifications(repl);

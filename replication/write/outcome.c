@@ -8,7 +8,7 @@
 
 /* While the range moves, `required` and `received` describe the old replicas if they lack
  * acknowledgments, and otherwise the new ones. */
-void repli_write_counts(const struct repli_replica_batch *unit, struct repl_outcome *outcome)
+void repli_write_get_counts(const struct repli_replica_batch *unit, struct repl_outcome *outcome)
 {
     outcome->alive = outcome->failures = 0;
     for (uint16_t i = 0; i < unit->scope_count; i++) {
@@ -26,13 +26,14 @@ void repli_write_counts(const struct repli_replica_batch *unit, struct repl_outc
         if (slot->state != REPLI_SLOT_FAILED)
             continue;
         if (outcome->failures < REPL_FAILED_MAX)
-            outcome->failed[outcome->failures] = (struct repl_failed){slot->host_id, slot->rc};
+            outcome->failed[outcome->failures] =
+                (struct repl_replica_failure){slot->host_id, slot->rc};
         outcome->failures++;
     }
 }
 
-void repli_write_explain(const struct repl *repl, const struct repli_write_op *op,
-                         struct repl_outcome *outcome, int rc)
+void repli_write_set_error_message(const struct repl *repl, const struct repli_write_op *op,
+                                   struct repl_outcome *outcome, int rc)
 {
     static const char unlogged[] =
         "it may still take effect; retrying is safe because it keeps its timestamps";
@@ -59,7 +60,7 @@ void repli_write_explain(const struct repl *repl, const struct repli_write_op *o
                            outcome->failures, cause, then);
 }
 
-int repli_write_failure(const struct repli_replica_batch *unit)
+int repli_write_get_failure_code(const struct repli_replica_batch *unit)
 {
     for (uint16_t i = 0; i < unit->scope_count; i++) {
         unsigned contacted = 0, failed = 0;
@@ -94,7 +95,7 @@ static bool is_delivered_or_hinted(const struct repli_replica_batch *unit)
     return unit->slot_count > 0;
 }
 
-const struct repli_replica_batch *repli_write_unsettled(const struct repli_write_op *op)
+const struct repli_replica_batch *repli_write_find_undelivered(const struct repli_write_op *op)
 {
     const struct repli_replica_batch *unit = op->units;
     while (unit && is_delivered_or_hinted(unit))

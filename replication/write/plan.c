@@ -51,7 +51,7 @@ static int find_table(struct planner *p, const struct base_uuid *id)
         return refuse(
             p, BASE_E_STALE,
             "a target table was dropped, or dropped and recreated; prepare the statement again");
-    if (base_table_has_counters(p->table) && !p->op->deliver_or_hint && !p->op->leads)
+    if (base_table_has_counters(p->table) && !p->op->deliver_or_hint && !p->op->is_counter_leader)
         return refuse(p, BASE_E_INVALID, /* a client's counter delta must not be stored as is */
                       "Counter and non-counter mutations cannot exist in the same batch");
     const struct base_keyspace *keyspace =
@@ -69,7 +69,7 @@ static int find_table(struct planner *p, const struct base_uuid *id)
 
 /* Units. */
 
-static bool same_set(const struct ring_set *a, const struct ring_set *b)
+static bool is_same_set(const struct ring_set *a, const struct ring_set *b)
 {
     if (a->count != b->count)
         return false;
@@ -80,9 +80,9 @@ static bool same_set(const struct ring_set *a, const struct ring_set *b)
 }
 
 /* Returns whether two range movements, which may be NULL, have the same old and new replicas. */
-static bool same_sides(const struct ring_move *a, const struct ring_move *b)
+static bool is_same_move(const struct ring_move *a, const struct ring_move *b)
 {
-    return a == b || (a && b && same_set(&a->from, &b->from) && same_set(&a->to, &b->to));
+    return a == b || (a && b && is_same_set(&a->from, &b->from) && is_same_set(&a->to, &b->to));
 }
 
 /* Hashes the range's write set, independently of the order of its members. */
@@ -94,7 +94,8 @@ static uint64_t hash_write_set(const struct ring_range *range)
     return sum >> 40;
 }
 
-static bool unit_takes(const struct planner *p, const struct repli_replica_batch *unit, size_t size)
+static bool has_capacity(const struct planner *p, const struct repli_replica_batch *unit,
+                         size_t size)
 {
     return p->logged || unit->size + size <= REPLI_WRITE_MESSAGE_MAX;
 }
@@ -121,14 +122,14 @@ static struct repli_replica_batch *new_unit(struct planner *p, const struct ring
 static struct repli_replica_batch *find_unit(struct planner *p, const struct ring_range *range,
                                              size_t size)
 {
-    if (p->unit && p->unit->range == range && unit_takes(p, p->unit, size))
+    if (p->unit && p->unit->range == range && has_capacity(p, p->unit, size))
         return p->unit;
     /* The first match is the newest unit of this write set. The older ones are full. */
     BASE_HASH_FOREACH_MATCH (struct repli_replica_batch, unit, &p->units, hash_write_set(range),
                              by_write_set)
-        if (unit->placement == p->placement && same_set(&unit->range->write, &range->write) &&
-            same_sides(unit->range->move, range->move))
-            return unit_takes(p, unit, size) ? unit : new_unit(p, range);
+        if (unit->placement == p->placement && is_same_set(&unit->range->write, &range->write) &&
+            is_same_move(unit->range->move, range->move))
+            return has_capacity(p, unit, size) ? unit : new_unit(p, range);
     return new_unit(p, range);
 }
 
@@ -155,7 +156,7 @@ static int unit_append(struct planner *p, struct repli_replica_batch *unit, stru
     return BASE_OK;
 }
 
-/* Counts distinct partitions, stopping at two because log_of() needs no more. The same key in two
+/* Counts distinct partitions, stopping at two because choose_batchlog_location() needs no more. The same key in two
  * tables counts as two partitions, as a reader would see it. */
 static void count_partition(struct planner *p, const struct base_mutation *m)
 {
@@ -170,7 +171,7 @@ static void count_partition(struct planner *p, const struct base_mutation *m)
 }
 
 /* Validates the mutations and appends each to the unit of its replicas. */
-static int sort_mutations(struct planner *p, struct base_slice mutations, size_t mutation_count)
+static int group_mutations(struct planner *p, struct base_slice mutations, size_t mutation_count)
 {
     struct base_reader in = base_reader(mutations);
     size_t n = 0;
@@ -202,7 +203,8 @@ static int sort_mutations(struct planner *p, struct base_slice mutations, size_t
 /* Sets `sides` to the replica sets in which the consistency level must be met, and returns their
  * number. That is the write set, or both the old and the new replicas while the range moves. This
  * includes ANY, because either set may be dropped. */
-static unsigned sides_of(const struct repli_replica_batch *unit, const struct ring_set *sides[2])
+static unsigned get_replica_sets(const struct repli_replica_batch *unit,
+                                 const struct ring_set *sides[2])
 {
     const struct ring_move *move = unit->range->move;
     sides[0] = move ? &move->from : &unit->range->write;
@@ -211,35 +213,35 @@ static unsigned sides_of(const struct repli_replica_batch *unit, const struct ri
 }
 
 /* Creates the unit's scopes, the sets of replicas whose acknowledgments are counted together. Each
- * set from sides_of() has one, or one per data centre if the level counts them separately. */
+ * set from get_replica_sets() has one, or one per data centre if the level counts them separately. */
 static int add_scopes(struct planner *p, struct repli_replica_batch *unit,
-                      const struct repli_need *need)
+                      const struct repli_requirement *need)
 {
     const struct ring_set *sides[2];
     const struct ring_placement *placement = unit->placement;
     bool each = need->each_dc && placement->dc_count > 0;
-    unsigned side_count = sides_of(unit, sides);
+    unsigned side_count = get_replica_sets(unit, sides);
     unit->side_scopes = (uint16_t)(each ? placement->dc_count : 1);
     unit->scope_count = (uint16_t)(side_count * unit->side_scopes);
     unit->scopes = base_arena_zalloc(&p->op->arena, unit->scope_count * sizeof *unit->scopes);
     if (!unit->scopes)
         return refuse(p, BASE_E_NOMEM, "write: out of memory");
     for (uint16_t i = 0; i < unit->scope_count; i++)
-        unit->scopes[i].required =
-            repli_required(p->repl, need, placement, unit->range, sides[i / unit->side_scopes],
-                           each ? &placement->dcs[i % unit->side_scopes].dc : NULL);
+        unit->scopes[i].required = repli_count_required(
+            p->repl, need, placement, unit->range, sides[i / unit->side_scopes],
+            each ? &placement->dcs[i % unit->side_scopes].dc : NULL);
     return BASE_OK;
 }
 
 /* Returns the index, among the scopes of `side`, of the one that the member's acknowledgment counts
  * towards, or REPLI_SCOPE_NONE. */
-static uint16_t scope_of(const struct planner *p, const struct repli_replica_batch *unit,
-                         const struct repli_need *need, const struct ring_set *side,
-                         uint16_t member)
+static uint16_t find_scope(const struct planner *p, const struct repli_replica_batch *unit,
+                           const struct repli_requirement *need, const struct ring_set *side,
+                           uint16_t member)
 {
     const struct ring_placement *placement = unit->placement;
     if (!ring_set_has(side, member) ||
-        !repli_counts(p->repl, need, placement, unit->range, side, member))
+        !repli_counts_toward_level(p->repl, need, placement, unit->range, side, member))
         return REPLI_SCOPE_NONE;
     if (!need->each_dc || placement->dc_count == 0)
         return 0;
@@ -251,10 +253,10 @@ static uint16_t scope_of(const struct planner *p, const struct repli_replica_bat
 
 /* Creates a slot, the state of the write to one replica, for each member of the write set. */
 static int add_slots(struct planner *p, struct repli_replica_batch *unit,
-                     const struct repli_need *need)
+                     const struct repli_requirement *need)
 {
     const struct ring_set *set = &unit->range->write, *sides[2];
-    unsigned side_count = sides_of(unit, sides);
+    unsigned side_count = get_replica_sets(unit, sides);
     unit->slot_count = set->count;
     unit->slots = base_arena_zalloc(&p->op->arena, set->count * sizeof *unit->slots);
     if (!unit->slots && set->count)
@@ -270,7 +272,7 @@ static int add_slots(struct planner *p, struct repli_replica_batch *unit,
                                                                             : REPLI_SLOT_DEAD;
         for (unsigned side = 0; side < 2; side++) {
             uint16_t scope = side < side_count
-                                 ? scope_of(p, unit, need, sides[side], set->members[i])
+                                 ? find_scope(p, unit, need, sides[side], set->members[i])
                                  : REPLI_SCOPE_NONE;
             slot->scopes[side] =
                 scope == REPLI_SCOPE_NONE ? scope : (uint16_t)(side * unit->side_scopes + scope);
@@ -305,10 +307,10 @@ static int check_any(struct planner *p, const struct repli_replica_batch *unit)
  * write. */
 static int add_replicas(struct planner *p, struct repli_replica_batch *unit)
 {
-    struct repli_need need;
-    int rc =
-        repli_need_of(p->repl, unit->placement, p->op->consistency, true, &need, &p->outcome->err);
-    if (rc == BASE_OK && !p->op->deliver_or_hint && !p->op->leads)
+    struct repli_requirement need;
+    int rc = repli_get_requirement(p->repl, unit->placement, p->op->consistency, true, &need,
+                                   &p->outcome->err);
+    if (rc == BASE_OK && !p->op->deliver_or_hint && !p->op->is_counter_leader)
         rc = repli_check_alive(p->repl, &need, unit->placement, unit->range, true, p->outcome);
     if (rc == BASE_OK)
         rc = add_scopes(p, unit, &need);
@@ -322,10 +324,10 @@ static int add_replicas(struct planner *p, struct repli_replica_batch *unit)
 /* Makes the unit's mutations contiguous in a reference-counted buffer, from which messages and
  * hints are made. The buffer outlives the caller's, because the request may time out while the
  * store is still reading it. */
-static int gather_unit(struct planner *p, struct repli_replica_batch *unit)
+static int build_unit_message(struct planner *p, struct repli_replica_batch *unit)
 {
     struct base_shared *bytes = p->op->write->spec.bytes;
-    size_t head = p->op->log == REPLI_LOG_REPLICAS ? REPLI_BATCH_HEAD : 0;
+    size_t head = p->op->log == REPLI_LOG_REPLICAS ? REPLI_BATCH_HEADER_LEN : 0;
     struct base_buf message;
     if (bytes && !head && !unit->segments->next) {
         unit->body = unit->message = unit->segments->bytes;
@@ -336,7 +338,7 @@ static int gather_unit(struct planner *p, struct repli_replica_batch *unit)
     if (base_buf_reserve(&message, head + unit->size) != BASE_OK)
         return refuse(p, BASE_E_NOMEM, "write: out of memory");
     if (head)
-        repli_batch_head_put(p->repl, message.data);
+        repli_batch_put_header(p->repl, message.data);
     message.len = head;
     for (const struct repli_segment *s = unit->segments; s; s = s->next) {
         int rc = base_buf_put_slice(&message, s->bytes);
@@ -352,16 +354,17 @@ static int gather_unit(struct planner *p, struct repli_replica_batch *unit)
 /* Returns where the write's batchlog entry is stored. A single group on a single replica is atomic
  * and needs none. If all mutations have the same replicas and two of them are alive, the replicas
  * store the entry, except at ANY, which hints alone may satisfy. */
-static enum repli_log log_of(const struct repli_write_op *op)
+static enum repli_batchlog_location choose_batchlog_location(const struct repli_write_op *op)
 {
     const struct repli_replica_batch *first = op->units;
-    unsigned living = 0;
+    unsigned live_count = 0;
     if (!op->write->spec.logged || op->partition_count < 2 ||
         (op->unit_count == 1 && first->slot_count == 1))
         return REPLI_LOG_NONE;
     for (uint16_t i = 0; i < first->slot_count; i++)
-        living += first->slots[i].state == REPLI_SLOT_IDLE;
-    return op->unit_count == 1 && living >= REPLI_BATCH_ENDPOINTS && op->consistency != BASE_CL_ANY
+        live_count += first->slots[i].state == REPLI_SLOT_IDLE;
+    return op->unit_count == 1 && live_count >= REPLI_BATCH_ENDPOINTS &&
+                   op->consistency != BASE_CL_ANY
                ? REPLI_LOG_REPLICAS
                : REPLI_LOG_ENDPOINTS;
 }
@@ -384,7 +387,7 @@ int repli_write_plan(struct repl *repl, struct repli_write_op *op, struct repl_o
         .repl = repl, .op = op, .outcome = outcome, .logged = op->write->spec.logged};
     op->epoch = repl_epoch(repl);
     p.units.arena = &op->arena;
-    int rc = sort_mutations(&p, op->write->spec.mutations, op->write->spec.mutation_count);
+    int rc = group_mutations(&p, op->write->spec.mutations, op->write->spec.mutation_count);
     for (struct repli_replica_batch *unit = op->units; rc == BASE_OK && unit; unit = unit->next)
         rc = add_replicas(&p, unit);
     for (struct repli_replica_batch *unit = op->units; unit; unit = unit->next) {
@@ -396,10 +399,10 @@ int repli_write_plan(struct repl *repl, struct repli_write_op *op, struct repl_o
         return rc;
     struct repli_replica_batch *first = op->units;
     op->is_local = op->unit_count == 1 && first->slot_count == 1 && first->slots[0].self;
-    op->log = log_of(op);
+    op->log = choose_batchlog_location(op);
     op->unmet = op->unit_count;
     rc = check_batch_size(&p);
     for (struct repli_replica_batch *unit = first; rc == BASE_OK && unit; unit = unit->next)
-        rc = gather_unit(&p, unit);
+        rc = build_unit_message(&p, unit);
     return rc;
 }

@@ -28,10 +28,10 @@ struct repli_replica_op {
     struct repl_inbound *in;
     /* The group to write if it differs from the message body: either the mutations that are not
      * obsolete, or a batch together with its batchlog entry. */
-    struct base_buf own;
-    struct repli_deferred *kept; /* the batchlog entry, or NULL */
-    bool spans_tables;           /* the group spans several tables */
-    size_t admitted;             /* admission cost, which is released after the reply */
+    struct base_buf group_copy;
+    struct repli_batchlog_entry *kept; /* the batchlog entry, or NULL */
+    bool spans_tables;                 /* the group spans several tables */
+    size_t admitted;                   /* admission cost, which is released after the reply */
     struct repli_replica_op *next;
 };
 
@@ -50,7 +50,7 @@ static struct repli_replica_op *op_new(struct repl *repl)
     memset(&op->store_op, 0, offsetof(struct repl_store_op, err));
     base_err_clear(&op->store_op.err);
     op->store_op.next = NULL;
-    base_buf_init(&op->own, SIZE_MAX);
+    base_buf_init(&op->group_copy, SIZE_MAX);
     op->kept = NULL;
     op->repl = repl;
     op->next = NULL;
@@ -60,7 +60,7 @@ static struct repli_replica_op *op_new(struct repl *repl)
 static void op_free(struct repl *repl, struct repli_replica_op *op)
 {
     struct repli_writes *subsystem = repl->writes;
-    base_buf_fini(&op->own);
+    base_buf_fini(&op->group_copy);
     if (subsystem->free_replica_op_count < FREE_OPS_MAX) {
         op->next = subsystem->free_replica_ops;
         subsystem->free_replica_ops = op;
@@ -81,7 +81,7 @@ void repli_replica_write_close(struct repl *repl)
 }
 
 /* Returns true if the message is a hint or a repair, not a coordinator's original write. */
-static bool is_late(const struct repl_inbound *in)
+static bool is_hint_or_repair(const struct repl_inbound *in)
 {
     return in->message.verb != REPL_VERB_WRITE && in->message.verb != REPL_VERB_WRITE_BATCH;
 }
@@ -91,18 +91,18 @@ static void finish_write(struct repl *repl, struct repli_replica_op *op)
     struct repl_inbound *in = op->in;
     int rc = op->store_op.rc;
     if (op->kept)
-        repli_batchlog_written(repl, op->kept, rc);
+        repli_batchlog_on_written(repl, op->kept, rc);
     /* NOTFOUND means that a table was dropped during the write and none of the group was written.
      * If the group includes other tables, it must fail so that the sender retries them. */
-    if (rc == BASE_OK || (rc == BASE_E_NOTFOUND && is_late(in) && !op->spans_tables))
+    if (rc == BASE_OK || (rc == BASE_E_NOTFOUND && is_hint_or_repair(in) && !op->spans_tables))
         repli_reply(repl, in, (struct base_slice){0});
     else
         repli_reply_failure(repl, in, rc, (struct base_slice){0}, op->store_op.err.text);
-    repli_leave(repl, op->admitted);
+    repli_release_admission(repl, op->admitted);
     op_free(repl, op);
 }
 
-static void stored(struct repl_store_op *store_op)
+static void on_store_done(struct repl_store_op *store_op)
 {
     struct repli_replica_op *op = BASE_CONTAINER(store_op, struct repli_replica_op, store_op);
     finish_write(op->repl, op);
@@ -138,11 +138,12 @@ static bool refuse(struct validation *out, int rc, const char *text)
 
 /* Returns whether the table was dropped, or was truncated after the mutation was accepted. This
  * checks only a TRUNCATE for which no epoch is recorded because some member did not support that;
- * the store does not know of one after a restart. `older` means that the message is from an earlier
+ * the store does not know of one after a restart. `is_older_epoch` means that the message is from an earlier
  * epoch. */
-static bool is_obsolete(const struct base_table *table, const struct base_mutation *m, bool older)
+static bool is_obsolete(const struct base_table *table, const struct base_mutation *m,
+                        bool is_older_epoch)
 {
-    return !table || (older && !table->truncated_epoch && repli_is_truncated(table, m));
+    return !table || (is_older_epoch && !table->truncated_epoch && repli_is_truncated(table, m));
 }
 
 /* Validates all mutations of a message and summarizes them in *out. Returns false, with out->rc and
@@ -151,7 +152,8 @@ static bool validate_mutations(struct repl *repl, const struct repl_inbound *in,
                                struct base_slice body, struct validation *out)
 {
     struct base_reader reader = base_reader(body);
-    bool older = in->message.epoch < repl_epoch(repl), late = is_late(in);
+    bool is_older_epoch = in->message.epoch < repl_epoch(repl),
+         is_hint_or_repair_message = is_hint_or_repair(in);
     *out = (struct validation){0};
     if (in->message.epoch < repl->ring->fence)
         return refuse(out, BASE_E_STALE, "range ownership changed after the request was planned");
@@ -168,13 +170,13 @@ static bool validate_mutations(struct repl *repl, const struct repl_inbound *in,
             table = base_schema_table_by_id(repl->schema, m.table_id);
             keyspace = table ? base_schema_keyspace(repl->schema, table->keyspace) : NULL;
         }
-        if (!table && !late)
+        if (!table && !is_hint_or_repair_message)
             return refuse(out, BASE_E_NOTFOUND, "the table was dropped");
-        if (late && is_obsolete(table, &m, older)) {
+        if (is_hint_or_repair_message && is_obsolete(table, &m, is_older_epoch)) {
             out->skipped = true;
             continue;
         }
-        if (older && !repli_owns(repl, keyspace, base_token_get(m.pkey.data)))
+        if (is_older_epoch && !repli_owns(repl, keyspace, base_token_get(m.pkey.data)))
             return refuse(out, BASE_E_STALE, "this node is no longer a replica of the partition");
         out->durable |= keyspace->durable_writes;
         out->count++;
@@ -183,7 +185,7 @@ static bool validate_mutations(struct repl *repl, const struct repl_inbound *in,
 }
 
 /* Copies the mutations of `body` that are not obsolete to `out`. */
-static int copy_valid_mutations(struct repl *repl, struct base_slice body, bool older,
+static int copy_valid_mutations(struct repl *repl, struct base_slice body, bool is_older_epoch,
                                 struct base_buf *out)
 {
     struct base_reader reader = base_reader(body);
@@ -193,7 +195,7 @@ static int copy_valid_mutations(struct repl *repl, struct base_slice body, bool 
         struct base_mutation m;
         if (!base_mutation_decode(&reader, &m))
             return BASE_E_CORRUPT;
-        if (!is_obsolete(base_schema_table_by_id(repl->schema, m.table_id), &m, older))
+        if (!is_obsolete(base_schema_table_by_id(repl->schema, m.table_id), &m, is_older_epoch))
             rc = base_buf_put(out, start, (size_t)(reader.p - start));
     }
     return rc;
@@ -201,8 +203,8 @@ static int copy_valid_mutations(struct repl *repl, struct base_slice body, bool 
 
 /* Submits the mutations to the store. If `head` is not NULL, also stores a batchlog entry with that
  * header. */
-static void submit(struct repl *repl, struct repl_inbound *in, struct base_slice body,
-                   const struct validation *validation, const uint8_t *head)
+static void submit_write(struct repl *repl, struct repl_inbound *in, struct base_slice body,
+                         const struct validation *validation, const uint8_t *head)
 {
     size_t cost = (head ? 2 : 1) * body.len + OP_COST;
     if (!repli_admit(repl, cost)) {
@@ -213,24 +215,25 @@ static void submit(struct repl *repl, struct repl_inbound *in, struct base_slice
     struct repli_replica_op *op = op_new(repl);
     int rc = op ? BASE_OK : BASE_E_NOMEM;
     if (rc == BASE_OK && validation->skipped)
-        rc = copy_valid_mutations(repl, body, in->message.epoch < repl_epoch(repl), &op->own);
+        rc =
+            copy_valid_mutations(repl, body, in->message.epoch < repl_epoch(repl), &op->group_copy);
     else if (rc == BASE_OK && head)
-        rc = repli_batchlog_record(repl, head, in->message.epoch, validation->count, body, &op->own,
-                                   &op->kept);
-    if (op && op->own.len)
-        body = base_buf_view(&op->own);
+        rc = repli_batchlog_record(repl, head, in->message.epoch, validation->count, body,
+                                   &op->group_copy, &op->kept);
+    if (op && op->group_copy.len)
+        body = base_buf_view(&op->group_copy);
     if (rc != BASE_OK) {
         if (op)
             op_free(repl, op);
-        repli_leave(repl, cost);
-        repli_reply_failure(repl, in, rc, (struct base_slice){0}, base_err_words(rc));
+        repli_release_admission(repl, cost);
+        repli_reply_failure(repl, in, rc, (struct base_slice){0}, base_err_describe(rc));
         return;
     }
     op->in = in;
     op->admitted = cost;
     op->spans_tables = validation->spans_tables;
     op->store_op.kind = REPL_STORE_WRITE;
-    op->store_op.done = stored;
+    op->store_op.done = on_store_done;
     op->store_op.group = body;
     op->store_op.accepted_epoch = in->message.epoch;
     op->store_op.mutation_count = validation->count + (op->kept != NULL);
@@ -251,7 +254,7 @@ static void handle(struct repl *repl, struct repl_inbound *in, struct base_slice
     struct validation validation;
     int rc = repli_write_check_allowed(repl, false, &err);
     if (rc == BASE_OK)
-        rc = repli_check_horizon(repl, in->message.epoch, &err);
+        rc = repli_check_purge_horizon(repl, in->message.epoch, &err);
     if (rc != BASE_OK)
         repli_reply_failure(repl, in, rc, (struct base_slice){0}, err.text);
     else if (!validate_mutations(repl, in, body, &validation))
@@ -259,7 +262,7 @@ static void handle(struct repl *repl, struct repl_inbound *in, struct base_slice
     else if (validation.count == 0)
         repli_reply(repl, in, (struct base_slice){0});
     else
-        submit(repl, in, body, &validation, head);
+        submit_write(repl, in, body, &validation, head);
 }
 
 void repli_replica_write(struct repl *repl, struct repl_inbound *in, struct base_slice body)
@@ -274,16 +277,16 @@ static void handle_batch(struct repl *repl, struct repl_inbound *in)
 {
     struct base_slice body = in->message.body;
     const uint8_t *head = body.data;
-    if (body.len < REPLI_BATCH_HEAD) {
+    if (body.len < REPLI_BATCH_HEADER_LEN) {
         handle(repl, in, (struct base_slice){0}, NULL); /* rejected like any empty message */
         return;
     }
-    enum repli_deferred_state state = repli_batchlog_find(repl, head);
-    body = base_slice(head + REPLI_BATCH_HEAD, body.len - REPLI_BATCH_HEAD);
-    if (state == REPLI_DEFERRED_WRITING)
+    enum repli_batchlog_entry_state state = repli_batchlog_get_state(repl, head);
+    body = base_slice(head + REPLI_BATCH_HEADER_LEN, body.len - REPLI_BATCH_HEADER_LEN);
+    if (state == REPLI_BATCHLOG_WRITING)
         repli_drop(repl, in);
     else
-        handle(repl, in, body, state == REPLI_DEFERRED_ABSENT ? head : NULL);
+        handle(repl, in, body, state == REPLI_BATCHLOG_ABSENT ? head : NULL);
 }
 
 void repli_writes_handle(struct repl *repl, struct repl_inbound *in)

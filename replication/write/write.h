@@ -16,7 +16,7 @@ void repli_write_reset_outcome(struct repl_write *write);
 void repli_write_start_plain(struct repl *repl, struct repl_write *write);
 /* Replicates a counter mutation that the local replica has already applied, at the write's
  * consistency level. The write may have taken effect even if it fails. */
-void repli_write_lead(struct repl *repl, struct repl_write *write);
+void repli_write_replicate_counter(struct repl *repl, struct repl_write *write);
 /* Starts an internal write, such as a hint whose replicas have changed, a replayed batch or a value
  * chosen by Paxos. Works like repl_write_start(), but succeeds only when every replica has
  * acknowledged the write or has a stored hint. Replicas that are not eligible for a hint (hint
@@ -31,7 +31,7 @@ bool repli_may_replay(struct repl *repl, const struct repl_write *write, int64_t
  * The updates repeat cells of this node's rows. If the node may have stale data without knowing it
  * yet, they are dated as old as that data, so they are discarded if the purge horizon has passed
  * it. */
-int64_t repli_date_view_updates(struct repl *repl, struct base_slice updates);
+int64_t repli_get_view_updates_time(struct repl *repl, struct base_slice updates);
 /* Writes mutations from hints or the batchlog as repli_write_deliver_or_hint() does. `deferred_us` is the
  * wall-clock time at which the oldest of them was first deferred. Hints that result from the write
  * inherit that time. If the write must be replanned and repli_deferred_next() no longer accepts all

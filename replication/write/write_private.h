@@ -37,8 +37,8 @@ enum repli_slot_state {
     REPLI_SLOT_FAILED, /* the replica returned an error */
     REPLI_SLOT_LOST,   /* the replica timed out or was unreachable */
 };
-/* The state of the hint for one replica. `REPLI_HINT_LOST` means that storing it failed. */
-enum repli_slot_hint { REPLI_HINT_NONE, REPLI_HINT_PENDING, REPLI_HINT_STORED, REPLI_HINT_LOST };
+/* The state of the hint for one replica. `REPLI_HINT_FAILED` means that storing it failed. */
+enum repli_slot_hint { REPLI_HINT_NONE, REPLI_HINT_PENDING, REPLI_HINT_STORED, REPLI_HINT_FAILED };
 
 #define REPLI_SCOPE_NONE UINT16_MAX
 
@@ -87,7 +87,7 @@ struct repli_replica_batch {
     uint16_t slot_count, scope_count;
     uint16_t side_scopes; /* scopes of the current replicas; as many follow for the new ones */
     bool durable, met;    /* some keyspace has durable_writes; the consistency level is met */
-    struct repli_deferred *kept; /* batchlog entry while the local write is in flight */
+    struct repli_batchlog_entry *kept; /* batchlog entry while the local write is in flight */
 };
 
 /* The coordinator's view of a logged batch and its batchlog endpoints (logged_batch.c). */
@@ -100,7 +100,7 @@ struct repli_batch_endpoint {
 };
 #define REPLI_BATCH_TRIES_MAX 6
 struct repli_batch {
-    uint8_t head[REPLI_BATCH_HEAD];
+    uint8_t head[REPLI_BATCH_HEADER_LEN];
     struct base_buf body; /* body of the BATCH message */
     size_t mutation_count;
     struct repli_batch_endpoint endpoints[REPLI_BATCH_ENDPOINTS];
@@ -110,8 +110,8 @@ struct repli_batch {
     /* `starting`: the first requests are still being sent. `pending`: repli_batch_store() returned
      * PENDING, so `done` will be called. */
     bool starting, pending;
-    bool unsure;     /* it is unknown whether some endpoint stored the batch */
-    bool overloaded; /* some endpoint returned OVERLOADED */
+    bool is_outcome_unknown; /* it is unknown whether some endpoint stored the batch */
+    bool overloaded;         /* some endpoint returned OVERLOADED */
     /* OK, TIMEOUT (an endpoint may have the batch), UNAVAILABLE, OVERLOADED or NOMEM */
     int rc;
     void (*done)(struct repl *repl, struct repli_batch *batch);
@@ -120,7 +120,7 @@ struct repli_batch {
 
 /* Where a write's batchlog entry is stored until all replicas have the write (README.md, The
  * batchlog). */
-enum repli_log {
+enum repli_batchlog_location {
     REPLI_LOG_NONE,
     REPLI_LOG_ENDPOINTS, /* on two members, before anything is sent to the replicas */
     REPLI_LOG_REPLICAS,  /* on each replica, in one commit log group with the mutations */
@@ -140,24 +140,25 @@ struct repli_write_op {
      * 2. */
     size_t unit_count, unmet, partition_count;
     size_t pending; /* references: RPCs, store operations, hints, batchlog write, active callers */
-    size_t holds;   /* hints that the response waits for */
+    size_t awaited_hints; /* hints that the response waits for */
     size_t mutation_count;
     int consistency;
     enum repl_write_type type;
     bool
         deliver_or_hint; /* completes when every replica has acknowledged or has a hint, not at a level */
-    bool leads;          /* counter write that the local replica has already applied */
-    bool is_local;       /* this node is the only replica of all mutations */
-    bool untimed;        /* an operation in flight has no timer of its own */
-    bool outdated;       /* a replica reported that ownership has changed since planning */
-    bool is_delayed; /* nothing is sent until this node has caught up after its start */
-    bool dropped;    /* replanned, and replaced by another op */
-    bool again;      /* this op replaces a dropped one */
-    enum repli_log log;
+    bool is_counter_leader; /* counter write that the local replica has already applied */
+    bool is_local;          /* this node is the only replica of all mutations */
+    bool needs_timer;       /* an operation in flight has no timer of its own */
+    bool outdated;          /* a replica reported that ownership has changed since planning */
+    bool is_delayed;        /* nothing is sent until this node has caught up after its start */
+    bool dropped;           /* replanned, and replaced by another op */
+    bool is_replanned;      /* this op replaces a dropped one */
+    enum repli_batchlog_location log;
     bool logged; /* the endpoints have the batchlog entry; for REPLI_LOG_REPLICAS, at least one */
     char failure[160]; /* error text of the first replica that failed */
     struct repli_batch *batch;
-    struct repl_store_op own_op; /* for the first unit; saves an allocation in the common case */
+    struct repl_store_op
+        first_store_op; /* for the first unit; saves an allocation in the common case */
 };
 
 /* Validates the mutations of op->write, groups them into units and creates a slot for each replica,
@@ -167,16 +168,16 @@ BASE_MUST int repli_write_plan(struct repl *repl, struct repli_write_op *op,
                                struct repl_outcome *outcome);
 
 /* Copies the unit's replica counts and failures to `outcome`. Defined in outcome.c. */
-void repli_write_counts(const struct repli_replica_batch *unit, struct repl_outcome *outcome);
+void repli_write_get_counts(const struct repli_replica_batch *unit, struct repl_outcome *outcome);
 /* Sets outcome->err to the client's error message for `rc`, which is TIMEOUT or UNKNOWN. */
-void repli_write_explain(const struct repl *repl, const struct repli_write_op *op,
-                         struct repl_outcome *outcome, int rc);
+void repli_write_set_error_message(const struct repl *repl, const struct repli_write_op *op,
+                                   struct repl_outcome *outcome, int rc);
 /* Returns the error for a unit that can no longer meet its consistency level: UNKNOWN if replica
  * errors alone rule it out, otherwise TIMEOUT. */
-int repli_write_failure(const struct repli_replica_batch *unit);
+int repli_write_get_failure_code(const struct repli_replica_batch *unit);
 /* Returns the first unit that some replica has not acknowledged and will not receive as a hint, or
  * NULL if there is none. Ignores the replicas that repli_write_deliver_or_hint() ignores. */
-const struct repli_replica_batch *repli_write_unsettled(const struct repli_write_op *op);
+const struct repli_replica_batch *repli_write_find_undelivered(const struct repli_write_op *op);
 
 /* Returns whether a deferred mutation was accepted before the table's last TRUNCATE. The store
  * would discard one that carries its epoch anyway; it cannot recognize one from an older
@@ -257,10 +258,10 @@ void repli_batch_notify_close(struct repl *repl);
 BASE_MUST int repli_batchlog_store_local(struct repl *repl, struct repli_batch_endpoint *endpoint);
 /* Deletes the local entries of completed batches. `ids` is their concatenated ids; unknown ones are
  * ignored. Returns false if `ids` is malformed. */
-bool repli_batchlog_done(struct repl *repl, struct base_slice ids);
-/* Records the result of storing the batch on one endpoint. `certainly_not` means that the endpoint
+bool repli_batchlog_delete_completed(struct repl *repl, struct base_slice ids);
+/* Records the result of storing the batch on one endpoint. `is_not_stored` means that the endpoint
  * definitely did not store it, so another one may be tried. */
 void repli_batch_endpoint_ended(struct repl *repl, struct repli_batch_endpoint *endpoint, int rc,
-                                bool certainly_not);
+                                bool is_not_stored);
 
 #endif

@@ -60,10 +60,10 @@ struct serveri_api {
     struct serveri_logins *logins;
     struct serveri_forwards *forwards;
     pthread_t workers[WORKERS_MAX];
-    pthread_mutex_t lock;         /* protects the fields below */
-    size_t worker_count, waiting; /* started workers; idle workers */
-    size_t long_running;          /* long commands now running (invariant 3) */
-    pthread_cond_t changed;       /* signalled when a command is queued or the API stops */
+    pthread_mutex_t lock;              /* protects the fields below */
+    size_t worker_count, idle_workers; /* started workers; idle workers */
+    size_t long_running;               /* long commands now running (invariant 3) */
+    pthread_cond_t changed;            /* signalled when a command is queued or the API stops */
     struct command *queue, **queue_end;
     size_t queued;
     atomic_bool stopping; /* written under the lock */
@@ -88,7 +88,7 @@ static int check_rights(const struct command *command, struct base_err *err)
 {
     if (!command->is_post)
         return BASE_OK;
-    int rc = serveri_sender_check(
+    int rc = serveri_sender_check_rights(
         &command->sender, command->language == CQL ? NODEI_RIGHTS_ORDINARY : NODEI_RIGHTS_SUPERUSER,
         err);
     return rc == BASE_OK ? rc : base_err_wrap(err, rc, "%s", command->name);
@@ -111,7 +111,7 @@ static void respond_to_command(struct net_task *task)
 }
 
 /* Dequeues the first command that may run now, or returns NULL. The caller holds the lock. */
-static struct command *take_command(struct serveri_api *api)
+static struct command *dequeue_command(struct serveri_api *api)
 {
     struct command **at = &api->queue, *command;
     while (*at && (*at)->is_long && api->long_running == WORKERS_MAX - 1)
@@ -149,10 +149,10 @@ static void *run_worker(void *ctx)
     pthread_mutex_lock(&api->lock);
     for (;;) {
         struct command *command;
-        api->waiting++;
-        while ((command = take_command(api)) == NULL && !api->stopping)
+        api->idle_workers++;
+        while ((command = dequeue_command(api)) == NULL && !api->stopping)
             pthread_cond_wait(&api->changed, &api->lock);
-        api->waiting--;
+        api->idle_workers--;
         if (!command)
             break;
         bool is_long = command->is_long;
@@ -186,7 +186,7 @@ static int queue_command(struct serveri_api *api, struct command *command, struc
     } else if (api->queued >= COMMANDS_MAX) {
         rc = base_err_set(err, BASE_E_OVERLOADED,
                           "too many queued commands (limit %d); try again later", COMMANDS_MAX);
-    } else if (api->waiting <= api->queued && api->worker_count < WORKERS_MAX &&
+    } else if (api->idle_workers <= api->queued && api->worker_count < WORKERS_MAX &&
                (errno = start_worker(api)) != 0 && api->worker_count == 0) {
         rc = base_err_set(err, BASE_E_NOMEM, "start the command thread: %s", strerror(errno));
     } else {
@@ -227,7 +227,7 @@ static int split_args(struct command *command, struct base_slice text, struct ba
     return BASE_OK;
 }
 
-/* Continues run_command() once the sender's rights are current. Authorizes the command, then
+/* Continues begin_command() once the sender's rights are current. Authorizes the command, then
  * forwards it to another member or queues it for a worker. */
 static void dispatch_command(struct nodei_role_wait *wait)
 {
@@ -239,19 +239,19 @@ static void dispatch_command(struct nodei_role_wait *wait)
     int rc;
     if (command->sender.has_secret || command->sender.principal)
         net_http_set_connection_kind(request, NET_HTTP_AUTHENTICATED);
-    if ((nodei_admin_changes(command->name, args.len > 0) || command->language) &&
+    if ((nodei_admin_call_changes_state(command->name, args.len > 0) || command->language) &&
         !command->is_post)
         rc = base_err_set(&err, BASE_E_INVALID, "%s modifies the node and requires POST",
                           command->name);
     else
         rc = check_rights(command, &err);
     if (rc == BASE_OK && !command->language &&
-        serveri_forward(api->forwards, request, command->name)) {
+        serveri_try_forward(api->forwards, request, command->name)) {
         free_command(command);
         return;
     }
     if (rc == BASE_OK && !atomic_load(&api->node->backend))
-        rc = nodei_cluster_ready(api->node, &err);
+        rc = nodei_cluster_check_ready(api->node, &err);
     if (rc == BASE_OK)
         rc = split_args(command, args, &err);
     if (rc == BASE_OK)
@@ -264,8 +264,8 @@ static void dispatch_command(struct nodei_role_wait *wait)
 
 /* Creates the command `name` and authenticates its sender. dispatch_command() continues from
  * there. */
-static void run_command(struct serveri_api *api, struct net_http_request *request,
-                        struct base_slice name)
+static void begin_command(struct serveri_api *api, struct net_http_request *request,
+                          struct base_slice name)
 {
     struct base_err err = {0};
     struct command *command = calloc(1, sizeof *command);
@@ -286,9 +286,9 @@ static void run_command(struct serveri_api *api, struct net_http_request *reques
     command->request = request;
     command->response_task.run = respond_to_command;
     command->is_post = is_post(request);
-    command->is_long = command->language == SQL || nodei_admin_is_long(command->name);
+    command->is_long = command->language == SQL || nodei_admin_is_long_running(command->name);
     base_buf_init(&command->json, RESPONSE_SIZE_MAX);
-    serveri_logins_identify(api->logins, request, &command->sender, dispatch_command);
+    serveri_logins_authenticate(api->logins, request, &command->sender, dispatch_command);
 }
 
 /* Handles the routes that need no worker: login, logout, session and commands. Returns false if
@@ -298,16 +298,16 @@ static bool handle_without_worker(struct serveri_api *api, struct net_http_reque
 {
     bool post = is_post(request);
     if (post && base_slice_equal(name, BASE_SLICE_LIT("login"))) {
-        serveri_logins_begin(api->logins, request);
+        serveri_handle_login(api->logins, request);
     } else if (post && base_slice_equal(name, BASE_SLICE_LIT("logout"))) {
-        serveri_logins_end(api->logins, request);
+        serveri_handle_logout(api->logins, request);
     } else if (!post && base_slice_equal(name, BASE_SLICE_LIT("session"))) {
-        serveri_logins_describe_session(api->logins, request);
+        serveri_handle_get_session(api->logins, request);
     } else if (!post && base_slice_equal(name, BASE_SLICE_LIT("commands"))) {
         struct base_buf json;
         struct base_err err = {0};
         base_buf_init(&json, 1 << 20);
-        if (nodei_admin_list(&json, &err) == BASE_OK)
+        if (nodei_admin_list_commands(&json, &err) == BASE_OK)
             net_http_respond(request, 200, "application/json", base_buf_view(&json));
         else
             net_http_respond_error(request, &err);
@@ -325,7 +325,8 @@ static void respond_to_health(struct serveri_api *api, struct net_http_request *
 {
     struct base_err err = {0};
     struct base_degraded report;
-    int rc = ready ? nodei_cluster_ready(api->node, &err) : nodei_health(api->node, &err);
+    int rc =
+        ready ? nodei_cluster_check_ready(api->node, &err) : nodei_check_health(api->node, &err);
     if (rc == BASE_OK && ready) {
         repl_get_degraded(api->node->cluster->repl, &report);
         rc = base_degraded_check_ready(&report, &err);
@@ -359,7 +360,7 @@ static void handle(struct serveri_api *api, struct net_http_request *request)
         struct base_slice name =
             base_slice(path.data + sizeof prefix - 1, path.len - (sizeof prefix - 1));
         if (!handle_without_worker(api, request, name))
-            run_command(api, request, name);
+            begin_command(api, request, name);
     } else {
         base_err_set(&err, BASE_E_NOTFOUND,
                      "path %.*s not found; try /, /healthz, /metrics or /api/v1/info",

@@ -19,39 +19,39 @@
 #include "node/query/query.h"
 #include "server/http/http_private.h"
 
-enum { VALUES_MAX = 4096, PAGE_ROWS = 5000, PAGE_ROWS_MAX = 100000, CLIENT_SIZE_MAX = 65536 };
+enum { VALUES_MAX = 4096, PAGE_ROWS = 5000, PAGE_ROWS_MAX = 100000, ON_LOOP_SIZE_MAX = 65536 };
 
 struct request {
     struct base_arena arena;
     struct base_buf text, values; /* query text; serialized bound values */
     struct node_session *session;
     struct node_query *query;
-    struct cql_value *items; /* one per bind marker; the bytes are in `values` */
-    size_t item_count;
+    struct cql_value *bound_values; /* one per bind marker; the bytes are in `values` */
+    size_t bound_count;
     struct base_slice values_json; /* the unparsed "values" array of the body, or empty */
     struct node_query_options options;
     struct nodei_query_client client;
 };
 
-static int fail(struct base_err *err, const char *what)
+static int invalid_field_error(struct base_err *err, const char *field)
 {
-    return base_err_set(err, BASE_E_INVALID, "invalid \"%s\" in the request body", what);
+    return base_err_set(err, BASE_E_INVALID, "invalid \"%s\" in the request body", field);
 }
 
-/* Unescapes the current JSON string value into `out`. `what` is the field's name for error
+/* Unescapes the current JSON string value into `out`. `field` is the field's name for error
  * messages. */
-static int get_text(const struct base_json_walk *walk, const char *what, struct base_buf *out,
+static int get_text(const struct base_json_walk *walk, const char *field, struct base_buf *out,
                     struct base_err *err)
 {
     base_buf_reset(out);
     if (walk->first.kind != BASE_JSON_STRING)
-        return fail(err, what);
+        return invalid_field_error(err, field);
     int rc = base_json_unescape(&walk->first, out);
-    return rc == BASE_OK ? BASE_OK : base_err_set(err, rc, "%s: %s", what, base_err_words(rc));
+    return rc == BASE_OK ? BASE_OK : base_err_set(err, rc, "%s: %s", field, base_err_describe(rc));
 }
 
-static int take_consistency(struct request *r, const struct base_json_walk *walk,
-                            struct base_err *err)
+static int parse_consistency(struct request *r, const struct base_json_walk *walk,
+                             struct base_err *err)
 {
     struct base_buf name;
     base_buf_init(&name, 64);
@@ -64,13 +64,14 @@ static int take_consistency(struct request *r, const struct base_json_walk *walk
     return rc;
 }
 
-static int take_keyspace(struct request *r, const struct base_json_walk *walk, struct base_err *err)
+static int parse_keyspace(struct request *r, const struct base_json_walk *walk,
+                          struct base_err *err)
 {
     struct base_buf name;
     base_buf_init(&name, 4096);
     int rc = get_text(walk, "keyspace", &name, err);
     if (rc == BASE_OK && (name.len == 0 || name.len > BASE_NAME_LEN_MAX))
-        rc = fail(err, "keyspace");
+        rc = invalid_field_error(err, "keyspace");
     if (rc == BASE_OK) {
         memcpy(r->session->keyspace, name.data, name.len);
         r->session->keyspace[name.len] = 0;
@@ -79,16 +80,16 @@ static int take_keyspace(struct request *r, const struct base_json_walk *walk, s
     return rc;
 }
 
-static int take_page_size(struct request *r, const struct base_json_walk *walk,
-                          struct base_err *err)
+static int parse_page_size(struct request *r, const struct base_json_walk *walk,
+                           struct base_err *err)
 {
     int32_t size = 0;
     if (walk->first.kind != BASE_JSON_NUMBER || walk->first.text.len > 6)
-        return fail(err, "page_size");
+        return invalid_field_error(err, "page_size");
     for (size_t i = 0; i < walk->first.text.len; i++) {
         uint8_t c = walk->first.text.data[i];
         if (c < '0' || c > '9')
-            return fail(err, "page_size");
+            return invalid_field_error(err, "page_size");
         size = 10 * size + (c - '0');
     }
     if (size < 1 || size > PAGE_ROWS_MAX)
@@ -103,34 +104,36 @@ static int hex_digit(uint8_t c)
     return c >= '0' && c <= '9' ? c - '0' : c >= 'a' && c <= 'f' ? c - 'a' + 10 : -1;
 }
 
-static int take_paging_state(struct request *r, const struct base_json_walk *walk,
-                             struct base_err *err)
+static int parse_paging_state(struct request *r, const struct base_json_walk *walk,
+                              struct base_err *err)
 {
     struct base_slice hex = walk->first.text;
     uint8_t *bytes = base_arena_alloc(&r->arena, hex.len / 2 + 1);
     if (!bytes)
         return base_err_no_memory(err, NULL);
     if (walk->first.kind != BASE_JSON_STRING || hex.len % 2)
-        return fail(err, "paging_state");
+        return invalid_field_error(err, "paging_state");
     for (size_t i = 0; i < hex.len / 2; i++) {
         int high = hex_digit(hex.data[2 * i]), low = hex_digit(hex.data[2 * i + 1]);
         if (high < 0 || low < 0)
-            return fail(err, "paging_state");
+            return invalid_field_error(err, "paging_state");
         bytes[i] = (uint8_t)(high << 4 | low);
     }
     r->options.paging_state = base_slice(bytes, hex.len / 2);
     return BASE_OK;
 }
 
-static int take_trace(struct request *r, const struct base_json_walk *walk, struct base_err *err)
+static int parse_trace(struct request *r, const struct base_json_walk *walk, struct base_err *err)
 {
     r->client.traced = walk->first.kind == BASE_JSON_TRUE;
-    return r->client.traced || walk->first.kind == BASE_JSON_FALSE ? BASE_OK : fail(err, "trace");
+    return r->client.traced || walk->first.kind == BASE_JSON_FALSE
+               ? BASE_OK
+               : invalid_field_error(err, "trace");
 }
 
 /* Parses the JSON request body into `r`. The bound values are converted later, once their types are
  * known. */
-static int read_body(struct request *r, struct base_slice body, struct base_err *err)
+static int parse_body(struct request *r, struct base_slice body, struct base_err *err)
 {
     struct base_json_walk walk;
     bool more;
@@ -143,15 +146,15 @@ static int read_body(struct request *r, struct base_slice body, struct base_err 
         else if (base_slice_equal(key, BASE_SLICE_LIT("values")))
             r->values_json = walk.value;
         else if (base_slice_equal(key, BASE_SLICE_LIT("consistency")))
-            rc = take_consistency(r, &walk, err);
+            rc = parse_consistency(r, &walk, err);
         else if (base_slice_equal(key, BASE_SLICE_LIT("keyspace")))
-            rc = take_keyspace(r, &walk, err);
+            rc = parse_keyspace(r, &walk, err);
         else if (base_slice_equal(key, BASE_SLICE_LIT("page_size")))
-            rc = take_page_size(r, &walk, err);
+            rc = parse_page_size(r, &walk, err);
         else if (base_slice_equal(key, BASE_SLICE_LIT("paging_state")))
-            rc = take_paging_state(r, &walk, err);
+            rc = parse_paging_state(r, &walk, err);
         else if (base_slice_equal(key, BASE_SLICE_LIT("trace")))
-            rc = take_trace(r, &walk, err);
+            rc = parse_trace(r, &walk, err);
         else
             rc = base_err_set(err, BASE_E_INVALID,
                               "unknown field \"%.*s\"; expected query, values, consistency, "
@@ -174,34 +177,35 @@ static int bind_values(struct request *r, struct base_err *err)
     struct base_json_walk walk;
     bool more = false;
     size_t count = cql_prepared_binds(node_query_prepared(r->query), &specs), *starts;
-    r->items = base_arena_zalloc(&r->arena, (count + 1) * sizeof *r->items);
+    r->bound_values = base_arena_zalloc(&r->arena, (count + 1) * sizeof *r->bound_values);
     starts = base_arena_zalloc(&r->arena, (count + 1) * sizeof *starts);
-    if (!r->items || !starts)
+    if (!r->bound_values || !starts)
         return base_err_no_memory(err, NULL);
     int rc = BASE_OK;
     base_json_walk_begin(&walk, r->values_json.len ? r->values_json : BASE_SLICE_LIT("[]"));
     while (rc == BASE_OK && (rc = base_json_walk_next(&walk, &more, err)) == BASE_OK && more &&
-           r->item_count < count) {
-        struct cql_value *item = &r->items[r->item_count];
-        starts[r->item_count] = r->values.len;
+           r->bound_count < count) {
+        struct cql_value *item = &r->bound_values[r->bound_count];
+        starts[r->bound_count] = r->values.len;
         item->state = walk.first.kind == BASE_JSON_NULL ? CQL_VALUE_NULL : CQL_VALUE_SET;
         if (item->state == CQL_VALUE_SET)
-            rc = base_value_from_json(specs[r->item_count].type, walk.value, BASE_JSON_OF_SQL,
+            rc = base_value_from_json(specs[r->bound_count].type, walk.value, BASE_JSON_OF_SQL,
                                       &r->values, err);
         if (rc != BASE_OK)
-            return base_err_wrap(err, rc, "value %zu", r->item_count + 1);
-        r->item_count++;
+            return base_err_wrap(err, rc, "value %zu", r->bound_count + 1);
+        r->bound_count++;
     }
     if (rc != BASE_OK)
         return base_err_wrap(err, rc, "\"values\" must be a JSON array");
-    if (more || r->item_count != count)
+    if (more || r->bound_count != count)
         return base_err_set(
             err, BASE_E_INVALID,
             "the statement has %zu bind markers; \"values\" must have the same number of elements",
             count);
     starts[count] = r->values.len;
     for (size_t i = 0; i < count; i++)
-        r->items[i].bytes = base_slice(r->values.data + starts[i], starts[i + 1] - starts[i]);
+        r->bound_values[i].bytes =
+            base_slice(r->values.data + starts[i], starts[i + 1] - starts[i]);
     return BASE_OK;
 }
 
@@ -225,7 +229,7 @@ static int put_columns(const struct cql_result *result, struct base_json_writer 
     }
     base_json_close_array(w);
     base_buf_fini(&type);
-    return rc == BASE_OK ? BASE_OK : base_err_set(err, rc, "%s", base_err_words(rc));
+    return rc == BASE_OK ? BASE_OK : base_err_set(err, rc, "%s", base_err_describe(rc));
 }
 
 static int put_rows(const struct cql_result *result, struct base_json_writer *w,
@@ -259,7 +263,7 @@ static int put_paging_state(const struct cql_result *result, struct base_json_wr
     base_json_key(w, "paging_state");
     base_json_string(w, base_buf_view(&hex));
     base_buf_fini(&hex);
-    return rc == BASE_OK ? BASE_OK : base_err_set(err, rc, "%s", base_err_words(rc));
+    return rc == BASE_OK ? BASE_OK : base_err_set(err, rc, "%s", base_err_describe(rc));
 }
 
 static int put_result(struct request *r, const struct cql_result *result, struct base_buf *json,
@@ -293,23 +297,23 @@ static int put_result(struct request *r, const struct cql_result *result, struct
     rc = base_json_finish(&w);
     return rc == BASE_OK
                ? BASE_OK
-               : base_err_set(err, rc, "cannot encode the response: %s", base_err_words(rc));
+               : base_err_set(err, rc, "cannot encode the response: %s", base_err_describe(rc));
 }
 
 /* Runs the statement. An untraced request that presented the token or the cluster secret runs as an
  * internal caller. Any other runs on the event loop, like a driver's request, and is limited to
- * CLIENT_SIZE_MAX bytes so that it does not stall the loop. */
-static int run(struct request *r, const struct cql_result **result, struct base_err *err)
+ * ON_LOOP_SIZE_MAX bytes so that it does not stall the loop. */
+static int run_statement(struct request *r, const struct cql_result **result, struct base_err *err)
 {
     if (!r->client.principal && !r->client.traced)
-        return node_query_run(r->query, r->items, r->item_count, &r->options, result, err);
-    if (r->text.len + r->values.len > CLIENT_SIZE_MAX)
+        return node_query_run(r->query, r->bound_values, r->bound_count, &r->options, result, err);
+    if (r->text.len + r->values.len > ON_LOOP_SIZE_MAX)
         return base_err_set(err, BASE_E_LIMIT,
                             "a statement that is traced or runs as a role is limited to %d bytes "
                             "over HTTP; send it with a CQL client",
-                            CLIENT_SIZE_MAX);
-    return nodei_query_run_for(r->query, &r->client, r->items, r->item_count, &r->options, result,
-                               err);
+                            ON_LOOP_SIZE_MAX);
+    return nodei_query_run_for(r->query, &r->client, r->bound_values, r->bound_count, &r->options,
+                               result, err);
 }
 
 int serveri_http_cql(struct node *node, struct nodei_principal *principal, struct base_slice body,
@@ -327,15 +331,15 @@ int serveri_http_cql(struct node *node, struct nodei_principal *principal, struc
      * this call to return. */
     int rc = nodei_check_usable(node, err);
     if (rc == BASE_OK)
-        rc = nodei_session_internal(node, &r.session, err);
+        rc = nodei_session_internal_new(node, &r.session, err);
     if (rc == BASE_OK)
-        rc = read_body(&r, body, err);
+        rc = parse_body(&r, body, err);
     if (rc == BASE_OK)
         rc = node_query_prepare(r.session, base_buf_view(&r.text), &r.query, err);
     if (rc == BASE_OK)
         rc = bind_values(&r, err);
     if (rc == BASE_OK)
-        rc = run(&r, &result, err);
+        rc = run_statement(&r, &result, err);
     if (rc == BASE_OK)
         rc = put_result(&r, result, json, err);
     node_query_free(r.query);

@@ -55,7 +55,7 @@ static void forward_free(struct forward *f)
     free(f);
 }
 
-static void call_done(struct net_http_call *call)
+static void relay_response(struct net_http_call *call)
 {
     struct forward *f = BASE_CONTAINER(call, struct forward, call);
     if (call->rc == BASE_OK)
@@ -68,9 +68,10 @@ static void call_done(struct net_http_call *call)
 
 /* Builds the command's URL on `member`. The arguments arrive decoded and are percent-encoded
  * again. */
-static int put_url(struct forward *f, const struct ring_member *member, const char *command)
+static int build_url(struct forward *f, const struct ring_member *member, const char *command)
 {
-    static const char plain[] = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789_.-";
+    static const char unreserved[] =
+        "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789_.-";
     const struct nodei_settings *settings = &f->owner->cluster->node->settings;
     struct base_slice args = net_http_param(f->request, "args");
     char host_id[37];
@@ -79,14 +80,14 @@ static int put_url(struct forward *f, const struct ring_member *member, const ch
         &f->url, "http%s://%.*s/api/v1/%s?host_id=%s%s", settings->internode_encryption ? "s" : "",
         BASE_SLICE_ARG(member->address), command, host_id, args.len ? "&args=" : "");
     for (size_t i = 0; i < args.len && rc == BASE_OK; i++)
-        rc = args.data[i] && strchr(plain, args.data[i])
+        rc = args.data[i] && strchr(unreserved, args.data[i])
                  ? base_buf_put_u8(&f->url, args.data[i])
                  : base_buf_printf(&f->url, "%%%02X", args.data[i]);
     return rc == BASE_OK ? base_buf_put_u8(&f->url, 0) : rc;
 }
 
 /* Sets the call's bearer token to this node's credential for the member at `address`. */
-static int put_token(struct forward *f, const char *address, struct base_err *err)
+static int set_bearer_token(struct forward *f, const char *address, struct base_err *err)
 {
     struct nodei_cluster *cluster = f->owner->cluster;
     char host[64];
@@ -95,16 +96,17 @@ static int put_token(struct forward *f, const char *address, struct base_err *er
     size_t len = 0;
     int rc = net_address_parse(address, host, &port, err);
     if (rc == BASE_OK)
-        rc = nodei_cluster_credential(cluster, host, port, (uint8_t *)f->token, &len, &is_secret,
-                                      err);
+        rc = nodei_cluster_get_credential(cluster, host, port, (uint8_t *)f->token, &len,
+                                          &is_secret, err);
     f->token[rc == BASE_OK ? len : 0] = 0;
     f->call.token = f->token;
     return rc;
 }
 
-/* Sends the command to `member`. On success, call_done() later relays the response. */
-static int start(struct serveri_forwards *forwards, struct net_http_request *request,
-                 const struct ring_member *member, const char *command, struct base_err *err)
+/* Sends the command to `member`. On success, relay_response() later relays the response. */
+static int start_forward(struct serveri_forwards *forwards, struct net_http_request *request,
+                         const struct ring_member *member, const char *command,
+                         struct base_err *err)
 {
     bool post = base_slice_equal(net_http_method(request), BASE_SLICE_LIT("POST"));
     char text[RING_ADDRESS_LEN_MAX + 1];
@@ -129,18 +131,18 @@ static int start(struct serveri_forwards *forwards, struct net_http_request *req
     base_buf_init(&f->url, URL_SIZE_MAX);
     base_buf_init(&f->call.response_body, RESPONSE_SIZE_MAX);
     snprintf(text, sizeof text, "%.*s", BASE_SLICE_ARG(member->address));
-    rc = put_url(f, member, command);
+    rc = build_url(f, member, command);
     if (rc != BASE_OK)
         base_err_set(err, rc, "the arguments are too long");
     if (rc == BASE_OK && post)
-        rc = put_token(f, text, err);
+        rc = set_bearer_token(f, text, err);
     if (rc == BASE_OK) {
         f->call.method = post ? "POST" : "GET";
         f->call.url = (const char *)f->url.data;
-        f->call.tls = nodei_cluster_tls(&forwards->cluster->node->settings);
+        f->call.tls = nodei_cluster_get_tls_config(&forwards->cluster->node->settings);
         f->call.timeout_ms = post ? CHANGE_TIMEOUT_MS : READ_TIMEOUT_MS;
         f->call.body_size_max = RESPONSE_SIZE_MAX;
-        f->call.done = call_done;
+        f->call.done = relay_response;
         rc = net_http_client_start(forwards->client, &f->call, err);
     }
     if (rc != BASE_OK)
@@ -158,7 +160,7 @@ static int find_member(struct serveri_forwards *forwards, struct base_slice name
     const struct ring_state *ring = repl ? repl_ring(repl) : NULL;
     struct repl_peer_info info;
     snprintf(text, sizeof text, "%.*s", BASE_SLICE_ARG(name));
-    *member = ring && name.len < sizeof text ? ring_member_named(ring, text) : -1;
+    *member = ring && name.len < sizeof text ? ring_member_find_by_name(ring, text) : -1;
     if (forwards->stopping)
         return base_err_set(err, BASE_E_CLOSED, "the node is stopping");
     if (*member < 0)
@@ -184,8 +186,8 @@ static bool is_for_other_host(const struct nodei_cluster *cluster, struct net_ht
                            base_uuid_equal(host_id, cluster->node->identity.host_id));
 }
 
-bool serveri_forward(struct serveri_forwards *forwards, struct net_http_request *request,
-                     const char *command)
+bool serveri_try_forward(struct serveri_forwards *forwards, struct net_http_request *request,
+                         const char *command)
 {
     struct base_slice name = net_http_param(request, "node");
     struct base_err err = {0};
@@ -203,8 +205,8 @@ bool serveri_forward(struct serveri_forwards *forwards, struct net_http_request 
     if (rc == BASE_OK && member < 0)
         return false;
     if (rc == BASE_OK)
-        rc = start(forwards, request, &repl_ring(forwards->cluster->repl)->members[member], command,
-                   &err);
+        rc = start_forward(forwards, request, &repl_ring(forwards->cluster->repl)->members[member],
+                           command, &err);
     if (rc != BASE_OK)
         net_http_respond_error(request, &err);
     return true;

@@ -24,8 +24,8 @@ struct serveri_sender {
 };
 /* Checks rights like nodei_principal_check(), but rejects an anonymous sender with
  * BASE_E_UNAUTHORIZED. Any thread may call it. */
-BASE_MUST int serveri_sender_check(const struct serveri_sender *sender, enum nodei_rights needed,
-                                   struct base_err *err);
+BASE_MUST int serveri_sender_check_rights(const struct serveri_sender *sender,
+                                          enum nodei_rights needed, struct base_err *err);
 
 struct serveri_logins;
 /* Returns an empty table of login sessions, or NULL if out of memory. */
@@ -36,15 +36,15 @@ void serveri_logins_stop(struct serveri_logins *logins);
 void serveri_logins_free(struct serveri_logins *logins);
 /* Fills the zeroed `sender` from the request's bearer token, and reports an unknown token as a
  * failed login. Calls `done` with `&sender->wait`, now or later, when its rights are current. */
-void serveri_logins_identify(struct serveri_logins *logins, const struct net_http_request *request,
-                             struct serveri_sender *sender,
-                             void (*done)(struct nodei_role_wait *wait));
+void serveri_logins_authenticate(struct serveri_logins *logins,
+                                 const struct net_http_request *request,
+                                 struct serveri_sender *sender,
+                                 void (*done)(struct nodei_role_wait *wait));
 /* Handlers for POST login, POST logout and GET session, in this order. Each sends the response, now
  * or later. */
-void serveri_logins_begin(struct serveri_logins *logins, struct net_http_request *request);
-void serveri_logins_end(struct serveri_logins *logins, struct net_http_request *request);
-void serveri_logins_describe_session(struct serveri_logins *logins,
-                                     struct net_http_request *request);
+void serveri_handle_login(struct serveri_logins *logins, struct net_http_request *request);
+void serveri_handle_logout(struct serveri_logins *logins, struct net_http_request *request);
+void serveri_handle_get_session(struct serveri_logins *logins, struct net_http_request *request);
 
 /* Forwarding of requests with ?node= to another member (forward.c). */
 
@@ -57,8 +57,8 @@ void serveri_forwards_free(struct serveri_forwards *forwards); /* no request may
 /* Forwards the command to the member that ?node= names and relays its response. Returns false if
  * the command is for this node; otherwise the request has been or will be responded to. The caller
  * must already have checked the sender's rights. */
-bool serveri_forward(struct serveri_forwards *forwards, struct net_http_request *request,
-                     const char *command);
+bool serveri_try_forward(struct serveri_forwards *forwards, struct net_http_request *request,
+                         const char *command);
 
 /* Handles GET /metrics and sends the response (metrics.c). */
 void serveri_http_metrics(struct node *node, struct net_http_request *request);

@@ -7,7 +7,7 @@
  *  1. Roles can log in only if CQL clients have to (PasswordAuthenticator), and by the same rules.
  *     Without password authentication, a role name proves nothing.
  *  2. Only this node's memory and the client hold a session token. It expires when the node stops,
- *     after LIFE_NS, after IDLE_NS without use, or when its principal becomes invalid.
+ *     after SESSION_LIFETIME_NS, after SESSION_IDLE_NS without use, or when its principal becomes invalid.
  *  3. A new session evicts only a session of the same role. A role has at most ROLE_SESSIONS_MAX of
  *     the SESSIONS_MAX sessions.
  *  4. The password is wiped from the request. */
@@ -24,8 +24,8 @@
 
 enum { SESSIONS_MAX = 1024, ROLE_SESSIONS_MAX = 32 };
 #define SWEEP_NS (UINT64_C(60) * 1000000000u)
-#define IDLE_NS (UINT64_C(1800) * 1000000000u)
-#define LIFE_NS (UINT64_C(43200) * 1000000000u)
+#define SESSION_IDLE_NS (UINT64_C(1800) * 1000000000u)
+#define SESSION_LIFETIME_NS (UINT64_C(43200) * 1000000000u)
 
 struct session {
     struct nodei_principal *principal; /* NULL if the slot is free */
@@ -59,12 +59,12 @@ static void end_session(struct session *session)
 
 /* Ends the session if it has expired or its principal has lost all rights. Returns true if the slot
  * still holds a session. */
-static bool keep_session(const struct serveri_logins *logins, struct session *session)
+static bool check_session_alive(const struct serveri_logins *logins, struct session *session)
 {
     if (!session->principal)
         return false;
     const uint64_t now = net_loop_now(logins->cluster->loop).ns;
-    if (now - session->used_ns > IDLE_NS || now - session->began_ns > LIFE_NS ||
+    if (now - session->used_ns > SESSION_IDLE_NS || now - session->began_ns > SESSION_LIFETIME_NS ||
         nodei_principal_get_rights(session->principal) == NODEI_RIGHTS_NONE)
         end_session(session);
     return session->principal != NULL;
@@ -75,7 +75,7 @@ static void sweep_sessions(struct net_timer *timer)
     struct serveri_logins *logins = BASE_CONTAINER(timer, struct serveri_logins, sweep);
     bool any = false;
     for (size_t i = 0; i < SESSIONS_MAX; i++)
-        any |= keep_session(logins, &logins->sessions[i]);
+        any |= check_session_alive(logins, &logins->sessions[i]);
     if (any)
         net_loop_arm(logins->cluster->loop, timer, SWEEP_NS);
 }
@@ -85,7 +85,7 @@ static struct session *find_session(struct serveri_logins *logins,
 {
     for (size_t i = 0; i < SESSIONS_MAX; i++) {
         struct session *session = &logins->sessions[i];
-        if (keep_session(logins, session) && net_token_in_request(request, session->token))
+        if (check_session_alive(logins, session) && net_token_in_request(request, session->token))
             return session;
     }
     return NULL;
@@ -99,7 +99,7 @@ static struct session *find_slot(struct serveri_logins *logins, const char *role
     size_t count = 0;
     for (size_t i = 0; i < SESSIONS_MAX; i++) {
         struct session *session = &logins->sessions[i];
-        if (!keep_session(logins, session)) {
+        if (!check_session_alive(logins, session)) {
             free_slot = session;
         } else if (strcmp(session->principal->role, role) == 0) {
             count++;
@@ -115,16 +115,16 @@ static struct session *find_slot(struct serveri_logins *logins, const char *role
 static const struct session *add_session(struct serveri_logins *logins,
                                          struct nodei_principal *principal)
 {
-    struct session *place = find_slot(logins, principal->role);
-    if (!place)
+    struct session *slot = find_slot(logins, principal->role);
+    if (!slot)
         return NULL;
-    end_session(place);
-    place->principal = nodei_principal_acquire(principal);
-    place->began_ns = place->used_ns = net_loop_now(logins->cluster->loop).ns;
-    net_token_draw(nodei_random(logins->cluster->node), place->token);
+    end_session(slot);
+    slot->principal = nodei_principal_acquire(principal);
+    slot->began_ns = slot->used_ns = net_loop_now(logins->cluster->loop).ns;
+    net_token_generate(nodei_random(logins->cluster->node), slot->token);
     if (!logins->sweep.armed && !logins->stopping)
         net_loop_arm(logins->cluster->loop, &logins->sweep, SWEEP_NS);
-    return place;
+    return slot;
 }
 
 /* Identification of the sender. */
@@ -138,26 +138,27 @@ static void report_failure(struct serveri_logins *logins, const struct net_http_
 }
 
 /* Fills the zeroed `sender`. Returns its session, or NULL if it has none. */
-static struct session *check_token(struct serveri_logins *logins,
-                                   const struct net_http_request *request,
-                                   struct serveri_sender *sender)
+static struct session *authenticate_token(struct serveri_logins *logins,
+                                          const struct net_http_request *request,
+                                          struct serveri_sender *sender)
 {
     if (!net_http_header(request, "Authorization").data)
         return NULL;
     sender->has_secret = net_token_in_request(request, logins->cluster->token) ||
-                         nodei_cluster_secret_in_request(logins->cluster->node, request);
+                         nodei_request_has_cluster_secret(logins->cluster->node, request);
     struct session *session = sender->has_secret ? NULL : find_session(logins, request);
     if (!sender->has_secret && !session)
         report_failure(logins, request, NODEI_LOGIN_TOKEN, "", "the token is wrong or has expired");
     return session;
 }
 
-void serveri_logins_identify(struct serveri_logins *logins, const struct net_http_request *request,
-                             struct serveri_sender *sender,
-                             void (*done)(struct nodei_role_wait *wait))
+void serveri_logins_authenticate(struct serveri_logins *logins,
+                                 const struct net_http_request *request,
+                                 struct serveri_sender *sender,
+                                 void (*done)(struct nodei_role_wait *wait))
 {
     const uint64_t now = net_loop_now(logins->cluster->loop).ns;
-    struct session *session = check_token(logins, request, sender);
+    struct session *session = authenticate_token(logins, request, sender);
     if (session) {
         session->used_ns = now;
         sender->principal = nodei_principal_acquire(session->principal);
@@ -175,8 +176,8 @@ static enum nodei_rights get_rights(const struct serveri_sender *sender)
                                                    : NODEI_RIGHTS_NONE;
 }
 
-int serveri_sender_check(const struct serveri_sender *sender, enum nodei_rights needed,
-                         struct base_err *err)
+int serveri_sender_check_rights(const struct serveri_sender *sender, enum nodei_rights needed,
+                                struct base_err *err)
 {
     if (sender->has_secret || sender->principal)
         return nodei_principal_check(sender->principal, needed, err);
@@ -239,8 +240,7 @@ static void respond_to_session_query(struct nodei_role_wait *wait)
     free(query);
 }
 
-void serveri_logins_describe_session(struct serveri_logins *logins,
-                                     struct net_http_request *request)
+void serveri_handle_get_session(struct serveri_logins *logins, struct net_http_request *request)
 {
     struct session_query *query = calloc(1, sizeof *query);
     if (!query) {
@@ -251,13 +251,13 @@ void serveri_logins_describe_session(struct serveri_logins *logins,
     }
     query->logins = logins;
     query->request = request;
-    serveri_logins_identify(logins, request, &query->sender, respond_to_session_query);
+    serveri_logins_authenticate(logins, request, &query->sender, respond_to_session_query);
 }
 
-void serveri_logins_end(struct serveri_logins *logins, struct net_http_request *request)
+void serveri_handle_logout(struct serveri_logins *logins, struct net_http_request *request)
 {
     struct serveri_sender sender = {0};
-    struct session *session = check_token(logins, request, &sender);
+    struct session *session = authenticate_token(logins, request, &sender);
     if (session)
         end_session(session);
     respond_with_session(logins, request, &sender, NULL);
@@ -265,25 +265,25 @@ void serveri_logins_end(struct serveri_logins *logins, struct net_http_request *
 
 /* Logging in. */
 
-static void login_done(struct nodei_login *ended)
+static void login_done(struct nodei_login *login_result)
 {
-    struct login *l = BASE_CONTAINER(ended, struct login, login);
-    const struct serveri_sender sender = {.principal = ended->principal};
+    struct login *l = BASE_CONTAINER(login_result, struct login, login);
+    const struct serveri_sender sender = {.principal = login_result->principal};
     const struct session *session =
-        ended->rc == BASE_OK ? add_session(l->logins, ended->principal) : NULL;
+        login_result->rc == BASE_OK ? add_session(l->logins, login_result->principal) : NULL;
     l->logins->in_flight--;
     if (session) {
         net_http_set_connection_kind(l->request, NET_HTTP_AUTHENTICATED);
         respond_with_session(l->logins, l->request, &sender, session->token);
     } else {
-        if (ended->rc == BASE_OK)
-            base_err_set(&ended->err, BASE_E_OVERLOADED,
+        if (login_result->rc == BASE_OK)
+            base_err_set(&login_result->err, BASE_E_OVERLOADED,
                          "cannot log in: other roles hold all %d sessions of this node; try again "
                          "later, or use another node or the node's token",
                          SESSIONS_MAX);
-        net_http_respond_error(l->request, &ended->err);
+        net_http_respond_error(l->request, &login_result->err);
     }
-    nodei_principal_release(ended->principal);
+    nodei_principal_release(login_result->principal);
     free(l);
 }
 
@@ -312,7 +312,7 @@ static int copy_string_member(struct base_slice body, const char *key, char *out
                               size - 1, key);
 }
 
-void serveri_logins_begin(struct serveri_logins *logins, struct net_http_request *request)
+void serveri_handle_login(struct serveri_logins *logins, struct net_http_request *request)
 {
     struct base_err err = {0};
     struct base_buf body;
@@ -337,7 +337,7 @@ void serveri_logins_begin(struct serveri_logins *logins, struct net_http_request
     base_buf_fini(&body);
     if (rc != BASE_OK) {
         report_failure(logins, request, NODEI_LOGIN_DASHBOARD, l ? l->login.user : "",
-                       base_err_words(rc));
+                       base_err_describe(rc));
         if (l)
             explicit_bzero(l, sizeof *l);
         free(l);

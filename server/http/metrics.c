@@ -29,13 +29,14 @@ static bool ends_with(const char *name, size_t len, const char *end)
  * inferred from the suffix of the name. */
 static int put_metric(void *ctx, const char *name, const char *labels, double value)
 {
-    static const char *const parts[] = {"_seconds_bucket", "_seconds_sum", "_seconds_count"};
+    static const char *const histogram_suffixes[] = {"_seconds_bucket", "_seconds_sum",
+                                                     "_seconds_count"};
     struct exposition *e = ctx;
     size_t len = strlen(name), family = len;
     int rc = BASE_OK;
-    for (size_t i = 0; i < sizeof parts / sizeof parts[0]; i++)
-        if (ends_with(name, len, parts[i]))
-            family = len - strlen(parts[i]) + strlen("_seconds");
+    for (size_t i = 0; i < sizeof histogram_suffixes / sizeof histogram_suffixes[0]; i++)
+        if (ends_with(name, len, histogram_suffixes[i]))
+            family = len - strlen(histogram_suffixes[i]) + strlen("_seconds");
     if (strlen(e->family) != family || memcmp(e->family, name, family) != 0) {
         snprintf(e->family, sizeof e->family, "%.*s", (int)family, name);
         const char *help = nodei_metric_help(e->family);
@@ -51,15 +52,15 @@ static int put_metric(void *ctx, const char *name, const char *labels, double va
                                : base_buf_printf(&e->text, "%s %.17g\n", name, value);
 }
 
-/* Cassandra's metric names. The table is sorted by `ringlet_name` for bsearch(). `by_value` is a
+/* Cassandra's metric names. The table is sorted by `ringlet_name` for bsearch(). `translated` is a
  * sentinel that is compared by address. */
 
-static const char by_value[] = "";
+static const char translated[] = "";
 
 static const struct name {
     const char *ringlet_name,
         *cassandra_name; /* without the prefixes "ringlet_" and "cassandra_" */
-    const char *labels;  /* NULL: unchanged; by_value: translated by labels_of() */
+    const char *labels;  /* NULL: unchanged; translated: translated by translate_labels() */
     double factor;
 } names[] = {
     {"block_cache_bytes", "cache_size", "cache=\"ChunkCache\"", 1},
@@ -79,13 +80,13 @@ static const struct name {
     {"prepared_statements", "cql_preparedstatementscount", NULL, 1},
     {"prepared_statements_evicted_total", "cql_preparedstatementsevicted", NULL, 1},
     {"read_repairs_total", "readrepair_repairedblocking", NULL, 1},
-    {"request_failures_total", "clientrequest_failures", by_value, 1},
-    {"request_latency_seconds_count", "clientrequest_latency", by_value, 1},
-    {"request_latency_seconds_sum", "clientrequest_totallatency", by_value, 1e6},
-    {"request_timeouts_total", "clientrequest_timeouts", by_value, 1},
-    {"request_unavailables_total", "clientrequest_unavailables", by_value, 1},
-    {"stage_completed_total", "threadpools_completedtasks", by_value, 1},
-    {"stage_pending", "threadpools_pendingtasks", by_value, 1},
+    {"request_failures_total", "clientrequest_failures", translated, 1},
+    {"request_latency_seconds_count", "clientrequest_latency", translated, 1},
+    {"request_latency_seconds_sum", "clientrequest_totallatency", translated, 1e6},
+    {"request_timeouts_total", "clientrequest_timeouts", translated, 1},
+    {"request_unavailables_total", "clientrequest_unavailables", translated, 1},
+    {"stage_completed_total", "threadpools_completedtasks", translated, 1},
+    {"stage_pending", "threadpools_pendingtasks", translated, 1},
     {"table_bloom_filter_false_positives_total", "table_bloomfilterfalsepositives", NULL, 1},
     {"table_compactions_pending", "table_pendingcompactions", NULL, 1},
     {"table_disk_bytes", "table_livediskspaceused", NULL, 1},
@@ -96,14 +97,14 @@ static const struct name {
     {"table_writes_total", "table_writelatency", NULL, 1},
 };
 
-static int compare(const void *ringlet_name, const void *name)
+static int compare_metric_names(const void *ringlet_name, const void *name)
 {
     return strcmp(ringlet_name, ((const struct name *)name)->ringlet_name);
 }
 
 /* Translates a label such as type="read" to Cassandra's labels. Returns NULL if there is no
  * equivalent. */
-static const char *labels_of(const char *labels)
+static const char *translate_labels(const char *labels)
 {
     static const char *const all[][2] = {
         {"\"read\"", "clientrequest=\"Read\""},
@@ -122,14 +123,15 @@ static const char *labels_of(const char *labels)
 
 /* Appends one sample under Cassandra's name and labels, or nothing if Cassandra has no such
  * metric. */
-static int put_cassandra(void *ctx, const char *ringlet_name, const char *labels, double value)
+static int put_cassandra_metric(void *ctx, const char *ringlet_name, const char *labels,
+                                double value)
 {
     struct exposition *e = ctx;
     const struct name *name = bsearch(ringlet_name + strlen("ringlet_"), names, BASE_COUNT(names),
-                                      sizeof names[0], compare);
+                                      sizeof names[0], compare_metric_names);
     int rc = BASE_OK;
     if (name && name->labels)
-        labels = name->labels == by_value ? labels_of(labels) : name->labels;
+        labels = name->labels == translated ? translate_labels(labels) : name->labels;
     if (!name || !labels) /* Cassandra has no equivalent */
         return BASE_OK;
     if (strcmp(e->family, name->cassandra_name) != 0) {
@@ -150,12 +152,12 @@ void serveri_http_metrics(struct node *node, struct net_http_request *request)
     base_buf_init(&e.text, RESPONSE_SIZE_MAX);
     int rc = node_metrics(node, put_metric, &e);
     if (rc == BASE_OK && node->settings.cassandra_metric_names)
-        rc = node_metrics(node, put_cassandra, &e);
+        rc = node_metrics(node, put_cassandra_metric, &e);
     if (rc == BASE_OK) {
         net_http_respond(request, 200, "text/plain; version=0.0.4", base_buf_view(&e.text));
     } else {
         struct base_err err = {0};
-        base_err_set(&err, rc, "metrics: %s", base_err_words(rc));
+        base_err_set(&err, rc, "metrics: %s", base_err_describe(rc));
         net_http_respond_error(request, &err);
     }
     base_buf_fini(&e.text);

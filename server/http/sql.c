@@ -31,11 +31,11 @@
 #include "node/core/core.h"
 #include "server/http/http_private.h"
 
-enum { POLL_MS = 100, TIME_MS_MAX = 60 * 1000, READ_SIZE = 64 << 10 };
+enum { POLL_MS = 100, TIMEOUT_MS = 60 * 1000, READ_SIZE = 64 << 10 };
 #define ROWS_MAX "10000"
 
 /* One request and the child process that runs it. */
-struct statements {
+struct sql_job {
     struct base_arena arena;
     const char *query, *keyspace, *consistency; /* NULL if absent from the body */
     int input, output; /* our descriptors for the child's stdin and stdout, or -1 */
@@ -43,7 +43,7 @@ struct statements {
     const struct nodei_principal *principal;
 };
 
-static int read_body(struct statements *s, struct base_slice body, struct base_err *err)
+static int parse_body(struct sql_job *s, struct base_slice body, struct base_err *err)
 {
     struct base_json_walk walk;
     struct base_buf text;
@@ -81,7 +81,7 @@ static int read_body(struct statements *s, struct base_slice body, struct base_e
 
 /* Writes the statements to an anonymous file, which becomes the child's stdin. Unlike a pipe, this
  * does not require writing the input while reading the output. */
-static int make_input(struct statements *s, struct base_err *err)
+static int create_input_file(struct sql_job *s, struct base_err *err)
 {
     size_t len = strlen(s->query);
     s->input = memfd_create("sql", MFD_CLOEXEC);
@@ -130,7 +130,8 @@ static int add_close_actions(posix_spawn_file_actions_t *files)
 
 /* Spawns `program` as `ringlet sql --safe` on the data directory `dir`, with s->input as its stdin
  * and a pipe to s->output as its stdout. */
-static int start(struct statements *s, const char *program, const char *dir, struct base_err *err)
+static int spawn_child(struct sql_job *s, const char *program, const char *dir,
+                       struct base_err *err)
 {
     char *argv[16] = {"ringlet", "--json", "sql", "--safe", "--rows", ROWS_MAX};
     int argc = 6, pipe_ends[2];
@@ -176,12 +177,12 @@ static int start(struct statements *s, const char *program, const char *dir, str
                                       strerror(errnum));
 }
 
-/* Reads the child's output until end of file. Fails after TIME_MS_MAX, if `out` is full, if the
+/* Reads the child's output until end of file. Fails after TIMEOUT_MS, if `out` is full, if the
  * node is stopping, or if the principal is no longer a superuser. */
-static int read_output(struct statements *s, struct base_clock *clock, const atomic_bool *stopping,
+static int read_output(struct sql_job *s, struct base_clock *clock, const atomic_bool *stopping,
                        struct base_buf *out, struct base_err *err)
 {
-    uint64_t end_ns = base_clock_mono(clock).ns + TIME_MS_MAX * UINT64_C(1000000);
+    uint64_t end_ns = base_clock_mono(clock).ns + TIMEOUT_MS * UINT64_C(1000000);
     while (base_clock_mono(clock).ns < end_ns) {
         struct pollfd ready = {.fd = s->output, .events = POLLIN};
         int count = poll(&ready, 1, POLL_MS);
@@ -205,13 +206,13 @@ static int read_output(struct statements *s, struct base_clock *clock, const ato
     return base_err_set(
         err, BASE_E_TIMEOUT,
         "the statements timed out after %d s; use `ringlet sql` in a terminal for longer ones",
-        TIME_MS_MAX / 1000);
+        TIMEOUT_MS / 1000);
 }
 
 /* Reaps the child after its output has ended, and checks its exit status. A normal exit has status
  * 0, or status 1 after a line that reports the error. Any other exit is an error, because the
  * output may be truncated and yet appear complete. */
-static int check_exit_status(struct statements *s, struct base_err *err)
+static int check_exit_status(struct sql_job *s, struct base_err *err)
 {
     int status = 0;
     while (waitpid(s->pid, &status, 0) < 0 && errno == EINTR)
@@ -232,7 +233,7 @@ static int check_exit_status(struct statements *s, struct base_err *err)
 
 /* Closes the descriptors, kills and reaps the child if that has not happened yet, and frees the
  * request's memory. */
-static void finish(struct statements *s)
+static void sql_job_fini(struct sql_job *s)
 {
     if (s->output >= 0)
         close(s->output);
@@ -265,14 +266,14 @@ static int put_results(struct base_slice lines, struct base_buf *json, struct ba
         rc = base_buf_put_str(json, "]}");
     return rc == BASE_OK
                ? BASE_OK
-               : base_err_set(err, rc, "cannot encode the response: %s", base_err_words(rc));
+               : base_err_set(err, rc, "cannot encode the response: %s", base_err_describe(rc));
 }
 
 int serveri_http_sql(const struct nodei_cluster *cluster, const struct nodei_principal *principal,
                      struct base_slice body, const atomic_bool *stopping, struct base_buf *json,
                      struct base_err *err)
 {
-    struct statements s = {.input = -1, .output = -1, .principal = principal};
+    struct sql_job s = {.input = -1, .output = -1, .principal = principal};
     struct base_buf lines;
     if (!cluster->program)
         return base_err_set(err, BASE_E_NOTFOUND,
@@ -280,16 +281,16 @@ int serveri_http_sql(const struct nodei_cluster *cluster, const struct nodei_pri
                             "node is embedded in an application, which runs SQL itself");
     base_arena_init(&s.arena);
     base_buf_init(&lines, json->len_max / 2);
-    int rc = read_body(&s, body, err);
+    int rc = parse_body(&s, body, err);
     if (rc == BASE_OK)
-        rc = make_input(&s, err);
+        rc = create_input_file(&s, err);
     if (rc == BASE_OK)
-        rc = start(&s, cluster->program, node_dir(cluster->node), err);
+        rc = spawn_child(&s, cluster->program, node_dir(cluster->node), err);
     if (rc == BASE_OK)
         rc = read_output(&s, cluster->node->clock, stopping, &lines, err);
     if (rc == BASE_OK)
         rc = check_exit_status(&s, err);
-    finish(&s);
+    sql_job_fini(&s);
     if (rc == BASE_OK)
         rc = put_results(base_buf_view(&lines), json, err);
     base_buf_fini(&lines);

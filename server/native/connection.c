@@ -6,7 +6,7 @@
  *  2. One loop iteration writes at most about WRITE_SIZE bytes of a connection's responses.
  *  3. A client that does not read its responses is not read from (receive.c). It is disconnected if
  *     the pending output is not written by its deadline, even if a little of it keeps being read.
- *  4. Events are unsolicited, so a connection is ended once EVENTS_MAX bytes of them are unwritten.
+ *  4. Events are unsolicited, so a connection is ended once EVENT_BYTES_MAX bytes of them are unwritten.
  *     The driver then reconnects and refreshes its metadata. No event is dropped silently.
  *  5. A connection's memory remains valid until its last request has ended (`refs`), even after the
  *     socket is closed. */
@@ -16,7 +16,12 @@
 #include <stdio.h>
 #include <strings.h>
 
-enum { KEEP_SIZE = 64 << 10, COMPACT_OVER = 1 << 20, WRITE_SIZE = 1 << 20, EVENTS_MAX = 1 << 20 };
+enum {
+    POOLED_BUFFER_MAX = 64 << 10,
+    COMPACT_THRESHOLD = 1 << 20,
+    WRITE_SIZE = 1 << 20,
+    EVENT_BYTES_MAX = 1 << 20
+};
 #define OUT_LEN_MAX (1u << 30)
 
 /* Lifetime. */
@@ -57,19 +62,19 @@ struct net_stream *serveri_conn_accept(void *ctx, const struct net_stream_peer *
     size_t frame_max = native->node->settings.native_frame_size_max;
     conn->native = native;
     conn->refs = 1;
-    conn->stream.ready = serveri_conn_ready;
+    conn->stream.ready = serveri_conn_handle_io;
     conn->port = peer->port;
     conn->opened_ns = net_loop_now(native->loop).ns;
-    conn->typical_response_size = KEEP_SIZE; /* initial estimate */
+    conn->typical_response_size = POOLED_BUFFER_MAX; /* initial estimate */
     nodei_client_init_on_loop(&conn->client, native->node);
     conn->reader.may_read = serveri_conn_may_read;
     conn->client.reader = &conn->reader;
     snprintf(conn->client.address, sizeof conn->client.address, "%s", peer->address);
     cql_wire_in_init(&conn->in, false, (uint32_t)frame_max);
     conn->in.skip_oversized = true;
-    serveri_conn_limit_messages(conn);
+    serveri_conn_update_message_limit(conn);
     cql_wire_out_init(&conn->out, false, OUT_LEN_MAX);
-    base_buf_init(&conn->unread, frame_max + SERVERI_UNREAD_MORE);
+    base_buf_init(&conn->unread, frame_max + SERVERI_UNREAD_SLACK);
     conn->next = native->conns;
     if (conn->next)
         conn->next->prev = conn;
@@ -88,7 +93,7 @@ void serveri_conn_release(struct serveri_native_conn *conn)
     BASE_ASSERT(conn->refs > 0);
     if (--conn->refs > 0)
         return;
-    BASE_ASSERT(conn->dead && !conn->requests && !conn->login);
+    BASE_ASSERT(conn->is_closed && !conn->requests && !conn->login);
     BASE_ASSERT(conn->use.admitted == 0);
     serveri_limits_release_address(&native->limits, conn->address);
     nodei_principal_release(conn->client.principal);
@@ -96,20 +101,20 @@ void serveri_conn_release(struct serveri_native_conn *conn)
     free(conn->driver_name);
     free(conn->driver_version);
     free(conn);
-    native->orphans--;
+    native->closed_conn_count--;
     serveri_native_free_if_done(native);
 }
 
 /* Charges the output to the response pool, including written bytes that are still buffered. */
-static void count_out(struct serveri_native_conn *conn)
+static void charge_output(struct serveri_native_conn *conn)
 {
     const struct cql_wire_out *out = &conn->out;
-    serveri_limits_charge(conn, SERVERI_POOL_RESPONSES, &conn->out_counted,
+    serveri_limits_charge(conn, SERVERI_POOL_RESPONSES, &conn->output_charged_bytes,
                           out->bytes.len + out->scratch.len + out->spill.len);
 }
 
 /* Removes the connection from the listener's list of connections to flush, if it is on it. */
-static void undirty(struct serveri_native_conn *conn)
+static void cancel_flush(struct serveri_native_conn *conn)
 {
     struct serveri_native *native = conn->native;
     struct serveri_native_conn **at = &native->dirty;
@@ -125,7 +130,7 @@ static void undirty(struct serveri_native_conn *conn)
 }
 
 /* Zeroes the connection's input buffers. */
-static void wipe_in(struct serveri_native_conn *conn)
+static void wipe_input(struct serveri_native_conn *conn)
 {
     const struct base_buf *bufs[] = {&conn->unread, &conn->in.assembly, &conn->in.plain};
     for (size_t i = 0; i < BASE_COUNT(bufs); i++)
@@ -136,26 +141,26 @@ static void wipe_in(struct serveri_native_conn *conn)
 void serveri_conn_close(struct serveri_native_conn *conn)
 {
     struct serveri_native *native = conn->native;
-    if (conn->dead)
+    if (conn->is_closed)
         return;
     serveri_limits_dequeue(conn);
-    conn->dead = true;
+    conn->is_closed = true;
     net_stream_close(&conn->stream);
-    undirty(conn);
+    cancel_flush(conn);
     if (conn->next)
         conn->next->prev = conn->prev;
     *(conn->prev ? &conn->prev->next : &native->conns) = conn->next;
     conn->prev = conn->next = NULL;
     native->conn_count--;
     conn->address->connections--;
-    native->orphans++;
-    serveri_limits_charge(conn, SERVERI_POOL_RESPONSES, &conn->out_counted, 0);
-    serveri_limits_charge(conn, SERVERI_POOL_REQUESTS, &conn->in_counted, 0);
+    native->closed_conn_count++;
+    serveri_limits_charge(conn, SERVERI_POOL_RESPONSES, &conn->output_charged_bytes, 0);
+    serveri_limits_charge(conn, SERVERI_POOL_REQUESTS, &conn->input_charged_bytes, 0);
     if (conn->reserved)
-        serveri_limits_admit(conn, -1);
+        serveri_limits_count_admitted(conn, -1);
     conn->reserved = 0;
     if (conn->stage != SERVERI_NATIVE_READY) /* the input may contain credentials */
-        wipe_in(conn);
+        wipe_input(conn);
     cql_wire_in_fini(&conn->in);
     cql_wire_out_fini(&conn->out);
     base_buf_fini(&conn->unread);
@@ -165,27 +170,27 @@ void serveri_conn_close(struct serveri_native_conn *conn)
 
 /* Responses. */
 
-void serveri_conn_dirty(struct serveri_native_conn *conn)
+void serveri_conn_schedule_flush(struct serveri_native_conn *conn)
 {
     struct serveri_native *native = conn->native;
-    if (conn->dead)
+    if (conn->is_closed)
         return;
-    count_out(conn);
+    charge_output(conn);
     if (conn->is_dirty)
         return;
     conn->is_dirty = true;
     *native->dirty_end = conn;
     native->dirty_end = &conn->dirty_next;
-    net_loop_at_end(native->loop, &native->flush);
+    net_loop_schedule_hook(native->loop, &native->flush);
 }
 
-void serveri_conn_end(struct serveri_native_conn *conn)
+void serveri_conn_close_after_flush(struct serveri_native_conn *conn)
 {
     conn->closing = true;
-    serveri_conn_dirty(conn);
+    serveri_conn_schedule_flush(conn);
 }
 
-void serveri_conn_borrow_out(struct serveri_native_conn *conn)
+void serveri_conn_ensure_output_buffer(struct serveri_native_conn *conn)
 {
     struct serveri_native *native = conn->native;
     if (conn->out.bytes.data || native->spare_out_count == 0)
@@ -202,18 +207,18 @@ static void return_out_buffer(struct serveri_native_conn *conn)
     struct serveri_native *native = conn->native;
     struct base_buf *buf = &conn->out.bytes;
     base_buf_reset(buf);
-    if (buf->data && buf->cap <= KEEP_SIZE &&
+    if (buf->data && buf->cap <= POOLED_BUFFER_MAX &&
         native->spare_out_count < BASE_COUNT(native->spare_out)) {
         native->spare_out[native->spare_out_count++] = *buf;
         base_buf_init(buf, OUT_LEN_MAX);
     }
-    if (!conn->requests || buf->cap > KEEP_SIZE)
+    if (!conn->requests || buf->cap > POOLED_BUFFER_MAX)
         cql_wire_out_release(&conn->out);
 }
 
 /* Completes the current message, or discards it if `rc`, the result of encoding its body, is an
  * error. */
-static int message_end(struct serveri_native_conn *conn, int rc)
+static int finish_message(struct serveri_native_conn *conn, int rc)
 {
     if (rc == BASE_OK)
         return cql_wire_end(&conn->out);
@@ -224,41 +229,41 @@ static int message_end(struct serveri_native_conn *conn, int rc)
 void serveri_conn_respond(struct serveri_native_conn *conn, enum cql_opcode opcode, int16_t stream,
                           struct base_slice body)
 {
-    if (conn->dead)
+    if (conn->is_closed)
         return;
-    serveri_conn_borrow_out(conn);
+    serveri_conn_ensure_output_buffer(conn);
     int rc = cql_wire_begin(&conn->out, opcode, stream, 0);
     if (rc == BASE_OK)
-        rc = message_end(conn, base_buf_put_slice(&conn->out.bytes, body));
+        rc = finish_message(conn, base_buf_put_slice(&conn->out.bytes, body));
     if (rc != BASE_OK)
-        serveri_conn_end(conn);
-    serveri_conn_dirty(conn);
+        serveri_conn_close_after_flush(conn);
+    serveri_conn_schedule_flush(conn);
 }
 
 void serveri_conn_respond_error(struct serveri_native_conn *conn, int16_t stream,
                                 const struct cql_error *error)
 {
-    if (conn->dead)
+    if (conn->is_closed)
         return;
-    serveri_conn_borrow_out(conn);
+    serveri_conn_ensure_output_buffer(conn);
     conn->native->stats.errors++;
     if (conn->out.version && conn->out.version < CQL_WIRE_VERSION_MIN) {
         if (cql_wire_put_legacy_error(&conn->out.bytes, conn->out.version, stream, error) !=
             BASE_OK)
-            serveri_conn_end(conn);
-        serveri_conn_dirty(conn);
+            serveri_conn_close_after_flush(conn);
+        serveri_conn_schedule_flush(conn);
         return;
     }
     int rc = cql_wire_begin(&conn->out, CQL_OPCODE_ERROR, stream, 0);
     if (rc == BASE_OK)
-        rc = message_end(conn, cql_put_error(&conn->out.bytes, conn->out.version, error));
+        rc = finish_message(conn, cql_put_error(&conn->out.bytes, conn->out.version, error));
     if (rc != BASE_OK)
-        serveri_conn_end(conn);
-    serveri_conn_dirty(conn);
+        serveri_conn_close_after_flush(conn);
+    serveri_conn_schedule_flush(conn);
 }
 
-void serveri_conn_respond_code(struct serveri_native_conn *conn, int16_t stream,
-                               enum cql_error_number code, const char *fmt, ...)
+void serveri_conn_respond_errorf(struct serveri_native_conn *conn, int16_t stream,
+                                 enum cql_error_number code, const char *fmt, ...)
 {
     char text[512];
     va_list args;
@@ -269,11 +274,11 @@ void serveri_conn_respond_code(struct serveri_native_conn *conn, int16_t stream,
     serveri_conn_respond_error(conn, stream, &error);
 }
 
-void serveri_conn_push(struct serveri_native_conn *conn, struct base_slice event)
+void serveri_conn_push_event(struct serveri_native_conn *conn, struct base_slice event)
 {
-    if (conn->event_bytes > EVENTS_MAX) {
+    if (conn->event_bytes > EVENT_BYTES_MAX) {
         conn->native->stats.connections_timed_out++;
-        serveri_conn_end(conn);
+        serveri_conn_close_after_flush(conn);
         return;
     }
     conn->event_bytes += CQL_WIRE_HEADER_LEN + event.len;
@@ -284,10 +289,10 @@ void serveri_conn_push(struct serveri_native_conn *conn, struct base_slice event
 
 /* Removes the written bytes from the front of the buffer once they are its larger part, and shrinks
  * the buffer if little remains. No message is being built, so offsets may change. */
-static void compact(struct serveri_native_conn *conn)
+static void compact_output(struct serveri_native_conn *conn)
 {
     struct base_buf *buf = &conn->out.bytes, smaller;
-    if (conn->sent < COMPACT_OVER || conn->sent < buf->len / 2)
+    if (conn->sent < COMPACT_THRESHOLD || conn->sent < buf->len / 2)
         return;
     struct base_slice rest = base_slice(buf->data + conn->sent, buf->len - conn->sent);
     base_buf_init(&smaller, buf->len_max);
@@ -307,20 +312,21 @@ static void set_write_deadline(struct serveri_native_conn *conn, size_t left)
 {
     const struct serveri_native *native = conn->native;
     if (left == 0) {
-        conn->due_ns = 0;
-    } else if (conn->due_ns == 0 || conn->written_total >= conn->due_total) {
-        conn->due_total = conn->written_total + left;
-        conn->due_ns =
+        conn->write_deadline_ns = 0;
+    } else if (conn->write_deadline_ns == 0 || conn->written_total >= conn->write_deadline_total) {
+        conn->write_deadline_total = conn->written_total + left;
+        conn->write_deadline_ns =
             net_loop_now(native->loop).ns + serveri_native_transfer_timeout(native, left);
     }
 }
 
 void serveri_conn_update_events(struct serveri_native_conn *conn)
 {
-    bool reads = !conn->closing && !conn->waits && !conn->held_back,
+    bool reads = !conn->closing && !conn->waits && !conn->is_paused,
          writes = conn->out.bytes.len > conn->sent;
-    if (net_stream_want(&conn->stream, (reads ? NET_READABLE : 0) | (writes ? NET_WRITABLE : 0),
-                        NULL) != BASE_OK)
+    if (net_stream_set_interest(&conn->stream,
+                                (reads ? NET_READABLE : 0) | (writes ? NET_WRITABLE : 0),
+                                NULL) != BASE_OK)
         serveri_conn_close(conn);
 }
 
@@ -345,7 +351,7 @@ static bool write_some(struct serveri_native_conn *conn)
 void serveri_conn_flush(struct serveri_native_conn *conn)
 {
     struct base_buf *buf = &conn->out.bytes;
-    if (conn->dead)
+    if (conn->is_closed)
         return;
     bool ok = cql_wire_flush(&conn->out) == BASE_OK && write_some(conn);
     size_t left = buf->len - conn->sent;
@@ -357,11 +363,11 @@ void serveri_conn_flush(struct serveri_native_conn *conn)
         conn->sent = conn->event_bytes = 0;
         return_out_buffer(conn);
     } else {
-        compact(conn);
+        compact_output(conn);
     }
     set_write_deadline(conn, left);
-    count_out(conn);
-    if (conn->held_back)
+    charge_output(conn);
+    if (conn->is_paused)
         serveri_limits_recheck(conn);
     serveri_conn_update_events(conn);
 }

@@ -5,7 +5,7 @@
  *  1. Events are derived by comparing the last reported state with the current one. None is lost,
  *     however many changes happen at once, and a change that was undone in between is not reported.
  *  2. A schema change is reported when every live member has applied it, so that a client sees it
- *     on any of them, or else after AGREE_MAX_NS.
+ *     on any of them, or else after AGREEMENT_TIMEOUT_NS.
  *  3. A member is up when it is alive, has finished joining and has announced its client address.
  *     Events carry that address.
  *  4. While no connection is registered, no state is stored or compared. */
@@ -16,8 +16,8 @@
 #include "replication/replication.h"
 #include "server/native/native_private.h"
 
-#define AGREE_MAX_NS UINT64_C(1000000000)
-#define AGREE_POLL_NS UINT64_C(50000000)
+#define AGREEMENT_TIMEOUT_NS UINT64_C(1000000000)
+#define AGREEMENT_POLL_NS UINT64_C(50000000)
 
 /* A keyspace, user type or table as last reported. */
 struct serveri_object_seen {
@@ -41,7 +41,7 @@ void serveri_events_init(struct serveri_native *native)
     base_arena_init(&native->events.arena);
 }
 
-static void clear_seen(struct serveri_native *native)
+static void clear_reported_state(struct serveri_native *native)
 {
     struct serveri_native_events *e = &native->events;
     net_loop_disarm(native->loop, &e->timer);
@@ -49,15 +49,15 @@ static void clear_seen(struct serveri_native *native)
     free(e->members);
     e->members = NULL;
     e->member_count = e->member_cap = 0;
-    e->things = NULL;
-    e->thing_count = 0;
-    e->primed = false;
+    e->objects = NULL;
+    e->object_count = 0;
+    e->has_baseline = false;
     e->waiting_since_ns = 0;
 }
 
 void serveri_events_fini(struct serveri_native *native)
 {
-    clear_seen(native);
+    clear_reported_state(native);
 }
 
 static bool has_registered_conn(const struct serveri_native *native)
@@ -69,20 +69,21 @@ static bool has_registered_conn(const struct serveri_native *native)
 }
 
 /* Sends the event to every connection that registered for its kind. */
-static void push(struct serveri_native *native, const struct cql_event *event)
+static void broadcast_event(struct serveri_native *native, const struct cql_event *event)
 {
     struct base_buf body;
     base_buf_init(&body, 1 << 20);
     int rc = cql_put_event(&body, event);
     for (struct serveri_native_conn *c = native->conns; c && rc == BASE_OK; c = c->next)
         if (c->registered & (1u << event->kind))
-            serveri_conn_push(c, base_buf_view(&body));
+            serveri_conn_push_event(c, base_buf_view(&body));
     base_buf_fini(&body);
 }
 
 /* The schema. */
 
-static int hash_table(const struct base_table *table, struct base_buf *text, uint64_t *hash)
+static int hash_table_definition(const struct base_table *table, struct base_buf *text,
+                                 uint64_t *hash)
 {
     base_buf_reset(text);
     int rc = cql_describe_table(table, text);
@@ -99,17 +100,17 @@ static int hash_table(const struct base_table *table, struct base_buf *text, uin
 }
 
 /* A list of the objects of one schema, under construction. */
-struct gather {
+struct object_list {
     struct base_arena arena;
-    struct serveri_object_seen *things;
+    struct serveri_object_seen *objects;
     size_t count;
     struct base_buf text; /* scratch space for the definition being hashed */
 };
 
-static int add_object(struct gather *g, char target, struct base_slice keyspace,
+static int add_object(struct object_list *g, char target, struct base_slice keyspace,
                       struct base_slice name, uint64_t hash)
 {
-    struct serveri_object_seen *t = &g->things[g->count];
+    struct serveri_object_seen *t = &g->objects[g->count];
     *t = (struct serveri_object_seen){.target = target, .hash = hash};
     int rc = base_arena_copy(&g->arena, keyspace, &t->keyspace);
     if (rc == BASE_OK)
@@ -118,7 +119,7 @@ static int add_object(struct gather *g, char target, struct base_slice keyspace,
     return rc;
 }
 
-static int add_keyspace(struct gather *g, const struct base_keyspace *ks)
+static int add_keyspace(struct object_list *g, const struct base_keyspace *ks)
 {
     uint64_t hash;
     base_buf_reset(&g->text);
@@ -134,7 +135,7 @@ static int add_keyspace(struct gather *g, const struct base_keyspace *ks)
                             base_checksum(g->text.data, g->text.len));
     }
     for (size_t i = 0; i < ks->table_count && rc == BASE_OK; i++) {
-        rc = hash_table(ks->tables[i], &g->text, &hash);
+        rc = hash_table_definition(ks->tables[i], &g->text, &hash);
         if (rc == BASE_OK)
             rc = add_object(g, 't', ks->name, ks->tables[i]->name, hash);
     }
@@ -151,23 +152,23 @@ static int compare_objects(const void *a_, const void *b_)
 }
 
 /* Collects all schema objects, sorted. On success the caller must free g->arena. */
-static int gather_objects(struct gather *g, const struct base_schema *schema)
+static int collect_objects(struct object_list *g, const struct base_schema *schema)
 {
     size_t count = 0;
     for (size_t i = 0; i < schema->keyspace_count; i++)
         count += 1 + schema->keyspaces[i].type_count + schema->keyspaces[i].table_count;
-    *g = (struct gather){0};
+    *g = (struct object_list){0};
     base_arena_init(&g->arena);
     base_buf_init(&g->text, 64u << 20);
-    g->things = base_arena_alloc(&g->arena, (count + 1) * sizeof *g->things);
-    int rc = g->things ? BASE_OK : BASE_E_NOMEM;
+    g->objects = base_arena_alloc(&g->arena, (count + 1) * sizeof *g->objects);
+    int rc = g->objects ? BASE_OK : BASE_E_NOMEM;
     for (size_t i = 0; i < schema->keyspace_count && rc == BASE_OK; i++)
         rc = add_keyspace(g, &schema->keyspaces[i]);
     base_buf_fini(&g->text);
     if (rc != BASE_OK)
         base_arena_fini(&g->arena);
     else if (g->count)
-        qsort(g->things, g->count, sizeof *g->things, compare_objects);
+        qsort(g->objects, g->count, sizeof *g->objects, compare_objects);
     return rc;
 }
 
@@ -180,30 +181,30 @@ static void push_schema_change(struct serveri_native *native, const char *change
                                     .target = base_slice_str(target),
                                     .keyspace = t->keyspace,
                                     .name = t->name};
-    push(native, &event);
+    broadcast_event(native, &event);
 }
 
-static const struct serveri_object_seen *find_object(const struct serveri_object_seen *things,
+static const struct serveri_object_seen *find_object(const struct serveri_object_seen *objects,
                                                      size_t count,
                                                      const struct serveri_object_seen *key)
 {
-    return count ? bsearch(key, things, count, sizeof *things, compare_objects) : NULL;
+    return count ? bsearch(key, objects, count, sizeof *objects, compare_objects) : NULL;
 }
 
 /* Pushes the drops in reverse order, and then the creations and updates. */
-static void compare_schema(struct serveri_native *native, const struct gather *now)
+static void push_schema_differences(struct serveri_native *native, const struct object_list *now)
 {
     struct serveri_native_events *e = &native->events;
-    for (size_t i = e->thing_count; i-- > 0;)
-        if (!find_object(now->things, now->count, &e->things[i]))
-            push_schema_change(native, "DROPPED", &e->things[i]);
+    for (size_t i = e->object_count; i-- > 0;)
+        if (!find_object(now->objects, now->count, &e->objects[i]))
+            push_schema_change(native, "DROPPED", &e->objects[i]);
     for (size_t i = 0; i < now->count; i++) {
         const struct serveri_object_seen *old =
-            find_object(e->things, e->thing_count, &now->things[i]);
+            find_object(e->objects, e->object_count, &now->objects[i]);
         if (!old)
-            push_schema_change(native, "CREATED", &now->things[i]);
-        else if (old->hash != now->things[i].hash)
-            push_schema_change(native, "UPDATED", &now->things[i]);
+            push_schema_change(native, "CREATED", &now->objects[i]);
+        else if (old->hash != now->objects[i].hash)
+            push_schema_change(native, "UPDATED", &now->objects[i]);
     }
 }
 
@@ -226,49 +227,49 @@ static void publish_schema_changes(struct serveri_native *native)
     struct serveri_native_events *e = &native->events;
     struct nodei_cluster *cluster = native->node->cluster;
     const struct base_schema *schema = repl_schema(cluster->repl);
-    struct gather now;
-    if (e->primed && schema->epoch == e->schema_epoch)
+    struct object_list now;
+    if (e->has_baseline && schema->epoch == e->schema_epoch)
         return;
     uint64_t time = base_clock_mono(native->node->clock).ns;
-    if (e->primed && !has_schema_agreement(cluster->repl, schema->epoch)) {
+    if (e->has_baseline && !has_schema_agreement(cluster->repl, schema->epoch)) {
         if (!e->waiting_since_ns)
             e->waiting_since_ns = time;
-        if (time - e->waiting_since_ns < AGREE_MAX_NS) {
-            net_loop_arm(native->loop, &e->timer, AGREE_POLL_NS);
+        if (time - e->waiting_since_ns < AGREEMENT_TIMEOUT_NS) {
+            net_loop_arm(native->loop, &e->timer, AGREEMENT_POLL_NS);
             return;
         }
     }
     e->waiting_since_ns = 0;
-    if (gather_objects(&now, schema) != BASE_OK) {
+    if (collect_objects(&now, schema) != BASE_OK) {
         base_logf(native->node->log, BASE_LOG_WARN,
                   "cannot notify clients of a schema change: out of memory");
         return;
     }
-    if (e->primed)
-        compare_schema(native, &now);
+    if (e->has_baseline)
+        push_schema_differences(native, &now);
     base_arena_fini(&e->arena);
     e->arena = now.arena;
-    e->things = now.things;
-    e->thing_count = now.count;
+    e->objects = now.objects;
+    e->object_count = now.count;
     e->schema_epoch = schema->epoch;
 }
 
 /* Members. */
 
-static void push_node(struct serveri_native *native, enum cql_event_kind kind, const char *change,
-                      const struct repl_native *at)
+static void push_node_event(struct serveri_native *native, enum cql_event_kind kind,
+                            const char *change, const struct repl_native *at)
 {
     const struct cql_event event = {.kind = kind,
                                     .change = base_slice_str(change),
                                     .port = at->port,
                                     .address = base_slice(at->address, at->address_len)};
     if (at->address_len)
-        push(native, &event);
+        broadcast_event(native, &event);
 }
 
 /* Finds or creates the last reported state of a member. Returns NULL if out of memory. */
-static struct serveri_member_seen *member_seen(struct serveri_native_events *e,
-                                               struct base_uuid host_id)
+static struct serveri_member_seen *get_member_state(struct serveri_native_events *e,
+                                                    struct base_uuid host_id)
 {
     for (size_t i = 0; i < e->member_count; i++)
         if (base_uuid_equal(e->members[i].host_id, host_id))
@@ -304,7 +305,7 @@ static void push_departure(struct serveri_native *native, enum cql_event_kind ki
                            const char *change, const struct repl_native *endpoint)
 {
     if (!is_served(native->node->cluster->repl, endpoint))
-        push_node(native, kind, change, endpoint);
+        push_node_event(native, kind, change, endpoint);
 }
 
 /* Compares one member with its last reported state and pushes DOWN, REMOVED_NODE, NEW_NODE and UP
@@ -313,13 +314,13 @@ static void publish_member_change(struct serveri_native *native, const struct ri
                                   const struct repl_peer_info *info)
 {
     struct serveri_native_events *e = &native->events;
-    struct serveri_member_seen *m = member_seen(e, member->host_id);
+    struct serveri_member_seen *m = get_member_state(e, member->host_id);
     bool up = info->alive && info->native.address_len && member->state != RING_MEMBER_JOINING;
     if (!m)
         return;
     m->present = true;
     if (m->up && !up && info->alive)
-        push_node(native, CQL_EVENT_STATUS_CHANGE, "DOWN", &m->native);
+        push_node_event(native, CQL_EVENT_STATUS_CHANGE, "DOWN", &m->native);
     else if (m->up && !up)
         push_departure(native, CQL_EVENT_STATUS_CHANGE, "DOWN", &m->native);
     if (m->native.address_len && info->native.address_len &&
@@ -329,13 +330,13 @@ static void publish_member_change(struct serveri_native *native, const struct ri
     }
     if (info->native.address_len)
         m->native = info->native;
-    if (!e->primed)
+    if (!e->has_baseline)
         m->known = member->state != RING_MEMBER_JOINING;
     else if (up && !m->known)
-        push_node(native, CQL_EVENT_TOPOLOGY_CHANGE, "NEW_NODE", &m->native);
+        push_node_event(native, CQL_EVENT_TOPOLOGY_CHANGE, "NEW_NODE", &m->native);
     m->known = m->known || up;
-    if (e->primed && up && !m->up)
-        push_node(native, CQL_EVENT_STATUS_CHANGE, "UP", &m->native);
+    if (e->has_baseline && up && !m->up)
+        push_node_event(native, CQL_EVENT_STATUS_CHANGE, "UP", &m->native);
     m->up = up;
 }
 
@@ -372,11 +373,11 @@ void serveri_events_publish(struct serveri_native *native)
         return;
     native->events.timer.fired = on_timer;
     if (!has_registered_conn(native)) {
-        if (native->events.primed)
-            clear_seen(native);
+        if (native->events.has_baseline)
+            clear_reported_state(native);
         return;
     }
     publish_schema_changes(native);
     publish_member_changes(native);
-    native->events.primed = true;
+    native->events.has_baseline = true;
 }

@@ -4,7 +4,7 @@
  * There are two pools. SERVERI_POOL_REQUESTS covers incoming messages and requests that have no
  * response yet. SERVERI_POOL_RESPONSES covers results under construction and unwritten responses.
  * An address may use its share of each pool, and a connection half of that share. A connection that
- * exceeds its own limit is `held_back`. One that needs other connections to release memory `waits`
+ * exceeds its own limit is `is_paused`. One that needs other connections to release memory `waits`
  * in the queue of its address.
  *
  * Invariants:
@@ -30,7 +30,7 @@ enum { SHARE_MIN = 128 << 10, EXEMPT_BYTES = 32 << 10 };
 
 /* Returns the limit in bytes for one address: `requested`, capped at `total`, or half of `total` if
  * `requested` is 0. The result is at least SHARE_MIN. */
-static size_t share_of(size_t total, uint64_t requested)
+static size_t compute_address_share(size_t total, uint64_t requested)
 {
     size_t share = requested == 0 ? total / 2 : requested < total ? (size_t)requested : total;
     return share < SHARE_MIN ? SHARE_MIN : share;
@@ -41,10 +41,10 @@ void serveri_limits_init(struct serveri_native_limits *limits, const struct node
     *limits = (struct serveri_native_limits){0};
     limits->max[SERVERI_POOL_REQUESTS] = s->native_transport_max_request_data;
     limits->max[SERVERI_POOL_RESPONSES] = s->native_response_data_max;
-    limits->share[SERVERI_POOL_REQUESTS] =
-        share_of(limits->max[SERVERI_POOL_REQUESTS], s->native_request_data_per_address_max);
-    limits->share[SERVERI_POOL_RESPONSES] =
-        share_of(limits->max[SERVERI_POOL_RESPONSES], s->native_response_data_per_address_max);
+    limits->share[SERVERI_POOL_REQUESTS] = compute_address_share(
+        limits->max[SERVERI_POOL_REQUESTS], s->native_request_data_per_address_max);
+    limits->share[SERVERI_POOL_RESPONSES] = compute_address_share(
+        limits->max[SERVERI_POOL_RESPONSES], s->native_response_data_per_address_max);
     TAILQ_INIT(&limits->waiting);
 }
 
@@ -92,36 +92,37 @@ void serveri_limits_release_address(struct serveri_native_limits *limits,
 /* The resumption is deferred because the loop has other work in this iteration. */
 void serveri_limits_resume_soon(struct serveri_native *native)
 {
-    if (!TAILQ_EMPTY(&native->limits.waiting) && !native->again.armed)
-        net_loop_arm(native->loop, &native->again, 1);
+    if (!TAILQ_EMPTY(&native->limits.waiting) && !native->resume_timer.armed)
+        net_loop_arm(native->loop, &native->resume_timer, 1);
 }
 
 void serveri_limits_recheck(struct serveri_native_conn *conn)
 {
-    if (conn->held_back && !conn->dead) {
-        conn->held_back = false;
+    if (conn->is_paused && !conn->is_closed) {
+        conn->is_paused = false;
         serveri_limits_enqueue(conn);
     }
     serveri_limits_resume_soon(conn->native);
 }
 
-static void change(struct serveri_native_use *use, enum serveri_pool pool, size_t from, size_t to)
+static void update_usage(struct serveri_native_usage *use, enum serveri_pool pool, size_t from,
+                         size_t to)
 {
     BASE_ASSERT(use->held[pool] >= from);
     use->held[pool] += to - from;
 }
 
 void serveri_limits_charge(struct serveri_native_conn *conn, enum serveri_pool pool,
-                           size_t *counted, size_t bytes)
+                           size_t *charged_bytes, size_t bytes)
 {
     struct serveri_native *native = conn->native;
-    size_t from = *counted;
+    size_t from = *charged_bytes;
     if (from == bytes)
         return;
-    change(&conn->use, pool, from, bytes);
-    change(&conn->address->use, pool, from, bytes);
-    change(&native->limits.use, pool, from, bytes);
-    *counted = bytes;
+    update_usage(&conn->use, pool, from, bytes);
+    update_usage(&conn->address->use, pool, from, bytes);
+    update_usage(&native->limits.use, pool, from, bytes);
+    *charged_bytes = bytes;
     if (bytes >= from)
         return;
     serveri_limits_recheck(conn);
@@ -129,10 +130,10 @@ void serveri_limits_charge(struct serveri_native_conn *conn, enum serveri_pool p
         nodei_read_schedule_resume(&native->node->cluster->read_admission);
 }
 
-void serveri_limits_admit(struct serveri_native_conn *conn, int by)
+void serveri_limits_count_admitted(struct serveri_native_conn *conn, int by)
 {
-    struct serveri_native_use *uses[] = {&conn->use, &conn->address->use,
-                                         &conn->native->limits.use};
+    struct serveri_native_usage *uses[] = {&conn->use, &conn->address->use,
+                                           &conn->native->limits.use};
     for (size_t i = 0; i < BASE_COUNT(uses); i++) {
         BASE_ASSERT(by > 0 || uses[i]->admitted > 0);
         uses[i]->admitted += by > 0 ? 1 : SIZE_MAX;
@@ -143,23 +144,23 @@ void serveri_limits_admit(struct serveri_native_conn *conn, int by)
 
 /* Admission. */
 
-static bool fits(const struct serveri_native_use *use, enum serveri_pool pool, size_t bytes,
-                 size_t max)
+static bool has_capacity(const struct serveri_native_usage *use, enum serveri_pool pool,
+                         size_t bytes, size_t max)
 {
     return use->held[pool] <= max && bytes <= max - use->held[pool];
 }
 
 /* Returns true if a message of `bytes` bytes fits within `max`, or if nothing else is admitted
  * (invariant 2). */
-static bool admits(const struct serveri_native_use *use, size_t bytes, size_t max)
+static bool can_admit(const struct serveri_native_usage *use, size_t bytes, size_t max)
 {
-    return bytes == 0 || use->admitted == 0 || fits(use, SERVERI_POOL_REQUESTS, bytes, max);
+    return bytes == 0 || use->admitted == 0 || has_capacity(use, SERVERI_POOL_REQUESTS, bytes, max);
 }
 
 /* Returns true if the connection stays within EXEMPT_BYTES after `bytes` more (invariant 4). */
 static bool is_exempt(const struct serveri_native_conn *conn, enum serveri_pool pool, size_t bytes)
 {
-    return fits(&conn->use, pool, bytes, EXEMPT_BYTES);
+    return has_capacity(&conn->use, pool, bytes, EXEMPT_BYTES);
 }
 
 bool serveri_limits_is_exempt(const struct serveri_native_conn *conn)
@@ -171,10 +172,10 @@ bool serveri_limits_can_respond(const struct serveri_native_conn *conn, size_t b
 {
     const struct serveri_native_limits *l = &conn->native->limits;
     const enum serveri_pool pool = SERVERI_POOL_RESPONSES;
-    return fits(&conn->use, pool, bytes, l->share[pool] / 2) &&
+    return has_capacity(&conn->use, pool, bytes, l->share[pool] / 2) &&
            (is_exempt(conn, pool, bytes) ||
-            (fits(&conn->address->use, pool, bytes, l->share[pool]) &&
-             fits(&l->use, pool, bytes, l->max[pool])));
+            (has_capacity(&conn->address->use, pool, bytes, l->share[pool]) &&
+             has_capacity(&l->use, pool, bytes, l->max[pool])));
 }
 
 /* A page can be larger than the connection's whole budget, so at most a quarter of that budget has
@@ -201,15 +202,16 @@ enum serveri_capacity serveri_limits_check(const struct serveri_native_conn *con
 {
     const struct serveri_native_limits *l = &conn->native->limits;
     const size_t *share = l->share, *max = l->max;
-    if (!fits(&conn->use, SERVERI_POOL_RESPONSES, 1, share[SERVERI_POOL_RESPONSES] / 2) ||
-        !admits(&conn->use, bytes, share[SERVERI_POOL_REQUESTS] / 2))
+    if (!has_capacity(&conn->use, SERVERI_POOL_RESPONSES, 1, share[SERVERI_POOL_RESPONSES] / 2) ||
+        !can_admit(&conn->use, bytes, share[SERVERI_POOL_REQUESTS] / 2))
         return SERVERI_CAPACITY_CONN_FULL;
     if (is_exempt(conn, SERVERI_POOL_RESPONSES, 1) && is_exempt(conn, SERVERI_POOL_REQUESTS, bytes))
         return SERVERI_CAPACITY_OK;
-    if (!fits(&conn->address->use, SERVERI_POOL_RESPONSES, 1, share[SERVERI_POOL_RESPONSES]) ||
-        !admits(&conn->address->use, bytes, share[SERVERI_POOL_REQUESTS]) ||
-        !fits(&l->use, SERVERI_POOL_RESPONSES, 1, max[SERVERI_POOL_RESPONSES]) ||
-        !admits(&l->use, bytes, max[SERVERI_POOL_REQUESTS]))
+    if (!has_capacity(&conn->address->use, SERVERI_POOL_RESPONSES, 1,
+                      share[SERVERI_POOL_RESPONSES]) ||
+        !can_admit(&conn->address->use, bytes, share[SERVERI_POOL_REQUESTS]) ||
+        !has_capacity(&l->use, SERVERI_POOL_RESPONSES, 1, max[SERVERI_POOL_RESPONSES]) ||
+        !can_admit(&l->use, bytes, max[SERVERI_POOL_REQUESTS]))
         return SERVERI_CAPACITY_SHARED_FULL;
     return SERVERI_CAPACITY_OK;
 }
@@ -247,7 +249,7 @@ void serveri_limits_enqueue(struct serveri_native_conn *conn)
 void serveri_limits_dequeue(struct serveri_native_conn *conn)
 {
     struct serveri_native_address *a = conn->address;
-    conn->held_back = false;
+    conn->is_paused = false;
     if (!conn->waits)
         return;
     TAILQ_REMOVE(&a->waiting, conn, waiting_link);
@@ -279,6 +281,6 @@ void serveri_limits_resume(struct serveri_native *native)
         if (capacity == SERVERI_CAPACITY_OK)
             serveri_conn_resume(conn);
         else
-            conn->held_back = true;
+            conn->is_paused = true;
     }
 }

@@ -55,7 +55,7 @@ bool serveri_native_is_wanted(const struct node *node, bool is_daemon)
 }
 
 /* Returns true if clients on other machines could connect without authenticating. */
-static bool is_open_to_all(const struct node *node)
+static bool allows_remote_anonymous(const struct node *node)
 {
     return !net_address_is_loopback(rpc_host(&node->settings)) && !nodei_auth_is_required(node);
 }
@@ -71,7 +71,7 @@ int serveri_native_check(struct node *node, struct base_err *err)
         return base_err_set(
             err, BASE_E_CONFIG,
             "client_encryption_options.require_client_auth requires .ca (a PEM file)");
-    if (is_open_to_all(node) && !s->allow_all_beyond_loopback)
+    if (allows_remote_anonymous(node) && !s->allow_all_beyond_loopback)
         return base_err_set(err, BASE_E_CONFIG,
                             "cannot serve CQL on %s: a non-loopback address requires "
                             "authentication; set authenticator: PasswordAuthenticator (or keep "
@@ -96,25 +96,25 @@ uint64_t serveri_native_transfer_timeout(const struct serveri_native *native, si
 /* Returns true if the connection has exceeded the timeout for its handshake, for an incomplete
  * message, for unwritten output or for closing, or has been idle for more than `idle_ns` (0 for no
  * limit). */
-static bool is_stuck(const struct serveri_native_conn *c, uint64_t now, uint64_t idle_ns)
+static bool has_timed_out(const struct serveri_native_conn *c, uint64_t now, uint64_t idle_ns)
 {
     uint64_t last = c->read_ns > c->written_ns ? c->read_ns : c->written_ns;
     if (last < c->opened_ns)
         last = c->opened_ns;
-    bool waits = c->waits || c->held_back; /* paused by this node */
+    bool waits = c->waits || c->is_paused; /* paused by this node */
     if (c->stage != SERVERI_NATIVE_READY && !c->login && !waits && now - c->opened_ns > STARTUP_NS)
         return true;
     if (c->partial_since_ns &&
         now - c->partial_since_ns > serveri_native_transfer_timeout(c->native, c->reserved))
         return true;
-    if (c->due_ns && now > c->due_ns)
+    if (c->write_deadline_ns && now > c->write_deadline_ns)
         return true;
     if (c->closing && !c->requests && now - last > STARTUP_NS)
         return true;
-    return idle_ns && !c->requests && !waits && !c->due_ns && now - last > idle_ns;
+    return idle_ns && !c->requests && !waits && !c->write_deadline_ns && now - last > idle_ns;
 }
 
-static void on_sweep(struct net_timer *timer)
+static void close_timed_out_conns(struct net_timer *timer)
 {
     struct serveri_native *native = BASE_CONTAINER(timer, struct serveri_native, sweep);
     uint64_t now = net_loop_now(native->loop).ns,
@@ -122,7 +122,7 @@ static void on_sweep(struct net_timer *timer)
     struct serveri_native_conn *next;
     for (struct serveri_native_conn *c = native->conns; c; c = next) {
         next = c->next;
-        if (!is_stuck(c, now, idle_ns))
+        if (!has_timed_out(c, now, idle_ns))
             continue;
         native->stats.connections_timed_out++;
         serveri_conn_close(c);
@@ -133,11 +133,11 @@ static void on_sweep(struct net_timer *timer)
 
 static void on_resume_timer(struct net_timer *timer)
 {
-    serveri_limits_resume(BASE_CONTAINER(timer, struct serveri_native, again));
+    serveri_limits_resume(BASE_CONTAINER(timer, struct serveri_native, resume_timer));
 }
 
 /* Writes the output of all connections that produced some in this loop iteration. */
-static void on_flush(struct net_hook *hook)
+static void flush_dirty_conns(struct net_hook *hook)
 {
     struct serveri_native *native = BASE_CONTAINER(hook, struct serveri_native, flush);
     while (native->dirty) {
@@ -171,7 +171,7 @@ static void free_native(struct serveri_native *native)
 
 void serveri_native_free_if_done(struct serveri_native *native)
 {
-    if (native->closed && !native->conns && native->orphans == 0)
+    if (native->closed && !native->conns && native->closed_conn_count == 0)
         free_native(native);
 }
 
@@ -184,9 +184,9 @@ int serveri_native_open(struct node *node, struct serveri_native **out, struct b
     native->node = node;
     native->loop = node->cluster->loop;
     native->dirty_end = &native->dirty;
-    native->flush.run = on_flush;
-    native->sweep.fired = on_sweep;
-    native->again.fired = on_resume_timer;
+    native->flush.run = flush_dirty_conns;
+    native->sweep.fired = close_timed_out_conns;
+    native->resume_timer.fired = on_resume_timer;
     native->wait_limit_ns = TRANSFER_TIMEOUT_NS;
     base_buf_init(&native->receive, RECEIVE_SIZE);
     base_buf_init(&native->spare_assembly, DECODED_MAX);
@@ -210,7 +210,7 @@ int serveri_native_open(struct node *node, struct serveri_native **out, struct b
     nodei_native_announce(node, node->cluster->repl, port);
     base_logf(node->log, BASE_LOG_INFO, "serving CQL on %s:%u%s", config.host, port,
               config.tls.certificate ? config.tls_optional ? " (TLS optional)" : " (TLS)" : "");
-    if (is_open_to_all(node))
+    if (allows_remote_anonymous(node))
         base_logf(node->log, BASE_LOG_WARN,
                   "allow_all_beyond_loopback: any client that reaches port %u can read and write "
                   "all tables",
@@ -230,7 +230,7 @@ void serveri_native_stop(struct serveri_native *native)
     net_stream_server_stop(native->server);
     for (struct serveri_native_conn *c = native->conns; c; c = next) {
         next = c->next;
-        serveri_conn_end(c);
+        serveri_conn_close_after_flush(c);
     }
 }
 
@@ -240,7 +240,7 @@ void serveri_native_close(struct serveri_native *native)
         return;
     serveri_native_stop(native);
     native->closed = true;
-    native->orphans++;      /* keeps the last connection from freeing `native` */
+    native->closed_conn_count++; /* keeps the last connection from freeing `native` */
     while (native->conns) { /* Write as much of this iteration's responses as the sockets accept. */
         struct serveri_native_conn *c = native->conns;
         serveri_conn_flush(c);
@@ -250,10 +250,10 @@ void serveri_native_close(struct serveri_native *native)
     nodei_certificates_watch(native->node->cluster, NODEI_LISTENER_CLIENT, NULL);
     net_stream_server_close(native->server);
     native->server = NULL;
-    native->orphans--;
+    native->closed_conn_count--;
     net_loop_cancel_hook(native->loop, &native->flush);
     net_loop_disarm(native->loop, &native->sweep);
-    net_loop_disarm(native->loop, &native->again);
+    net_loop_disarm(native->loop, &native->resume_timer);
     serveri_native_free_if_done(native);
 }
 
@@ -278,7 +278,7 @@ void serveri_native_get_stats(const struct serveri_native *native, struct nodei_
     out->prepared_evicted = native->prepared.evicted;
 }
 
-void serveri_native_changed(struct serveri_native *native)
+void serveri_native_on_cluster_change(struct serveri_native *native)
 {
     if (native->closed)
         return;
@@ -286,11 +286,11 @@ void serveri_native_changed(struct serveri_native *native)
     serveri_events_publish(native);
 }
 
-void serveri_native_prepared(const struct serveri_native *native, uint64_t *count,
-                             uint64_t *evicted,
-                             void (*each)(void *ctx, struct base_slice id,
-                                          struct base_slice keyspace, struct base_slice text),
-                             void *ctx)
+void serveri_native_list_prepared(const struct serveri_native *native, uint64_t *count,
+                                  uint64_t *evicted,
+                                  void (*each)(void *ctx, struct base_slice id,
+                                               struct base_slice keyspace, struct base_slice text),
+                                  void *ctx)
 {
     *count = native->prepared.entries.count;
     *evicted = native->prepared.evicted;
@@ -299,9 +299,9 @@ void serveri_native_prepared(const struct serveri_native *native, uint64_t *coun
         each(ctx, base_slice(p->id, sizeof p->id), p->keyspace, p->text);
 }
 
-void serveri_native_clients(struct serveri_native *native,
-                            void (*each)(void *ctx, const struct nodei_native_client *client),
-                            void *ctx)
+void serveri_native_list_clients(struct serveri_native *native,
+                                 void (*each)(void *ctx, const struct nodei_native_client *client),
+                                 void *ctx)
 {
     for (const struct serveri_native_conn *c = native->conns; c; c = c->next) {
         struct nodei_native_client client = {
@@ -335,27 +335,27 @@ struct serveri_native *serveri_native_get_state(const struct nodei_cluster *clus
     return nodei_service_get_state(cluster, &serveri_native_service);
 }
 
-static void view_stats(struct nodei_cluster *cluster, struct nodei_native_stats *out)
+static void report_stats(struct nodei_cluster *cluster, struct nodei_native_stats *out)
 {
     serveri_native_get_stats(serveri_native_get_state(cluster), out);
 }
 
-static void view_clients(struct nodei_cluster *cluster,
-                         void (*each)(void *ctx, const struct nodei_native_client *client),
-                         void *ctx)
+static void report_clients(struct nodei_cluster *cluster,
+                           void (*each)(void *ctx, const struct nodei_native_client *client),
+                           void *ctx)
 {
-    serveri_native_clients(serveri_native_get_state(cluster), each, ctx);
+    serveri_native_list_clients(serveri_native_get_state(cluster), each, ctx);
 }
 
-static void view_prepared(struct nodei_cluster *cluster, uint64_t *count, uint64_t *evicted,
-                          void (*each)(void *ctx, struct base_slice id, struct base_slice keyspace,
-                                       struct base_slice text),
-                          void *ctx)
+static void report_prepared(struct nodei_cluster *cluster, uint64_t *count, uint64_t *evicted,
+                            void (*each)(void *ctx, struct base_slice id,
+                                         struct base_slice keyspace, struct base_slice text),
+                            void *ctx)
 {
-    serveri_native_prepared(serveri_native_get_state(cluster), count, evicted, each, ctx);
+    serveri_native_list_prepared(serveri_native_get_state(cluster), count, evicted, each, ctx);
 }
 
-static const struct nodei_client_view view = {view_stats, view_clients, view_prepared};
+static const struct nodei_client_stats_ops view = {report_stats, report_clients, report_prepared};
 
 /* Opens the listener when the node becomes a member and stops it when the node has drained. A
  * daemon exits if it cannot open the listener. */
@@ -376,7 +376,7 @@ static void on_state_change(struct nodei_cluster *cluster)
         cluster->view = &view;
     }
     if (native)
-        serveri_native_changed(native);
+        serveri_native_on_cluster_change(native);
 }
 
 static void stop(struct nodei_cluster *cluster)

@@ -29,22 +29,22 @@ void serveri_native_close(struct serveri_native *native);
 uint16_t serveri_native_port(const struct serveri_native *native);
 /* Reports a change of the schema, of liveness or of membership, so that events are pushed to the
  * registered connections. */
-void serveri_native_changed(struct serveri_native *native);
+void serveri_native_on_cluster_change(struct serveri_native *native);
 
 /* Copies the statistics to `out`. They are all 0 if `native` is NULL. */
 void serveri_native_get_stats(const struct serveri_native *native, struct nodei_native_stats *out);
 
 /* Returns the numbers of cached and of evicted prepared statements in *count and *evicted, and
  * calls `each`, unless it is NULL, for every cached statement. */
-void serveri_native_prepared(const struct serveri_native *native, uint64_t *count,
-                             uint64_t *evicted,
-                             void (*each)(void *ctx, struct base_slice id,
-                                          struct base_slice keyspace, struct base_slice text),
-                             void *ctx);
+void serveri_native_list_prepared(const struct serveri_native *native, uint64_t *count,
+                                  uint64_t *evicted,
+                                  void (*each)(void *ctx, struct base_slice id,
+                                               struct base_slice keyspace, struct base_slice text),
+                                  void *ctx);
 /* Calls `each` for every open connection. The argument is valid only during the call. */
-void serveri_native_clients(struct serveri_native *native,
-                            void (*each)(void *ctx, const struct nodei_native_client *client),
-                            void *ctx);
+void serveri_native_list_clients(struct serveri_native *native,
+                                 void (*each)(void *ctx, const struct nodei_native_client *client),
+                                 void *ctx);
 
 extern const struct nodei_service serveri_native_service;
 /* Returns the cluster's server, or NULL if it does not serve CQL clients. */

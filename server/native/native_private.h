@@ -47,11 +47,11 @@ struct serveri_prepared {
     struct base_arena arena;    /* holds the syntax tree and `prepared` */
     struct base_schema *schema; /* the snapshot that it was prepared against */
     struct cql_prepared *prepared;
-    size_t size_bytes; /* memory counted against the cache's limit */
-    bool outdated;     /* the schema has changed since `epoch` */
-    bool is_void;      /* its tables have changed, so clients must prepare it again */
+    size_t size_bytes;   /* memory counted against the cache's limit */
+    bool outdated;       /* the schema has changed since `epoch` */
+    bool is_invalidated; /* its tables have changed, so clients must prepare it again */
     /* A client that prepared it earlier may have stale result columns or bind marker types. */
-    bool columns_moved, binds_moved;
+    bool columns_changed, binds_changed;
 };
 struct serveri_prepared_cache {
     struct base_hash_table entries;
@@ -105,7 +105,7 @@ bool serveri_prepared_known(const struct serveri_prepared_known *known_prepared,
 
 struct serveri_native;
 struct serveri_native_conn;
-#define SERVERI_REQUEST_COST 4096 /* bytes charged in addition to the body */
+#define SERVERI_REQUEST_OVERHEAD 4096 /* bytes charged in addition to the body */
 struct serveri_native_request {
     /* the connection's list; `next` also links the free list */
     struct serveri_native_request *prev, *next;
@@ -114,7 +114,7 @@ struct serveri_native_request {
     uint8_t opcode;
     unsigned tries; /* retries after a concurrent schema change */
     /* bytes charged to the request pool and to the response pool */
-    size_t counted, response_counted;
+    size_t charged_bytes, response_charged_bytes;
     size_t arena_at_start;              /* size of `arena` before execution */
     struct base_buf body;               /* a copy, as the receive buffer is shared */
     struct base_arena arena;            /* for parsing and execution */
@@ -138,7 +138,7 @@ struct serveri_native_request {
     struct serveri_prepared **batch_entries; /* BATCH: per statement, NULL for text */
     struct cql_batch_item *batch_items;
     /* running on the offload thread, which handles long requests outside the event loop */
-    bool away;
+    bool offloaded;
     /* `capacity` is the size in bytes that the arena may reach while a batch is prepared.
      * `is_only_request` is set if the client's address has no other request admitted, so that a
      * retry would not get more capacity. */
@@ -151,7 +151,7 @@ struct serveri_native_request {
 
 enum serveri_pool { SERVERI_POOL_REQUESTS, SERVERI_POOL_RESPONSES, SERVERI_POOLS };
 /* The usage of one connection, one client address, or the whole node. */
-struct serveri_native_use {
+struct serveri_native_usage {
     size_t held[SERVERI_POOLS]; /* bytes */
     size_t admitted;            /* requests, plus incoming messages that have a reservation */
 };
@@ -162,13 +162,13 @@ struct serveri_native_address {
     TAILQ_HEAD(, serveri_native_conn) waiting; /* FIFO of waiting connections */
     char text[80];                             /* the client's IP address */
     size_t refs, connections; /* `refs` also counts closed connections that are not freed yet */
-    struct serveri_native_use use;
+    struct serveri_native_usage use;
     bool queued; /* it is in the queue of waiting addresses */
 };
 struct serveri_native_limits {
     struct base_hash_table addresses;                /* by `text` */
     size_t max[SERVERI_POOLS], share[SERVERI_POOLS]; /* bytes for the node; for one address */
-    struct serveri_native_use use;
+    struct serveri_native_usage use;
     /* addresses with waiting connections, served round-robin */
     TAILQ_HEAD(, serveri_native_address) waiting;
     size_t waiting_addresses, waiting_conns;
@@ -185,9 +185,9 @@ void serveri_limits_release_address(struct serveri_native_limits *limits,
 /* Changes one charge against `pool` from *counted to `bytes`, for the connection, its address and
  * the node, and updates *counted. A decrease lets waiting connections and reads resume. */
 void serveri_limits_charge(struct serveri_native_conn *conn, enum serveri_pool pool,
-                           size_t *counted, size_t bytes);
+                           size_t *charged_bytes, size_t bytes);
 /* Counts a request or a reservation for a message as admitted (`by` is 1) or finished (-1). */
-void serveri_limits_admit(struct serveri_native_conn *conn, int by);
+void serveri_limits_count_admitted(struct serveri_native_conn *conn, int by);
 /* The result of an admission check. SERVERI_CAPACITY_OK admits the message.
  * SERVERI_CAPACITY_CONN_FULL means that the connection exceeds its own limit, and
  * SERVERI_CAPACITY_SHARED_FULL that its address or the node does. */
@@ -207,14 +207,14 @@ size_t serveri_limits_get_remaining(const struct serveri_native_conn *conn);
 /* Returns true if the connection's responses may grow by `bytes`. */
 bool serveri_limits_can_respond(const struct serveri_native_conn *conn, size_t bytes);
 /* serveri_limits_enqueue() appends the connection to the wait queue of its address.
- * serveri_limits_dequeue() removes it and clears `held_back`. */
+ * serveri_limits_dequeue() removes it and clears `is_paused`. */
 void serveri_limits_enqueue(struct serveri_native_conn *conn);
 void serveri_limits_dequeue(struct serveri_native_conn *conn);
 /* Resumes the waiting connections that can be admitted. */
 void serveri_limits_resume(struct serveri_native *native);
 /* Schedules serveri_limits_resume() for the next loop iteration. */
 void serveri_limits_resume_soon(struct serveri_native *native);
-/* Moves a connection that is `held_back` to the wait queue, and schedules a new admission check of
+/* Moves a connection that is `is_paused` to the wait queue, and schedules a new admission check of
  * the waiting connections. */
 void serveri_limits_recheck(struct serveri_native_conn *conn);
 
@@ -236,43 +236,44 @@ struct serveri_native_conn {
     enum serveri_native_stage stage;
     uint8_t version;    /* 0 before the first message */
     uint8_t registered; /* one bit per event kind */
-    /* `is_dirty`: the connection is on the listener's `dirty` list, to be flushed. `dead`: its
+    /* `is_dirty`: the connection is on the listener's `dirty` list, to be flushed. `is_closed`: its
      * socket has been closed. `closing`: it is no longer read, and is closed once its responses are
      * written. */
-    bool is_dirty, dead, closing;
+    bool is_dirty, is_closed, closing;
     uint16_t port;              /* the client's port */
     struct nodei_client client; /* session state: keyspace, principal and address */
     struct nodei_reader reader; /* its handle for read admission (node/cluster/read_admission.h) */
     struct cql_wire_in in;
     struct cql_wire_out out;
-    size_t sent;        /* bytes of out.bytes already written */
-    size_t out_counted; /* bytes charged to the response pool */
-    size_t event_bytes; /* bytes of events in the unwritten output */
+    size_t sent;                 /* bytes of out.bytes already written */
+    size_t output_charged_bytes; /* bytes charged to the response pool */
+    size_t event_bytes;          /* bytes of events in the unwritten output */
     /* Received bytes that are not consumed yet: the start of a message, or whole messages that
      * wait. */
     struct base_buf unread;
-    size_t in_counted; /* bytes charged to the request pool for buffered input or `reserved` */
-    size_t reserved;   /* bytes reserved for the incoming message, or 0 */
-    size_t need;       /* bytes of capacity that it waits for */
+    size_t
+        input_charged_bytes; /* bytes charged to the request pool for buffered input or `reserved` */
+    size_t reserved;         /* bytes reserved for the incoming message, or 0 */
+    size_t need;             /* bytes of capacity that it waits for */
     struct serveri_native_address *address;
-    struct serveri_native_use use;
+    struct serveri_native_usage use;
     TAILQ_ENTRY(serveri_native_conn) waiting_link; /* in its address's wait queue */
     /* Queued until other connections release memory, or until the next loop iteration. */
     bool waits;
     /* Paused until the client reads its responses, its requests end, or its role has been read. */
-    bool held_back;
+    bool is_paused;
     bool throws_on_overload; /* STARTUP option: return OVERLOADED instead of waiting */
     /* When the connection was opened, when the current incomplete message began to arrive (0 if
      * there is none), and when the socket was last read and last written. */
     uint64_t opened_ns, partial_since_ns, read_ns, written_ns;
-    /* `written_total` counts all bytes written. It must reach `due_total` by `due_ns`, or the
-     * client is disconnected as too slow. `due_ns` is 0 if no output is pending. */
-    uint64_t written_total, due_total, due_ns;
+    /* `written_total` counts all bytes written. It must reach `write_deadline_total` by `write_deadline_ns`, or the
+     * client is disconnected as too slow. `write_deadline_ns` is 0 if no output is pending. */
+    uint64_t written_total, write_deadline_total, write_deadline_ns;
     struct serveri_native_request *requests;
     uint32_t request_count;         /* requests in progress */
     uint32_t typical_response_size; /* moving average of the response size in bytes */
     uint64_t requests_total;
-    uint64_t long_turn; /* fair queueing state for node/cluster/offload.h */
+    uint64_t offload_turn; /* fair queueing state for node/cluster/offload.h */
     struct serveri_prepared_known known_prepared;
     struct nodei_role_wait role_wait;
     struct nodei_login *login;          /* the login in progress, or NULL */
@@ -286,27 +287,28 @@ bool serveri_conn_may_read(struct nodei_reader *reader, size_t bytes);
 void serveri_conn_respond_error(struct serveri_native_conn *conn, int16_t stream,
                                 const struct cql_error *error);
 /* Queues an ERROR message with a formatted text. */
-void serveri_conn_respond_code(struct serveri_native_conn *conn, int16_t stream,
-                               enum cql_error_number code, const char *fmt, ...) BASE_PRINTF(4, 5);
+void serveri_conn_respond_errorf(struct serveri_native_conn *conn, int16_t stream,
+                                 enum cql_error_number code, const char *fmt, ...)
+    BASE_PRINTF(4, 5);
 /* Queues a short message with the already encoded `body`. */
 void serveri_conn_respond(struct serveri_native_conn *conn, enum cql_opcode opcode, int16_t stream,
                           struct base_slice body);
 /* Queues an EVENT message with the body `event`, or ends the connection if too many events are
  * unwritten. */
-void serveri_conn_push(struct serveri_native_conn *conn, struct base_slice event);
+void serveri_conn_push_event(struct serveri_native_conn *conn, struct base_slice event);
 /* Accounts for new output in conn->out and schedules a flush at the end of the loop iteration. */
-void serveri_conn_dirty(struct serveri_native_conn *conn);
+void serveri_conn_schedule_flush(struct serveri_native_conn *conn);
 /* Closes the socket at once, abandons the requests and drops the socket's reference. */
 void serveri_conn_close(struct serveri_native_conn *conn);
 /* Stops reading, and closes the connection once its responses are written. */
-void serveri_conn_end(struct serveri_native_conn *conn);
+void serveri_conn_close_after_flush(struct serveri_native_conn *conn);
 /* Drops a reference. The last one frees the connection, and possibly a closed listener. */
 void serveri_conn_release(struct serveri_native_conn *conn);
 /* Creates a connection. Returns NULL to refuse it if a connection limit is reached, the listener is
  * closed, or memory is short. */
 struct net_stream *serveri_conn_accept(void *native, const struct net_stream_peer *peer);
 /* Borrows a spare output buffer if the connection has none. Call it before writing to conn->out. */
-void serveri_conn_borrow_out(struct serveri_native_conn *conn);
+void serveri_conn_ensure_output_buffer(struct serveri_native_conn *conn);
 /* Writes pending output without blocking. This may close the connection. */
 void serveri_conn_flush(struct serveri_native_conn *conn);
 /* Updates the I/O events that the loop watches for. Closes the connection if that fails. */
@@ -314,9 +316,9 @@ void serveri_conn_update_events(struct serveri_native_conn *conn);
 
 /* receive.c */
 /* `unread` holds at most one message of the maximum size plus this many bytes. */
-#define SERVERI_UNREAD_MORE ((size_t)(256 << 10) + CQL_WIRE_SEGMENT_PAYLOAD_MAX)
+#define SERVERI_UNREAD_SLACK ((size_t)(256 << 10) + CQL_WIRE_SEGMENT_PAYLOAD_MAX)
 /* Handles I/O events on the connection's socket. */
-void serveri_conn_ready(struct net_stream *stream, int events);
+void serveri_conn_handle_io(struct net_stream *stream, int events);
 /* Checks whether a waiting connection can be admitted and read again. */
 enum serveri_capacity serveri_conn_check_capacity(const struct serveri_native_conn *conn);
 /* Processes the buffered messages and resumes reading. */
@@ -324,7 +326,7 @@ void serveri_conn_resume(struct serveri_native_conn *conn);
 /* Queues an OVERLOADED error that reports the current memory usage. */
 void serveri_conn_refuse_overloaded(struct serveri_native_conn *conn, int16_t stream);
 /* Sets the maximum message size from the settings and the connection's stage. */
-void serveri_conn_limit_messages(struct serveri_native_conn *conn);
+void serveri_conn_update_message_limit(struct serveri_native_conn *conn);
 
 /* Handles a handshake or REGISTER message, and rejects any other message until the connection is
  * ready (startup.c). Returns false if the message is left to serveri_request_handle(). */
@@ -367,14 +369,14 @@ struct serveri_object_seen;
 /* The schema and members as they were last reported to registered clients. */
 struct serveri_native_events {
     uint64_t schema_epoch;
-    struct serveri_object_seen *things; /* schema objects as last reported, sorted */
-    size_t thing_count;
+    struct serveri_object_seen *objects; /* schema objects as last reported, sorted */
+    size_t object_count;
     struct base_arena arena;             /* holds the schema objects */
     struct serveri_member_seen *members; /* identified by host id */
     size_t member_count, member_cap;
     struct net_timer timer;    /* polls for schema agreement */
     uint64_t waiting_since_ns; /* start of the wait for schema agreement, or 0 */
-    bool primed;               /* a state has been recorded to compare against */
+    bool has_baseline;         /* a state has been recorded to compare against */
 };
 void serveri_events_init(struct serveri_native *native);
 void serveri_events_fini(struct serveri_native *native);
@@ -388,16 +390,16 @@ struct serveri_native {
     struct net_stream_server *server;
     struct serveri_native_conn *conns;
     size_t conn_count;
-    size_t orphans; /* closed connections that are still referenced */
+    size_t closed_conn_count; /* closed connections that are still referenced */
     bool closed;
     struct serveri_native_conn *dirty, **dirty_end; /* connections with output to flush */
-    struct net_hook flush;   /* flushes them at the end of the loop iteration */
-    struct net_timer again;  /* resumes waiting connections */
-    struct net_timer sweep;  /* periodically closes connections that have timed out */
-    uint64_t iteration_ns;   /* start of a loop iteration */
-    size_t iteration_work;   /* work spent on long messages in it */
-    uint64_t wait_limit_ns;  /* base timeout of serveri_native_transfer_timeout() */
-    struct base_buf receive; /* shared; lent to the connection being read */
+    struct net_hook flush;         /* flushes them at the end of the loop iteration */
+    struct net_timer resume_timer; /* resumes waiting connections */
+    struct net_timer sweep;        /* periodically closes connections that have timed out */
+    uint64_t iteration_ns;         /* start of a loop iteration */
+    size_t iteration_work;         /* work spent on long messages in it */
+    uint64_t wait_limit_ns;        /* base timeout of serveri_native_transfer_timeout() */
+    struct base_buf receive;       /* shared; lent to the connection being read */
     struct base_buf spare_assembly, spare_plain; /* decoder buffers, lent like `receive` */
     struct base_buf spare_out[64];               /* pool of output buffers */
     size_t spare_out_count;

@@ -5,23 +5,23 @@
 #include "node/core/core.h"
 #include "server/native/native_private.h"
 
-/* Caches the statement `made` and sends the PREPARED result, or sends the error if `rc` is not
- * BASE_OK. Consumes the reference to `made`. */
+/* Caches the statement `statement` and sends the PREPARED result, or sends the error if `rc` is not
+ * BASE_OK. Consumes the reference to `statement`. */
 static void respond_prepared(struct serveri_native_conn *conn, int16_t stream, int rc,
-                             struct serveri_prepared *made, const struct base_err *err)
+                             struct serveri_prepared *statement, const struct base_err *err)
 {
     struct base_buf body;
     base_buf_init(&body, 64u << 20);
     if (rc == BASE_OK) {
-        made = serveri_prepared_intern(&conn->native->prepared, made);
-        struct cql_prepared_info info = {.id = base_slice(made->id, BASE_DIGEST_LEN),
+        statement = serveri_prepared_intern(&conn->native->prepared, statement);
+        struct cql_prepared_info info = {.id = base_slice(statement->id, BASE_DIGEST_LEN),
                                          .result_metadata_id =
-                                             base_slice(made->metadata_id, BASE_DIGEST_LEN)};
-        info.bind_count = cql_prepared_binds(made->prepared, &info.binds);
-        info.pk_count = cql_prepared_pk_binds(made->prepared, &info.pk_indexes);
-        info.column_count = cql_prepared_columns(made->prepared, &info.columns);
+                                             base_slice(statement->metadata_id, BASE_DIGEST_LEN)};
+        info.bind_count = cql_prepared_binds(statement->prepared, &info.binds);
+        info.pk_count = cql_prepared_pk_binds(statement->prepared, &info.pk_indexes);
+        info.column_count = cql_prepared_columns(statement->prepared, &info.columns);
         rc = cql_put_prepared(&body, conn->version, &info);
-        serveri_prepared_mark_known(&conn->known_prepared, made);
+        serveri_prepared_mark_known(&conn->known_prepared, statement);
     }
     if (rc == BASE_OK) {
         serveri_conn_respond(conn, CQL_OPCODE_RESULT, stream, base_buf_view(&body));
@@ -30,41 +30,41 @@ static void respond_prepared(struct serveri_native_conn *conn, int16_t stream, i
         cql_error_make(rc, err, NULL, &error);
         serveri_conn_respond_error(conn, stream, &error);
     }
-    serveri_prepared_release(made);
+    serveri_prepared_release(statement);
     base_buf_fini(&body);
 }
 
 /* An offloaded PREPARE. It is allocated in the arena of its request. */
 struct preparation {
-    struct nodei_long_job job;
+    struct nodei_offload_job job;
     struct serveri_native_request *r;
-    struct serveri_prepared *made;
+    struct serveri_prepared *statement;
     int rc;
     struct base_err err;
 };
 
-static void run_offloaded_prepare(struct nodei_long_job *job)
+static void run_offloaded_prepare(struct nodei_offload_job *job)
 {
     struct preparation *p = BASE_CONTAINER(job, struct preparation, job);
-    p->rc = serveri_prepared_make(p->r->conn->native->node, p->r->text, p->r->keyspace, &p->made,
-                                  &p->err);
+    p->rc = serveri_prepared_make(p->r->conn->native->node, p->r->text, p->r->keyspace,
+                                  &p->statement, &p->err);
 }
 
-static void finish_offloaded_prepare(struct nodei_long_job *job)
+static void finish_offloaded_prepare(struct nodei_offload_job *job)
 {
     struct preparation *p = BASE_CONTAINER(job, struct preparation, job);
     struct serveri_native_request *r = p->r;
-    r->away = false;
-    if (r->conn->dead)
-        serveri_prepared_release(p->made);
+    r->offloaded = false;
+    if (r->conn->is_closed)
+        serveri_prepared_release(p->statement);
     else
-        respond_prepared(r->conn, r->stream, p->rc, p->made, &p->err);
+        respond_prepared(r->conn, r->stream, p->rc, p->statement, &p->err);
     serveri_request_end(r);
 }
 
 /* Decodes a long PREPARE and submits it to the offload thread. The request is ended once it has
  * been responded to. */
-static void prepare_long(struct serveri_native_request *r)
+static void offload_prepare(struct serveri_native_request *r)
 {
     struct cql_prepare_request request;
     struct base_err err = {0};
@@ -84,9 +84,9 @@ static void prepare_long(struct serveri_native_request *r)
     p->r = r;
     p->job.run = run_offloaded_prepare;
     p->job.done = finish_offloaded_prepare;
-    r->away = nodei_long_work_submit(&r->conn->native->node->cluster->long_work, &p->job,
-                                     &r->conn->long_turn);
-    if (!r->away) { /* Without the thread, prepare on the loop and delay other clients. */
+    r->offloaded = nodei_offload_submit(&r->conn->native->node->cluster->offload, &p->job,
+                                        &r->conn->offload_turn);
+    if (!r->offloaded) { /* Without the thread, prepare on the loop and delay other clients. */
         run_offloaded_prepare(&p->job);
         finish_offloaded_prepare(&p->job);
     }
@@ -96,23 +96,23 @@ void serveri_prepare_handle(struct serveri_native_conn *conn, const struct cql_m
 {
     struct serveri_native *native = conn->native;
     struct cql_prepare_request request;
-    struct serveri_prepared *made = NULL;
+    struct serveri_prepared *statement = NULL;
     struct base_err err = {0};
     int rc = cql_get_prepare(conn->version, m->body, &request, &err);
     if (rc != BASE_OK) {
-        serveri_conn_respond_code(conn, m->stream, CQL_ERROR_PROTOCOL, "%s", err.text);
+        serveri_conn_respond_errorf(conn, m->stream, CQL_ERROR_PROTOCOL, "%s", err.text);
         return;
     }
     if (m->body.len >= SERVERI_LONG_REQUEST) {
         struct serveri_native_request *r = serveri_request_begin(conn, m);
         if (r)
-            prepare_long(r);
+            offload_prepare(r);
         return;
     }
     native->stats.requests++;
     rc = serveri_prepared_make(native->node, request.text,
                                request.keyspace.data ? request.keyspace
                                                      : base_slice_str(conn->client.keyspace),
-                               &made, &err);
-    respond_prepared(conn, m->stream, rc, made, &err);
+                               &statement, &err);
+    respond_prepared(conn, m->stream, rc, statement, &err);
 }

@@ -12,7 +12,7 @@
  *     columns or the error. The invalidated entry stays cached without a plan, for invariant 4.
  *  4. The first client that prepares the statement again makes the id valid for all clients,
  *     including those with stale metadata. An entry therefore records whether its columns or bind
- *     markers have ever changed (`columns_moved`, `binds_moved`). If so, a connection may execute
+ *     markers have ever changed (`columns_changed`, `binds_changed`). If so, a connection may execute
  *     it only after preparing the current form (serveri_prepared_known()). Protocol v5 detects
  *     changed columns itself, by the result metadata id. */
 #include "cql/cql.h"
@@ -132,7 +132,7 @@ static struct serveri_prepared *find_prepared(struct serveri_prepared_cache *cac
 
 /* Preparing. */
 
-static bool has_parts(const struct cql_statement *statement)
+static bool has_substatements(const struct cql_statement *statement)
 {
     return statement->kind == CQL_BATCH || statement->kind == CQL_TRANSACTION;
 }
@@ -140,7 +140,7 @@ static bool has_parts(const struct cql_statement *statement)
 /* Returns true if the statement's meaning depends on the session's keyspace. */
 static bool needs_keyspace(const struct cql_statement *statement)
 {
-    if (!has_parts(statement))
+    if (!has_substatements(statement))
         return !statement->target.keyspace.data;
     for (const struct cql_statement *s = statement->modify.statements; s; s = s->next)
         if (!s->target.keyspace.data)
@@ -149,7 +149,7 @@ static bool needs_keyspace(const struct cql_statement *statement)
 }
 
 /* Computes p->id (invariant 1). */
-static int make_id(struct serveri_prepared *p, const struct cql_statement *statement)
+static int compute_id(struct serveri_prepared *p, const struct cql_statement *statement)
 {
     struct base_buf buf;
     base_buf_init(&buf, CQL_TEXT_LEN_MAX + 2 * BASE_NAME_LEN_MAX);
@@ -165,7 +165,7 @@ static int make_id(struct serveri_prepared *p, const struct cql_statement *state
 }
 
 /* Copies `from` to the heap rather than the arena, because the copy outlives the plan. */
-static bool copy(struct base_slice from, struct base_slice *to)
+static bool copy_to_heap(struct base_slice from, struct base_slice *to)
 {
     uint8_t *bytes = malloc(from.len + 1);
     if (!bytes)
@@ -202,9 +202,10 @@ int serveri_put_table_fingerprint(struct base_buf *buf, const struct base_table 
 
 /* Computes p->definition_id, a digest of the definitions of the tables that the statement uses
  * (invariant 3). */
-static int make_definition(struct serveri_prepared *p, const struct cql_statement *statement)
+static int compute_definition_id(struct serveri_prepared *p, const struct cql_statement *statement)
 {
-    const struct cql_statement *s = has_parts(statement) ? statement->modify.statements : statement;
+    const struct cql_statement *s =
+        has_substatements(statement) ? statement->modify.statements : statement;
     struct base_buf buf;
     int rc = BASE_OK;
     base_buf_init(&buf, SIZE_MAX / 4);
@@ -227,7 +228,7 @@ static int fill_prepared(struct serveri_prepared *p, struct node *node, struct b
 {
     struct cql_statement *statement;
     const struct cql_column_spec *columns, *binds;
-    if (!copy(text, &p->text) || !copy(keyspace, &p->keyspace))
+    if (!copy_to_heap(text, &p->text) || !copy_to_heap(keyspace, &p->keyspace))
         return base_err_no_memory(err, NULL);
     int rc = cql_parse(&p->arena, p->text, &statement, err);
     if (rc != BASE_OK)
@@ -245,11 +246,11 @@ static int fill_prepared(struct serveri_prepared *p, struct node *node, struct b
     if (rc == BASE_OK)
         rc = cql_metadata_id(binds, bind_count, p->binds_id);
     if (rc == BASE_OK)
-        rc = make_definition(p, statement);
+        rc = compute_definition_id(p, statement);
     if (rc == BASE_OK)
-        rc = make_id(p, statement);
+        rc = compute_id(p, statement);
     p->size_bytes = size_without_plan(p) + p->arena.size_bytes;
-    return rc == BASE_OK ? BASE_OK : base_err_set(err, rc, "%s", base_err_words(rc));
+    return rc == BASE_OK ? BASE_OK : base_err_set(err, rc, "%s", base_err_describe(rc));
 }
 
 int serveri_prepared_make(struct node *node, struct base_slice text, struct base_slice keyspace,
@@ -269,28 +270,30 @@ int serveri_prepared_make(struct node *node, struct base_slice text, struct base
     return rc;
 }
 
-/* Replaces `old` with `by` in the cache and records whether the metadata has changed. */
-static void replace(struct serveri_prepared_cache *cache, struct serveri_prepared *old,
-                    struct serveri_prepared *by)
+/* Replaces `old` with `replacement` in the cache and records whether the metadata has changed. */
+static void replace_entry(struct serveri_prepared_cache *cache, struct serveri_prepared *old,
+                          struct serveri_prepared *replacement)
 {
-    by->columns_moved =
-        old->columns_moved || memcmp(by->metadata_id, old->metadata_id, BASE_DIGEST_LEN) != 0;
-    by->binds_moved = old->binds_moved || memcmp(by->binds_id, old->binds_id, BASE_DIGEST_LEN) != 0;
+    replacement->columns_changed =
+        old->columns_changed ||
+        memcmp(replacement->metadata_id, old->metadata_id, BASE_DIGEST_LEN) != 0;
+    replacement->binds_changed =
+        old->binds_changed || memcmp(replacement->binds_id, old->binds_id, BASE_DIGEST_LEN) != 0;
     remove_entry(cache, old);
-    insert_entry(cache, by);
+    insert_entry(cache, replacement);
 }
 
 struct serveri_prepared *serveri_prepared_intern(struct serveri_prepared_cache *cache,
                                                  struct serveri_prepared *made)
 {
     struct serveri_prepared *old = find_prepared(cache, made->id);
-    if (old && old->epoch == made->epoch && !old->is_void) {
+    if (old && old->epoch == made->epoch && !old->is_invalidated) {
         serveri_prepared_release(made);
         made = old;
         made->refs++;
         mark_used(cache, made);
     } else if (old) {
-        replace(cache, old, made);
+        replace_entry(cache, old, made);
     } else {
         insert_entry(cache, made);
     }
@@ -302,14 +305,15 @@ struct serveri_prepared *serveri_prepared_intern(struct serveri_prepared_cache *
 static struct serveri_prepared *reprepare(struct serveri_prepared_cache *cache, struct node *node,
                                           struct serveri_prepared *old)
 {
-    struct serveri_prepared *again;
-    int rc = serveri_prepared_make(node, old->text, old->keyspace, &again, NULL);
-    if (rc == BASE_OK && memcmp(again->definition_id, old->definition_id, BASE_DIGEST_LEN) == 0) {
-        replace(cache, old, again);
-        return again;
+    struct serveri_prepared *reprepared;
+    int rc = serveri_prepared_make(node, old->text, old->keyspace, &reprepared, NULL);
+    if (rc == BASE_OK &&
+        memcmp(reprepared->definition_id, old->definition_id, BASE_DIGEST_LEN) == 0) {
+        replace_entry(cache, old, reprepared);
+        return reprepared;
     }
-    serveri_prepared_release(again);
-    old->is_void = rc != BASE_E_NOMEM;
+    serveri_prepared_release(reprepared);
+    old->is_invalidated = rc != BASE_E_NOMEM;
     return NULL;
 }
 
@@ -317,7 +321,7 @@ struct serveri_prepared *serveri_prepared_find(struct serveri_prepared_cache *ca
                                                struct node *node, struct base_slice id)
 {
     struct serveri_prepared *p = id.len == BASE_DIGEST_LEN ? find_prepared(cache, id.data) : NULL;
-    if (!p || p->is_void)
+    if (!p || p->is_invalidated)
         return NULL;
     if (p->epoch != node_schema_epoch(node))
         return reprepare(cache, node, p);
@@ -330,7 +334,7 @@ struct serveri_prepared *serveri_prepared_find(struct serveri_prepared_cache *ca
 
 /* Returns a key that identifies the statement together with its current result and bind marker
  * metadata. */
-static uint64_t known_key(const struct serveri_prepared *p)
+static uint64_t metadata_key(const struct serveri_prepared *p)
 {
     return base_get_le64(p->id) ^ base_get_le64(p->metadata_id) ^ base_get_le64(p->binds_id + 8);
 }
@@ -338,24 +342,25 @@ static uint64_t known_key(const struct serveri_prepared *p)
 void serveri_prepared_mark_known(struct serveri_prepared_known *known_prepared,
                                  const struct serveri_prepared *p)
 {
-    if (!p->columns_moved && !p->binds_moved)
+    if (!p->columns_changed && !p->binds_changed)
         return;
     if (!known_prepared->keys)
         known_prepared->keys = calloc(SERVERI_PREPARED_KNOWN_MAX, sizeof *known_prepared->keys);
     /* Without memory for the keys, the client will have to prepare the statement again. */
     if (known_prepared->keys)
-        known_prepared->keys[known_prepared->count++ % SERVERI_PREPARED_KNOWN_MAX] = known_key(p);
+        known_prepared->keys[known_prepared->count++ % SERVERI_PREPARED_KNOWN_MAX] =
+            metadata_key(p);
 }
 
 bool serveri_prepared_known(const struct serveri_prepared_known *known_prepared,
                             const struct serveri_prepared *p, bool needs_columns)
 {
-    if (!p->binds_moved && !(p->columns_moved && needs_columns))
+    if (!p->binds_changed && !(p->columns_changed && needs_columns))
         return true;
     size_t count = known_prepared->count < SERVERI_PREPARED_KNOWN_MAX ? known_prepared->count
                                                                       : SERVERI_PREPARED_KNOWN_MAX;
     for (size_t i = 0; i < count; i++)
-        if (known_prepared->keys[i] == known_key(p))
+        if (known_prepared->keys[i] == metadata_key(p))
             return true;
     return false;
 }

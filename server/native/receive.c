@@ -23,24 +23,24 @@ enum {
     RECEIVE_SIZE = 64 << 10,
     OUT_HIGH = 1 << 20, /* Reading pauses at OUT_HIGH unwritten bytes and resumes below OUT_LOW. */
     OUT_LOW = 256 << 10,
-    KEEP_SIZE = 256 << 10,
+    SPARE_BUFFER_MAX = 256 << 10,
     UNAUTHENTICATED_MESSAGE_MAX = 128 << 10,
     /* Limit in bytes on the expected responses to requests in progress. It applies from
      * FEW_REQUESTS requests on. */
-    EXPECTED_MAX = 2 << 20,
+    EXPECTED_RESPONSE_BYTES_MAX = 2 << 20,
     FEW_REQUESTS = 8,
     REQUESTS_PER_CONN_MAX = 16384,
-    ITERATION_WORK = 512, /* in units of work_of(); a few milliseconds */
+    ITERATION_WORK = 512, /* in units of estimate_work(); a few milliseconds */
     /* Messages of this size share one ITERATION_WORK across all connections. Shorter ones count per
      * connection. */
     LONG_MESSAGE = 16384
 };
 
-void serveri_conn_limit_messages(struct serveri_native_conn *conn)
+void serveri_conn_update_message_limit(struct serveri_native_conn *conn)
 {
     const struct serveri_native *native = conn->native;
     size_t most = native->node->settings.native_frame_size_max,
-           capacity = native->limits.share[SERVERI_POOL_REQUESTS] - SERVERI_REQUEST_COST;
+           capacity = native->limits.share[SERVERI_POOL_REQUESTS] - SERVERI_REQUEST_OVERHEAD;
     if (most > capacity)
         most = capacity;
     if (conn->stage != SERVERI_NATIVE_READY && most > UNAUTHENTICATED_MESSAGE_MAX)
@@ -51,7 +51,7 @@ void serveri_conn_limit_messages(struct serveri_native_conn *conn)
 /* Takes the protocol version from `m`. This happens for every message until the response to
  * STARTUP, because a client may send OPTIONS in one version and STARTUP in another. If the version
  * is unsupported, sends an error, ends the connection and returns false. */
-static bool take_version(struct serveri_native_conn *conn, const struct cql_message *m)
+static bool negotiate_version(struct serveri_native_conn *conn, const struct cql_message *m)
 {
     bool known = m->version >= CQL_WIRE_VERSION_MIN && m->version <= CQL_WIRE_VERSION_MAX;
     /* A client of version 1 or 2 gets the error in its own version. */
@@ -62,22 +62,22 @@ static bool take_version(struct serveri_native_conn *conn, const struct cql_mess
         return true;
     }
     if (m->version == CQL_WIRE_VERSION_MAX + 1 && !(m->flags & CQL_FLAG_USE_BETA))
-        serveri_conn_respond_code(
+        serveri_conn_respond_errorf(
             conn, m->stream, CQL_ERROR_PROTOCOL,
             "Beta version of the protocol used (%u/v%u-beta), but USE_BETA flag is unset",
             m->version, m->version);
     else
-        serveri_conn_respond_code(
+        serveri_conn_respond_errorf(
             conn, m->stream, CQL_ERROR_PROTOCOL,
             "Invalid or unsupported protocol version (%u); supported versions "
             "are (3/v3, 4/v4, 5/v5)",
             m->version);
-    serveri_conn_end(conn);
+    serveri_conn_close_after_flush(conn);
     return false;
 }
 
 /* Estimates the CPU cost of a message. Parsing CQL text is the expensive part. */
-static size_t work_of(const struct cql_message *m)
+static size_t estimate_work(const struct cql_message *m)
 {
     bool has_text = m->opcode == CQL_OPCODE_QUERY || m->opcode == CQL_OPCODE_PREPARE ||
                     m->opcode == CQL_OPCODE_BATCH;
@@ -95,9 +95,9 @@ static bool is_work_budget_spent(struct serveri_native *native)
 }
 
 /* Passes one decoded message to the handshake or request handler. */
-static void take_message(struct serveri_native_conn *conn, struct cql_message *m)
+static void dispatch_message(struct serveri_native_conn *conn, struct cql_message *m)
 {
-    if (!conn->in.version && !take_version(conn, m))
+    if (!conn->in.version && !negotiate_version(conn, m))
         return;
     conn->requests_total++;
     if (!serveri_startup_handle(conn, m))
@@ -109,15 +109,15 @@ static void take_message(struct serveri_native_conn *conn, struct cql_message *m
 static void reject_malformed(struct serveri_native_conn *conn, const struct cql_message *m,
                              const struct base_err *err)
 {
-    bool is_ours = m->version >= CQL_WIRE_VERSION_MIN && m->version <= CQL_WIRE_VERSION_MAX;
-    if (!conn->in.version && m->version && !is_ours) {
-        (void)take_version(conn, m);
+    bool is_supported = m->version >= CQL_WIRE_VERSION_MIN && m->version <= CQL_WIRE_VERSION_MAX;
+    if (!conn->in.version && m->version && !is_supported) {
+        (void)negotiate_version(conn, m);
         return;
     }
     if (!conn->in.version)
-        conn->out.version = is_ours ? m->version : CQL_WIRE_VERSION_MAX;
-    serveri_conn_respond_code(conn, m->stream, CQL_ERROR_PROTOCOL, "%s", base_err_text(err));
-    serveri_conn_end(conn);
+        conn->out.version = is_supported ? m->version : CQL_WIRE_VERSION_MAX;
+    serveri_conn_respond_errorf(conn, m->stream, CQL_ERROR_PROTOCOL, "%s", base_err_text(err));
+    serveri_conn_close_after_flush(conn);
 }
 
 void serveri_conn_refuse_overloaded(struct serveri_native_conn *conn, int16_t stream)
@@ -125,11 +125,11 @@ void serveri_conn_refuse_overloaded(struct serveri_native_conn *conn, int16_t st
     const struct serveri_native *native = conn->native;
     const size_t *all = native->limits.use.held, *own = conn->address->use.held;
     conn->native->stats.overloaded++;
-    serveri_conn_respond_code(conn, stream, CQL_ERROR_OVERLOADED,
-                              "Server is in overloaded state: %zu bytes of requests and %zu of "
-                              "responses are in flight, %zu and %zu for this address",
-                              all[SERVERI_POOL_REQUESTS], all[SERVERI_POOL_RESPONSES],
-                              own[SERVERI_POOL_REQUESTS], own[SERVERI_POOL_RESPONSES]);
+    serveri_conn_respond_errorf(conn, stream, CQL_ERROR_OVERLOADED,
+                                "Server is in overloaded state: %zu bytes of requests and %zu of "
+                                "responses are in flight, %zu and %zu for this address",
+                                all[SERVERI_POOL_REQUESTS], all[SERVERI_POOL_RESPONSES],
+                                own[SERVERI_POOL_REQUESTS], own[SERVERI_POOL_RESPONSES]);
 }
 
 /* Rejects an oversized message, which the decoder then skips. If the handshake is not complete, the
@@ -141,39 +141,41 @@ static void reject_too_big(struct serveri_native_conn *conn, const struct cql_me
     if (conn->stage != SERVERI_NATIVE_READY) {
         reject_malformed(conn, m, err);
     } else if (conn->in.frame_size_max == native->node->settings.native_frame_size_max) {
-        serveri_conn_respond_code(conn, m->stream, CQL_ERROR_INVALID, "%s", base_err_text(err));
+        serveri_conn_respond_errorf(conn, m->stream, CQL_ERROR_INVALID, "%s", base_err_text(err));
     } else {
         native->stats.overloaded++;
-        serveri_conn_respond_code(conn, m->stream, CQL_ERROR_OVERLOADED,
-                                  "Server is in overloaded state: a message of this size is never "
-                                  "accepted (%s); see native_transport_max_request_data_in_flight",
-                                  base_err_text(err));
+        serveri_conn_respond_errorf(
+            conn, m->stream, CQL_ERROR_OVERLOADED,
+            "Server is in overloaded state: a message of this size is never "
+            "accepted (%s); see native_transport_max_request_data_in_flight",
+            base_err_text(err));
     }
 }
 
 /* Admission. */
 
-static size_t unwritten(const struct serveri_native_conn *conn)
+static size_t unwritten_bytes(const struct serveri_native_conn *conn)
 {
     return conn->out.bytes.len - conn->sent;
 }
 
 /* Returns the bytes to charge for the next message in `rest`. If its length is not known yet, the
  * bytes received so far stand in for it. */
-static size_t need_of(const struct serveri_native_conn *conn, struct base_slice rest)
+static size_t bytes_needed(const struct serveri_native_conn *conn, struct base_slice rest)
 {
-    size_t incoming = cql_wire_incoming(&conn->in, rest);
-    return (incoming > rest.len ? incoming : rest.len) + SERVERI_REQUEST_COST;
+    size_t incoming = cql_wire_next_message_size(&conn->in, rest);
+    return (incoming > rest.len ? incoming : rest.len) + SERVERI_REQUEST_OVERHEAD;
 }
 
 /* Checks whether the connection may take a message that needs `need` bytes, given its unwritten
  * output, its requests in progress and the memory limits. */
 static enum serveri_capacity check_capacity(const struct serveri_native_conn *conn, size_t need)
 {
-    bool waited = conn->waits || conn->held_back;
-    bool expects_much = conn->request_count >= FEW_REQUESTS &&
-                        conn->request_count * (size_t)conn->typical_response_size >= EXPECTED_MAX;
-    if (unwritten(conn) >= (waited ? OUT_LOW : OUT_HIGH) || expects_much ||
+    bool waited = conn->waits || conn->is_paused;
+    bool expects_much =
+        conn->request_count >= FEW_REQUESTS &&
+        conn->request_count * (size_t)conn->typical_response_size >= EXPECTED_RESPONSE_BYTES_MAX;
+    if (unwritten_bytes(conn) >= (waited ? OUT_LOW : OUT_HIGH) || expects_much ||
         conn->request_count >= REQUESTS_PER_CONN_MAX)
         return SERVERI_CAPACITY_CONN_FULL;
     return serveri_limits_check(conn, need > conn->reserved ? need - conn->reserved : 0);
@@ -192,13 +194,13 @@ static void wait_for_capacity(struct serveri_native_conn *conn, enum serveri_cap
     conn->need = need;
     conn->native->stats.paused++;
     if (capacity == SERVERI_CAPACITY_CONN_FULL)
-        conn->held_back = true;
+        conn->is_paused = true;
     else
         serveri_limits_enqueue(conn);
 }
 
 /* Returns true if `unread` or the decoder's buffer may hold complete messages. */
-static bool has_more(const struct serveri_native_conn *conn)
+static bool has_buffered_input(const struct serveri_native_conn *conn)
 {
     return conn->unread.len > 0 ||
            (!conn->in.partial && conn->in.assembly_at < conn->in.assembly.len);
@@ -229,15 +231,15 @@ static bool wait_for_schema(struct serveri_native_conn *conn)
     }
     conn->need = 0;
     serveri_limits_enqueue(conn);
-    if (!native->again.armed)
-        net_loop_arm(native->loop, &native->again, SCHEMA_POLL_NS);
+    if (!native->resume_timer.armed)
+        net_loop_arm(native->loop, &native->resume_timer, SCHEMA_POLL_NS);
     return true;
 }
 
 static void resume_after_role(struct nodei_role_wait *wait)
 {
     struct serveri_native_conn *conn = BASE_CONTAINER(wait, struct serveri_native_conn, role_wait);
-    if (!conn->dead)
+    if (!conn->is_closed)
         serveri_limits_recheck(conn);
     serveri_conn_release(conn);
 }
@@ -250,7 +252,7 @@ static bool wait_for_role(struct serveri_native_conn *conn)
     if (BASE_LIKELY(nodei_principal_is_current(conn->client.principal, conn->read_ns)))
         return false;
     conn->need = 0;
-    conn->held_back = true;
+    conn->is_paused = true;
     if (!conn->role_wait.is_waiting) {
         conn->refs++;
         conn->role_wait.done = resume_after_role;
@@ -264,7 +266,7 @@ static void release_reservation(struct serveri_native_conn *conn)
     if (conn->reserved == 0)
         return;
     conn->reserved = 0;
-    serveri_limits_admit(conn, -1);
+    serveri_limits_count_admitted(conn, -1);
 }
 
 /* Reserves `need` bytes for a partly received message, or pauses the connection. */
@@ -278,31 +280,31 @@ static void reserve_capacity(struct serveri_native_conn *conn, size_t need)
         return;
     }
     if (conn->reserved == 0)
-        serveri_limits_admit(conn, 1);
+        serveri_limits_count_admitted(conn, 1);
     conn->reserved = need;
 }
 
 /* Charges the buffered input or the reservation, whichever is larger, to the request pool. */
-static void count_in(struct serveri_native_conn *conn)
+static void charge_input(struct serveri_native_conn *conn)
 {
     size_t held = conn->unread.len + conn->in.assembly.len;
-    serveri_limits_charge(conn, SERVERI_POOL_REQUESTS, &conn->in_counted,
+    serveri_limits_charge(conn, SERVERI_POOL_REQUESTS, &conn->input_charged_bytes,
                           held > conn->reserved ? held : conn->reserved);
 }
 
 /* Dispatches the complete messages in `bytes` while there is capacity. Returns the number of bytes
  * consumed. */
-static size_t take_messages(struct serveri_native_conn *conn, struct base_slice bytes)
+static size_t dispatch_messages(struct serveri_native_conn *conn, struct base_slice bytes)
 {
     size_t at = 0, work = 0;
-    while (!conn->dead && !conn->closing) {
+    while (!conn->is_closed && !conn->closing) {
         struct cql_message m;
         struct base_err err;
         base_err_clear(&err);
         size_t used, wanted;
         struct base_slice rest = base_slice(bytes.data + at, bytes.len - at);
         bool pending = rest.len > 0 || conn->in.assembly_at < conn->in.assembly.len;
-        size_t need = need_of(conn, rest);
+        size_t need = bytes_needed(conn, rest);
         enum serveri_capacity capacity = pending ? check_capacity(conn, need) : SERVERI_CAPACITY_OK;
         if (capacity == SERVERI_CAPACITY_CONN_FULL ||
             (capacity == SERVERI_CAPACITY_SHARED_FULL && !conn->throws_on_overload)) {
@@ -321,44 +323,44 @@ static size_t take_messages(struct serveri_native_conn *conn, struct base_slice 
         if (refuses)
             conn->in.frame_size_max = 1;
         enum cql_wire_step step = cql_wire_next(&conn->in, rest, &used, &wanted, &m, &err);
-        serveri_conn_limit_messages(conn);
+        serveri_conn_update_message_limit(conn);
         at += used;
         if (step == CQL_WIRE_MORE) {
             rest = base_slice(bytes.data + at, bytes.len - at);
-            if (cql_wire_incoming(&conn->in, rest) > rest.len)
-                reserve_capacity(conn, need_of(conn, rest));
+            if (cql_wire_next_message_size(&conn->in, rest) > rest.len)
+                reserve_capacity(conn, bytes_needed(conn, rest));
             break;
         }
         conn->partial_since_ns = 0;
-        work += work_of(&m);
+        work += estimate_work(&m);
         if (m.body.len >= LONG_MESSAGE) /* its execution is expensive too */
-            conn->native->iteration_work += 4 * work_of(&m);
+            conn->native->iteration_work += 4 * estimate_work(&m);
         if (step == CQL_WIRE_MESSAGE)
-            take_message(conn, &m);
+            dispatch_message(conn, &m);
         else if (step == CQL_WIRE_TOO_BIG && refuses)
             serveri_conn_refuse_overloaded(conn, m.stream);
         else if (step == CQL_WIRE_TOO_BIG)
             reject_too_big(conn, &m, &err);
         else
             reject_malformed(conn, &m, &err);
-        if (!conn->dead)
+        if (!conn->is_closed)
             release_reservation(conn);
     }
     return at;
 }
 
-/* Lends the listener's spare decoder buffers to the connection for one read if `there` is true, and
+/* Lends the listener's spare decoder buffers to the connection for one read if `lend` is true, and
  * takes them back otherwise. */
-static void swap_decoder_buffers(struct serveri_native_conn *conn, bool there)
+static void swap_decoder_buffers(struct serveri_native_conn *conn, bool lend)
 {
     struct serveri_native *native = conn->native;
     struct base_buf *own[2] = {&conn->in.assembly, &conn->in.plain},
                     *lent[2] = {&native->spare_assembly, &native->spare_plain};
     for (int i = 0; i < 2; i++) {
-        struct base_buf *from = there ? lent[i] : own[i], *to = there ? own[i] : lent[i];
+        struct base_buf *from = lend ? lent[i] : own[i], *to = lend ? own[i] : lent[i];
         bool used =
-            !there && i == 0 && (conn->in.partial || conn->in.assembly_at < conn->in.assembly.len);
-        if (used || !from->data || to->data || from->cap > KEEP_SIZE)
+            !lend && i == 0 && (conn->in.partial || conn->in.assembly_at < conn->in.assembly.len);
+        if (used || !from->data || to->data || from->cap > SPARE_BUFFER_MAX)
             continue;
         size_t from_max = from->len_max, to_max = to->len_max;
         *to = *from;
@@ -366,7 +368,7 @@ static void swap_decoder_buffers(struct serveri_native_conn *conn, bool there)
         to->len_max = to_max;
         base_buf_init(from, from_max);
     }
-    if (there)
+    if (lend)
         return;
     if (!conn->in.assembly.data) /* the buffer was returned */
         conn->in.assembly_at = 0;
@@ -374,12 +376,12 @@ static void swap_decoder_buffers(struct serveri_native_conn *conn, bool there)
 }
 
 /* Wipes the consumed part of `bytes` and its decoded copies, which may contain credentials. */
-static void wipe(struct serveri_native_conn *conn, struct base_slice bytes, size_t used)
+static void wipe_consumed(struct serveri_native_conn *conn, struct base_slice bytes, size_t used)
 {
     const struct cql_wire_in *in = &conn->in;
     if (used)
         explicit_bzero((void *)(uintptr_t)bytes.data, used);
-    if (conn->dead) /* closing wiped the other buffers */
+    if (conn->is_closed) /* closing wiped the other buffers */
         return;
     if (in->plain.data)
         explicit_bzero(in->plain.data, in->plain.cap);
@@ -396,10 +398,10 @@ static bool preallocate_assembly(struct serveri_native_conn *conn)
            base_buf_reserve(&conn->in.assembly, 2 * UNAUTHENTICATED_MESSAGE_MAX) == BASE_OK;
 }
 
-/* Saves the unconsumed rest of `bytes` in `unread`. `bytes` lies in `unread` if `kept` is set, and
+/* Saves the unconsumed rest of `bytes` in `unread`. `bytes` lies in `unread` if `in_unread` is set, and
  * otherwise in the receive buffer. Returns false if out of memory. */
-static bool keep_rest(struct serveri_native_conn *conn, struct base_slice bytes, size_t used,
-                      bool kept)
+static bool save_unconsumed(struct serveri_native_conn *conn, struct base_slice bytes, size_t used,
+                            bool in_unread)
 {
     struct base_buf *unread = &conn->unread;
     struct base_slice rest = base_slice(bytes.data + used, bytes.len - used);
@@ -407,12 +409,12 @@ static bool keep_rest(struct serveri_native_conn *conn, struct base_slice bytes,
         base_buf_fini(unread);
         return true;
     }
-    size_t expected = conn->in.segments ? 0 : cql_wire_incoming(&conn->in, rest);
+    size_t expected = conn->in.segments ? 0 : cql_wire_next_message_size(&conn->in, rest);
     if (conn->stage != SERVERI_NATIVE_READY)
         expected = UNAUTHENTICATED_MESSAGE_MAX + RECEIVE_SIZE;
     else if (expected > conn->reserved)
         expected = 0; /* it has no reservation */
-    if (!kept) {
+    if (!in_unread) {
         base_buf_reset(unread);
         if (expected > rest.len && base_buf_reserve(unread, expected) != BASE_OK)
             return false;
@@ -426,26 +428,26 @@ static bool keep_rest(struct serveri_native_conn *conn, struct base_slice bytes,
 }
 
 /* Processes as much of `bytes` as can be admitted and saves the rest. `bytes` lies in `unread` if
- * `kept` is set, and otherwise in the receive buffer. */
-static void consume(struct serveri_native_conn *conn, struct base_slice bytes, bool kept)
+ * `in_unread` is set, and otherwise in the receive buffer. */
+static void process_input(struct serveri_native_conn *conn, struct base_slice bytes, bool in_unread)
 {
-    bool secret = conn->stage != SERVERI_NATIVE_READY;
+    bool may_hold_credentials = conn->stage != SERVERI_NATIVE_READY;
     swap_decoder_buffers(conn, true);
-    bool ok = !secret || preallocate_assembly(conn);
-    size_t used = ok ? take_messages(conn, bytes) : 0;
-    if (secret && !(conn->dead && kept))
-        wipe(conn, bytes, used);
-    if (conn->dead)
+    bool ok = !may_hold_credentials || preallocate_assembly(conn);
+    size_t used = ok ? dispatch_messages(conn, bytes) : 0;
+    if (may_hold_credentials && !(conn->is_closed && in_unread))
+        wipe_consumed(conn, bytes, used);
+    if (conn->is_closed)
         return;
     swap_decoder_buffers(conn, false);
-    ok = ok && keep_rest(conn, bytes, used, kept);
-    if (secret && !kept && bytes.len)
+    ok = ok && save_unconsumed(conn, bytes, used, in_unread);
+    if (may_hold_credentials && !in_unread && bytes.len)
         explicit_bzero(conn->native->receive.data, bytes.len);
     if (!ok) {
         serveri_conn_close(conn);
         return;
     }
-    bool waits = conn->waits || conn->held_back,
+    bool waits = conn->waits || conn->is_paused,
          partial = conn->unread.len > 0 || conn->in.partial || conn->in.discard;
     if (!partial || waits)
         conn->partial_since_ns = 0;
@@ -453,7 +455,7 @@ static void consume(struct serveri_native_conn *conn, struct base_slice bytes, b
         conn->partial_since_ns = net_loop_now(conn->native->loop).ns;
     if (!partial)
         release_reservation(conn);
-    count_in(conn);
+    charge_input(conn);
     serveri_conn_update_events(conn);
 }
 
@@ -462,12 +464,13 @@ static void consume(struct serveri_native_conn *conn, struct base_slice bytes, b
 static void receive(struct serveri_native_conn *conn)
 {
     struct serveri_native *native = conn->native;
-    size_t read_size =
-        conn->reserved || serveri_limits_is_exempt(conn) ? 0 : RECEIVE_SIZE + SERVERI_REQUEST_COST;
+    size_t read_size = conn->reserved || serveri_limits_is_exempt(conn)
+                           ? 0
+                           : RECEIVE_SIZE + SERVERI_REQUEST_OVERHEAD;
     enum serveri_capacity capacity = check_capacity(conn, read_size);
     if (capacity == SERVERI_CAPACITY_CONN_FULL ||
         (capacity == SERVERI_CAPACITY_SHARED_FULL && !conn->throws_on_overload)) {
-        wait_for_capacity(conn, capacity, RECEIVE_SIZE + SERVERI_REQUEST_COST);
+        wait_for_capacity(conn, capacity, RECEIVE_SIZE + SERVERI_REQUEST_OVERHEAD);
         serveri_conn_update_events(conn);
         return;
     }
@@ -479,8 +482,8 @@ static void receive(struct serveri_native_conn *conn)
     }
     conn->read_ns = net_loop_now(native->loop).ns;
     struct base_slice bytes = base_slice(native->receive.data, (size_t)n);
-    bool kept = conn->unread.len > 0;
-    if (kept) {
+    bool in_unread = conn->unread.len > 0;
+    if (in_unread) {
         int rc = base_buf_put_slice(&conn->unread, bytes);
         if (conn->stage != SERVERI_NATIVE_READY)
             explicit_bzero(native->receive.data, (size_t)n);
@@ -490,28 +493,28 @@ static void receive(struct serveri_native_conn *conn)
         }
         bytes = base_buf_view(&conn->unread);
     }
-    consume(conn, bytes, kept);
+    process_input(conn, bytes, in_unread);
 }
 
 void serveri_conn_resume(struct serveri_native_conn *conn)
 {
-    BASE_ASSERT(!conn->dead && !conn->waits && !conn->held_back);
+    BASE_ASSERT(!conn->is_closed && !conn->waits && !conn->is_paused);
     conn->refs++;
     conn->need = 0;
-    if (conn->closing || !has_more(conn))
+    if (conn->closing || !has_buffered_input(conn))
         serveri_conn_update_events(conn);
     else
-        consume(conn, base_buf_view(&conn->unread), true);
+        process_input(conn, base_buf_view(&conn->unread), true);
     serveri_conn_release(conn);
 }
 
-void serveri_conn_ready(struct net_stream *stream, int events)
+void serveri_conn_handle_io(struct net_stream *stream, int events)
 {
     struct serveri_native_conn *conn = BASE_CONTAINER(stream, struct serveri_native_conn, stream);
     conn->refs++;
     if (events & NET_WRITABLE)
         serveri_conn_flush(conn);
-    if (!conn->dead && !conn->closing && !conn->waits && !conn->held_back &&
+    if (!conn->is_closed && !conn->closing && !conn->waits && !conn->is_paused &&
         (events & NET_READABLE))
         receive(conn);
     serveri_conn_release(conn);

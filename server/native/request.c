@@ -32,12 +32,12 @@
 enum { POOL_MAX = 256, KEEP_BYTES = 64 << 10, LARGE_BYTES = 1 << 20, TRIES_MAX = 5 };
 /* Estimated memory per byte of a long request, for text once it is parsed and prepared (based on a
  * list of numbers) and for bound values. */
-enum { TEXT_GROWS = 48, VALUES_GROW = 4 };
+enum { TEXT_MEMORY_FACTOR = 48, VALUES_MEMORY_FACTOR = 4 };
 #define RESULT_SIZE_MAX (256u << 20)
 
 /* The pool. */
 
-static struct serveri_native_request *take_request(struct serveri_native *native)
+static struct serveri_native_request *alloc_request(struct serveri_native *native)
 {
     struct serveri_native_request *r = native->spare_requests;
     if (r) {
@@ -76,7 +76,7 @@ void serveri_request_pool_free(struct serveri_native *native)
 }
 
 /* Empties the buffer, and frees its memory if that exceeds KEEP_BYTES. */
-static void keep_or_free(struct base_buf *buf)
+static void recycle_buffer(struct base_buf *buf)
 {
     base_buf_reset(buf);
     if (buf->cap > KEEP_BYTES)
@@ -89,8 +89,8 @@ static void unbind(struct serveri_native_request *r)
     if (r->exec.result.rows.len_max) {
         r->rows = r->exec.result.rows;
         r->paging_state = r->exec.result.paging_state;
-        keep_or_free(&r->rows);
-        keep_or_free(&r->paging_state);
+        recycle_buffer(&r->rows);
+        recycle_buffer(&r->paging_state);
     }
     r->exec.result = (struct cql_result){0};
     serveri_prepared_release(r->entry);
@@ -106,30 +106,30 @@ static void unbind(struct serveri_native_request *r)
 }
 
 /* An arena that is freed on the offload thread, because freeing it takes milliseconds. */
-struct discarded {
-    struct nodei_long_job job;
+struct arena_free_job {
+    struct nodei_offload_job job;
     struct base_arena arena;
 };
 
-static void discard_run(struct nodei_long_job *job)
+static void run_arena_free(struct nodei_offload_job *job)
 {
-    base_arena_fini(&BASE_CONTAINER(job, struct discarded, job)->arena);
+    base_arena_fini(&BASE_CONTAINER(job, struct arena_free_job, job)->arena);
 }
 
-static void discard_done(struct nodei_long_job *job)
+static void finish_arena_free(struct nodei_offload_job *job)
 {
-    free(BASE_CONTAINER(job, struct discarded, job));
+    free(BASE_CONTAINER(job, struct arena_free_job, job));
 }
 
 /* Frees the arena's memory on the offload thread, or at once if that is not possible. */
-static void discard(struct serveri_native_conn *conn, struct base_arena *arena)
+static void free_arena_in_background(struct serveri_native_conn *conn, struct base_arena *arena)
 {
     /* No job is submitted after the listener has closed. */
-    struct discarded *d = conn->native->closed ? NULL : malloc(sizeof *d);
+    struct arena_free_job *d = conn->native->closed ? NULL : malloc(sizeof *d);
     uint64_t turn = 0; /* run it next, as other requests may wait for the memory */
     if (d) {
-        *d = (struct discarded){{.run = discard_run, .done = discard_done}, *arena};
-        if (nodei_long_work_submit(&conn->native->node->cluster->long_work, &d->job, &turn)) {
+        *d = (struct arena_free_job){{.run = run_arena_free, .done = finish_arena_free}, *arena};
+        if (nodei_offload_submit(&conn->native->node->cluster->offload, &d->job, &turn)) {
             base_arena_init(arena);
             return;
         }
@@ -154,12 +154,12 @@ void serveri_request_end(struct serveri_native_request *r)
     *(r->prev ? &r->prev->next : &conn->requests) = r->next;
     BASE_ASSERT(conn->request_count > 0);
     conn->request_count--;
-    serveri_limits_charge(conn, SERVERI_POOL_REQUESTS, &r->counted, 0);
-    serveri_limits_charge(conn, SERVERI_POOL_RESPONSES, &r->response_counted, 0);
-    serveri_limits_admit(conn, -1);
-    keep_or_free(&r->body);
+    serveri_limits_charge(conn, SERVERI_POOL_REQUESTS, &r->charged_bytes, 0);
+    serveri_limits_charge(conn, SERVERI_POOL_RESPONSES, &r->response_charged_bytes, 0);
+    serveri_limits_count_admitted(conn, -1);
+    recycle_buffer(&r->body);
     if (r->arena.size_bytes > LARGE_BYTES)
-        discard(conn, &r->arena);
+        free_arena_in_background(conn, &r->arena);
     else if (r->arena.size_bytes > KEEP_BYTES)
         base_arena_fini(&r->arena);
     else
@@ -173,7 +173,7 @@ void serveri_request_end(struct serveri_native_request *r)
         free_request(r);
     }
     if (conn->closing && !conn->requests)
-        serveri_conn_dirty(conn);
+        serveri_conn_schedule_flush(conn);
     serveri_conn_release(conn);
 }
 
@@ -240,8 +240,8 @@ static struct serveri_prepared *find_prepared(const struct serveri_native_reques
 
 /* Looks up the prepared statements of an EXECUTE or BATCH. If one is missing, returns NOTFOUND and
  * sets *unprepared to its id, because UNPREPARED has no error code of its own. */
-static int find_entries(struct serveri_native_request *r, struct base_slice *unprepared,
-                        struct base_err *err)
+static int find_prepared_entries(struct serveri_native_request *r, struct base_slice *unprepared,
+                                 struct base_err *err)
 {
     if (r->opcode == CQL_OPCODE_EXECUTE) {
         r->entry = find_prepared(r, r->id);
@@ -277,7 +277,8 @@ static int find_entries(struct serveri_native_request *r, struct base_slice *unp
 
 /* Sets the error for a batch that has exceeded its memory capacity after `done` statements were
  * prepared. */
-static int refuse_large(const struct serveri_native_request *r, size_t done, struct base_err *err)
+static int batch_too_large_error(const struct serveri_native_request *r, size_t done,
+                                 struct base_err *err)
 {
     size_t bytes = r->body.len + r->arena.size_bytes;
     if (r->is_only_request)
@@ -303,7 +304,7 @@ static int prepare_texts(struct serveri_native_request *r, struct base_err *err)
         if (text.data)
             rc = prepare_text(r, text, &r->batch_items[i].prepared, err);
         if (rc == BASE_OK && r->arena.size_bytes > r->capacity)
-            rc = refuse_large(r, i + 1, err);
+            rc = batch_too_large_error(r, i + 1, err);
     }
     return rc;
 }
@@ -313,11 +314,11 @@ static int prepare_texts(struct serveri_native_request *r, struct base_err *err)
 static void on_done(struct cql_exec *exec);
 
 /* Charges the request's body, parsed statements and pending mutations to the request pool. */
-static void count_request(struct serveri_native_request *r)
+static void charge_request(struct serveri_native_request *r)
 {
     size_t arena = r->arena.size_bytes > KEEP_BYTES ? r->arena.size_bytes : 0;
-    serveri_limits_charge(r->conn, SERVERI_POOL_REQUESTS, &r->counted,
-                          r->body.len + SERVERI_REQUEST_COST + arena);
+    serveri_limits_charge(r->conn, SERVERI_POOL_REQUESTS, &r->charged_bytes,
+                          r->body.len + SERVERI_REQUEST_OVERHEAD + arena);
 }
 
 /* Charges the result after a row was added and returns true if it may grow further. Small results
@@ -327,15 +328,15 @@ static bool may_grow(struct cql_exec *exec)
     struct serveri_native_request *r = exec->ctx;
     size_t held = exec->result.rows.len + r->arena.size_bytes;
     held -= r->arena_at_start;
-    if (held <= KEEP_BYTES || held == r->response_counted)
+    if (held <= KEEP_BYTES || held == r->response_charged_bytes)
         return true;
-    serveri_limits_charge(r->conn, SERVERI_POOL_RESPONSES, &r->response_counted, held);
+    serveri_limits_charge(r->conn, SERVERI_POOL_RESPONSES, &r->response_charged_bytes, held);
     return serveri_limits_can_respond(r->conn, 0);
 }
 
 /* Initializes r->exec from the request's options, and hands the result buffers over to it until
  * unbind(). */
-static int fill_exec(struct serveri_native_request *r, struct base_err *err)
+static int init_exec(struct serveri_native_request *r, struct base_err *err)
 {
     const struct cql_query_options *o = &r->options;
     r->exec = (struct cql_exec){
@@ -372,7 +373,7 @@ static int bind_and_start(struct serveri_native_request *r, enum cql_progress *p
 {
     int rc = prepare_texts(r, err);
     if (rc == BASE_OK)
-        rc = fill_exec(r, err);
+        rc = init_exec(r, err);
     if (rc != BASE_OK)
         return rc;
     r->arena_at_start = r->arena.size_bytes;
@@ -389,23 +390,23 @@ static bool handle_start_result(struct serveri_native_request *r, int rc,
                                 enum cql_progress progress, const struct base_err *err)
 {
     if (rc != BASE_OK) {
-        if (!r->conn->dead)
+        if (!r->conn->is_closed)
             serveri_request_respond_error(r, rc, err, NULL);
         serveri_request_end(r);
         return false;
     }
-    count_request(r); /* now including parsed statements and mutations */
+    charge_request(r); /* now including parsed statements and mutations */
     r->started = progress == CQL_PENDING;
     return !r->started;
 }
 
 /* Long requests. */
 
-static void run_to_end(struct serveri_native_request *r, bool ended);
+static void drive_request(struct serveri_native_request *r, bool ended);
 
 /* An offloaded request. It is allocated in the request's arena. */
-struct away {
-    struct nodei_long_job job;
+struct offloaded {
+    struct nodei_offload_job job;
     struct serveri_native_request *r;
     struct nodei_client client; /* a copy of the connection's, with deferring ports */
     int rc;
@@ -419,22 +420,22 @@ struct away {
     struct cql_admin *admin;
 };
 
-static struct away *away_of(struct cql_ports *ports)
+static struct offloaded *get_offloaded(struct cql_ports *ports)
 {
-    return BASE_CONTAINER(ports, struct away, client.ports);
+    return BASE_CONTAINER(ports, struct offloaded, client.ports);
 }
 
 static enum cql_progress defer_read(struct cql_ports *ports, struct cql_read *read)
 {
-    struct away *away = away_of(ports);
-    read->state = away->reads;
-    away->reads = read;
+    struct offloaded *offloaded = get_offloaded(ports);
+    read->state = offloaded->reads;
+    offloaded->reads = read;
     return CQL_PENDING;
 }
 
 static void cancel_deferred_read(struct cql_ports *ports, struct cql_read *read)
 {
-    struct cql_read **at = &away_of(ports)->reads;
+    struct cql_read **at = &get_offloaded(ports)->reads;
     while (*at && *at != read)
         at = (struct cql_read **)&(*at)->state;
     if (*at)
@@ -444,54 +445,54 @@ static void cancel_deferred_read(struct cql_ports *ports, struct cql_read *read)
 
 static enum cql_progress defer_write(struct cql_ports *ports, struct cql_write *write)
 {
-    away_of(ports)->write = write;
+    get_offloaded(ports)->write = write;
     return CQL_PENDING;
 }
 
 static enum cql_progress defer_transaction(struct cql_ports *ports,
                                            struct cql_transaction *transaction)
 {
-    away_of(ports)->transaction = transaction;
+    get_offloaded(ports)->transaction = transaction;
     return CQL_PENDING;
 }
 
 static enum cql_progress defer_admin(struct cql_ports *ports, struct cql_admin *admin)
 {
-    away_of(ports)->admin = admin;
+    get_offloaded(ports)->admin = admin;
     return CQL_PENDING;
 }
 
-static void run_offloaded(struct nodei_long_job *job)
+static void run_offloaded(struct nodei_offload_job *job)
 {
-    struct away *away = BASE_CONTAINER(job, struct away, job);
-    away->rc = bind_and_start(away->r, &away->progress, &away->err);
+    struct offloaded *offloaded = BASE_CONTAINER(job, struct offloaded, job);
+    offloaded->rc = bind_and_start(offloaded->r, &offloaded->progress, &offloaded->err);
 }
 
 /* Performs the deferred operation on the event loop. Deferred reads are not performed here: their
  * `ready` callbacks are invoked, which makes the executor issue them again through the real ports.
  * The first read, which the executor waits for, is notified last. */
-static void run_deferred(struct away *away)
+static void run_deferred(struct offloaded *offloaded)
 {
-    struct serveri_native_request *r = away->r;
-    struct cql_ports *ports = &away->client.ports;
-    if (away->write) {
-        if (ports->ops->write(ports, away->write) == CQL_DONE)
-            away->write->ready(away->write);
-    } else if (away->transaction) {
-        if (ports->ops->transact(ports, away->transaction) == CQL_DONE)
-            away->transaction->ready(away->transaction);
-    } else if (away->admin) {
-        if (ports->ops->admin(ports, away->admin) == CQL_DONE)
-            away->admin->ready(away->admin);
-    } else if (r->conn->dead) {
-        for (struct cql_read *read = away->reads, *next; read; read = next) {
+    struct serveri_native_request *r = offloaded->r;
+    struct cql_ports *ports = &offloaded->client.ports;
+    if (offloaded->write) {
+        if (ports->ops->write(ports, offloaded->write) == CQL_DONE)
+            offloaded->write->ready(offloaded->write);
+    } else if (offloaded->transaction) {
+        if (ports->ops->transact(ports, offloaded->transaction) == CQL_DONE)
+            offloaded->transaction->ready(offloaded->transaction);
+    } else if (offloaded->admin) {
+        if (ports->ops->admin(ports, offloaded->admin) == CQL_DONE)
+            offloaded->admin->ready(offloaded->admin);
+    } else if (r->conn->is_closed) {
+        for (struct cql_read *read = offloaded->reads, *next; read; read = next) {
             next = read->state;
             read->state = NULL;
         }
         if (cql_exec_cancel(&r->exec))
             serveri_request_end(r);
     } else {
-        for (struct cql_read *read = away->reads, *next; read; read = next) {
+        for (struct cql_read *read = offloaded->reads, *next; read; read = next) {
             next = read->state;
             read->state = NULL;
             read->ready(read);
@@ -500,28 +501,28 @@ static void run_deferred(struct away *away)
 }
 
 /* Continues an offloaded request on the event loop, with the real ports restored. */
-static void finish_offloaded(struct nodei_long_job *job)
+static void finish_offloaded(struct nodei_offload_job *job)
 {
-    struct away *away = BASE_CONTAINER(job, struct away, job);
-    struct serveri_native_request *r = away->r;
-    int rc = away->rc;
-    r->away = false;
-    away->client.ports.ops = r->conn->client.ports.ops;
-    if (handle_start_result(r, rc, away->progress, &away->err))
-        run_to_end(r, true);
+    struct offloaded *offloaded = BASE_CONTAINER(job, struct offloaded, job);
+    struct serveri_native_request *r = offloaded->r;
+    int rc = offloaded->rc;
+    r->offloaded = false;
+    offloaded->client.ports.ops = r->conn->client.ports.ops;
+    if (handle_start_result(r, rc, offloaded->progress, &offloaded->err))
+        drive_request(r, true);
     else if (rc == BASE_OK)
-        run_deferred(away);
+        run_deferred(offloaded);
 }
 
 static struct cql_port_ops make_deferring_ops(const struct cql_port_ops *ops)
 {
-    struct cql_port_ops away = *ops; /* the clock and the RNG work on any thread */
-    away.read_next = defer_read;
-    away.read_close = cancel_deferred_read;
-    away.write = defer_write;
-    away.transact = defer_transaction;
-    away.admin = defer_admin;
-    return away;
+    struct cql_port_ops offloaded = *ops; /* the clock and the RNG work on any thread */
+    offloaded.read_next = defer_read;
+    offloaded.read_close = cancel_deferred_read;
+    offloaded.write = defer_write;
+    offloaded.transact = defer_transaction;
+    offloaded.admin = defer_admin;
+    return offloaded;
 }
 
 /* Submits the request to the offload thread. Returns false if it must run on the loop instead. */
@@ -529,23 +530,23 @@ static bool offload_request(struct serveri_native_request *r)
 {
     struct serveri_native_conn *conn = r->conn;
     struct {
-        struct away away;
+        struct offloaded offloaded;
         struct cql_port_ops ops;
     } *all = base_arena_zalloc(&r->arena, sizeof *all);
     if (!all)
         return false;
     all->ops = make_deferring_ops(conn->client.ports.ops);
-    all->away.r = r;
-    all->away.job.run = run_offloaded;
-    all->away.job.done = finish_offloaded;
-    all->away.client = conn->client;
-    all->away.client.ports.ops = &all->ops;
-    r->client = &all->away.client;
-    r->away = nodei_long_work_submit(&conn->native->node->cluster->long_work, &all->away.job,
-                                     &conn->long_turn);
-    if (!r->away)
+    all->offloaded.r = r;
+    all->offloaded.job.run = run_offloaded;
+    all->offloaded.job.done = finish_offloaded;
+    all->offloaded.client = conn->client;
+    all->offloaded.client.ports.ops = &all->ops;
+    r->client = &all->offloaded.client;
+    r->offloaded = nodei_offload_submit(&conn->native->node->cluster->offload, &all->offloaded.job,
+                                        &conn->offload_turn);
+    if (!r->offloaded)
         r->client = &conn->client;
-    return r->away;
+    return r->offloaded;
 }
 
 /* Binds and starts the request. Returns true if execution has already finished, with its result in
@@ -555,14 +556,14 @@ static bool start_exec(struct serveri_native_request *r)
     struct base_slice unprepared = {0};
     struct base_err err = {0};
     enum cql_progress progress = CQL_DONE;
-    int rc = find_entries(r, &unprepared, &err);
+    int rc = find_prepared_entries(r, &unprepared, &err);
     if (rc == BASE_E_NOTFOUND && unprepared.data) {
-        if (!r->conn->dead)
+        if (!r->conn->is_closed)
             serveri_request_respond_unprepared(r, unprepared);
         serveri_request_end(r);
         return false;
     }
-    size_t capacity = r->counted + serveri_limits_get_remaining(r->conn),
+    size_t capacity = r->charged_bytes + serveri_limits_get_remaining(r->conn),
            most = r->conn->native->limits.share[SERVERI_POOL_REQUESTS];
     r->capacity = r->arena.size_bytes + (capacity < most ? capacity : most);
     /* The count includes this request and the reservation made while it was arriving. */
@@ -577,10 +578,10 @@ static bool start_exec(struct serveri_native_request *r)
 
 /* Starts the request unless it has `ended`, retries it on STALE, and responds when it has
  * finished. */
-static void run_to_end(struct serveri_native_request *r, bool ended)
+static void drive_request(struct serveri_native_request *r, bool ended)
 {
     while (ended || start_exec(r)) {
-        if (r->exec.rc != BASE_E_STALE || r->tries++ >= TRIES_MAX || r->conn->dead) {
+        if (r->exec.rc != BASE_E_STALE || r->tries++ >= TRIES_MAX || r->conn->is_closed) {
             serveri_request_respond(r);
             serveri_request_end(r);
             return;
@@ -594,7 +595,7 @@ static void on_done(struct cql_exec *exec)
 {
     struct serveri_native_request *r = exec->ctx;
     r->started = false;
-    run_to_end(r, true);
+    drive_request(r, true);
 }
 
 /* Messages. */
@@ -603,7 +604,7 @@ struct serveri_native_request *serveri_request_begin(struct serveri_native_conn 
                                                      const struct cql_message *m)
 {
     struct serveri_native *native = conn->native;
-    struct serveri_native_request *r = take_request(native);
+    struct serveri_native_request *r = alloc_request(native);
     if (!r || base_buf_put_slice(&r->body, m->body) != BASE_OK) {
         if (r)
             free_request(r);
@@ -615,7 +616,7 @@ struct serveri_native_request *serveri_request_begin(struct serveri_native_conn 
     r->stream = m->stream;
     r->opcode = m->opcode;
     r->tries = 0;
-    r->started = r->away = false;
+    r->started = r->offloaded = false;
     r->client = &conn->client;
     r->has_tracing_id = false;
     r->exec.result = (struct cql_result){0};
@@ -623,15 +624,15 @@ struct serveri_native_request *serveri_request_begin(struct serveri_native_conn 
     r->text = r->keyspace = r->id = r->metadata_id = (struct base_slice){0};
     r->options = (struct cql_query_options){0};
     r->batch = (struct cql_batch_request){0};
-    r->counted = r->response_counted = 0;
+    r->charged_bytes = r->response_charged_bytes = 0;
     /* The memory that a long request needs is known only afterwards, so an estimate is charged
      * now. */
-    size_t grows = m->body.len < SERVERI_LONG_REQUEST ? 1
-                   : m->opcode == CQL_OPCODE_EXECUTE  ? VALUES_GROW
-                                                      : TEXT_GROWS;
-    serveri_limits_charge(conn, SERVERI_POOL_REQUESTS, &r->counted,
-                          m->body.len * grows + SERVERI_REQUEST_COST);
-    serveri_limits_admit(conn, 1);
+    size_t memory_factor = m->body.len < SERVERI_LONG_REQUEST ? 1
+                           : m->opcode == CQL_OPCODE_EXECUTE  ? VALUES_MEMORY_FACTOR
+                                                              : TEXT_MEMORY_FACTOR;
+    serveri_limits_charge(conn, SERVERI_POOL_REQUESTS, &r->charged_bytes,
+                          m->body.len * memory_factor + SERVERI_REQUEST_OVERHEAD);
+    serveri_limits_count_admitted(conn, 1);
     native->stats.requests++;
     r->prev = NULL;
     r->next = conn->requests;
@@ -728,8 +729,9 @@ static void trace_request(struct serveri_native_request *r, bool requested,
 }
 
 /* Strips the custom payload from `m`. Only the key `traceparent` is interpreted. */
-static int take_payload(struct serveri_native_conn *conn, struct cql_message *m, bool *has_parent,
-                        struct nodei_span_parent *parent, struct base_err *err)
+static int strip_custom_payload(struct serveri_native_conn *conn, struct cql_message *m,
+                                bool *has_parent, struct nodei_span_parent *parent,
+                                struct base_err *err)
 {
     struct base_arena scratch;
     struct cql_prefix prefix;
@@ -740,7 +742,7 @@ static int take_payload(struct serveri_native_conn *conn, struct cql_message *m,
     int rc = cql_get_prefix(m, &scratch, &prefix, err);
     for (size_t i = 0; rc == BASE_OK && i < prefix.payload_count; i++)
         if (base_slice_equal(prefix.payload[i].key, BASE_SLICE_LIT("traceparent")))
-            *has_parent = nodei_spans_wanted(conn->native->node->cluster) &&
+            *has_parent = nodei_is_span_export_enabled(conn->native->node->cluster) &&
                           nodei_span_parent(prefix.payload[i].value, parent);
     base_arena_fini(&scratch);
     return rc;
@@ -751,9 +753,9 @@ void serveri_request_handle(struct serveri_native_conn *conn, struct cql_message
     struct nodei_span_parent parent;
     bool has_parent;
     struct base_err err = {0};
-    int rc = take_payload(conn, m, &has_parent, &parent, &err);
+    int rc = strip_custom_payload(conn, m, &has_parent, &parent, &err);
     if (rc != BASE_OK) {
-        serveri_conn_respond_code(conn, m->stream, CQL_ERROR_PROTOCOL, "%s", err.text);
+        serveri_conn_respond_errorf(conn, m->stream, CQL_ERROR_PROTOCOL, "%s", err.text);
         return;
     }
     if (m->opcode == CQL_OPCODE_PREPARE) {
@@ -762,8 +764,8 @@ void serveri_request_handle(struct serveri_native_conn *conn, struct cql_message
     }
     if (m->opcode != CQL_OPCODE_QUERY && m->opcode != CQL_OPCODE_EXECUTE &&
         m->opcode != CQL_OPCODE_BATCH) {
-        serveri_conn_respond_code(conn, m->stream, CQL_ERROR_PROTOCOL, "Unknown opcode %u",
-                                  m->opcode);
+        serveri_conn_respond_errorf(conn, m->stream, CQL_ERROR_PROTOCOL, "Unknown opcode %u",
+                                    m->opcode);
         return;
     }
     struct serveri_native_request *r = serveri_request_begin(conn, m);
@@ -773,15 +775,15 @@ void serveri_request_handle(struct serveri_native_conn *conn, struct cql_message
     if (rc == BASE_OK && r->opcode != CQL_OPCODE_EXECUTE)
         rc = serveri_request_set_keyspace(r, &err);
     if (rc != BASE_OK) {
-        serveri_conn_respond_code(conn, m->stream,
-                                  rc == BASE_E_INVALID ? CQL_ERROR_PROTOCOL : CQL_ERROR_OVERLOADED,
-                                  "%s", err.text);
+        serveri_conn_respond_errorf(
+            conn, m->stream, rc == BASE_E_INVALID ? CQL_ERROR_PROTOCOL : CQL_ERROR_OVERLOADED, "%s",
+            err.text);
         serveri_request_end(r);
         return;
     }
     if (m->flags & CQL_FLAG_TRACING || has_parent)
         trace_request(r, m->flags & CQL_FLAG_TRACING, has_parent ? &parent : NULL);
-    run_to_end(r, false);
+    drive_request(r, false);
 }
 
 void serveri_requests_abandon(struct serveri_native_conn *conn)

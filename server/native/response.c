@@ -7,7 +7,8 @@
 
 /* Adds the keyspace and table name to an ALREADY_EXISTS error. The protocol defines this code only
  * for keyspaces and tables, so other objects get INVALID. */
-static void name_what_exists(const struct serveri_native_request *r, struct cql_error *error)
+static void fill_already_exists_error(const struct serveri_native_request *r,
+                                      struct cql_error *error)
 {
     const struct cql_statement *s = r->prepared ? cql_prepared_statement(r->prepared) : NULL;
     if (error->code != CQL_ERROR_ALREADY_EXISTS)
@@ -28,8 +29,8 @@ void serveri_request_respond_error(struct serveri_native_request *r, int rc,
     struct cql_error error;
     struct base_slice types[CQL_FAILED_TYPES_MAX];
     cql_error_make(rc, err, outcome, &error);
-    name_what_exists(r, &error);
-    cql_error_name_function(err, types, &error);
+    fill_already_exists_error(r, &error);
+    cql_error_set_function(err, types, &error);
     serveri_conn_respond_error(r->conn, r->stream, &error);
 }
 
@@ -45,7 +46,7 @@ void serveri_request_respond_unprepared(struct serveri_native_request *r, struct
 }
 
 /* Decides whether the result metadata is skipped, sent, or sent with a new metadata id. */
-static struct cql_rows_options rows_options(const struct serveri_native_request *r)
+static struct cql_rows_options choose_rows_options(const struct serveri_native_request *r)
 {
     struct cql_rows_options options = {.skip_metadata = r->options.skip_metadata};
     const struct cql_column_spec *columns;
@@ -64,7 +65,7 @@ static struct cql_rows_options rows_options(const struct serveri_native_request 
 
 /* Fills `prefix` with the tracing id and the warnings that precede the result, and sets *flags to
  * the matching header flags. */
-static int put_prefix(struct serveri_native_request *r, uint8_t *flags, struct cql_prefix *prefix)
+static int build_prefix(struct serveri_native_request *r, uint8_t *flags, struct cql_prefix *prefix)
 {
     const struct cql_exec *exec = &r->exec;
     *prefix = (struct cql_prefix){.has_tracing_id = r->has_tracing_id, .tracing_id = r->tracing_id};
@@ -87,10 +88,10 @@ static int put_prefix(struct serveri_native_request *r, uint8_t *flags, struct c
 static int put_response(struct serveri_native_request *r)
 {
     struct cql_wire_out *out = &r->conn->out;
-    const struct cql_rows_options options = rows_options(r);
+    const struct cql_rows_options options = choose_rows_options(r);
     struct cql_prefix prefix;
     uint8_t flags;
-    int rc = put_prefix(r, &flags, &prefix);
+    int rc = build_prefix(r, &flags, &prefix);
     if (rc == BASE_OK)
         rc = cql_wire_begin(out, CQL_OPCODE_RESULT, r->stream, flags);
     if (rc != BASE_OK)
@@ -108,15 +109,15 @@ static int put_response(struct serveri_native_request *r)
 void serveri_request_respond(struct serveri_native_request *r)
 {
     const struct cql_exec *exec = &r->exec;
-    if (r->conn->dead)
+    if (r->conn->is_closed)
         return;
     if (exec->rc != BASE_OK) {
         serveri_request_respond_error(r, exec->rc, &exec->err, &exec->outcome);
         return;
     }
-    serveri_conn_borrow_out(r->conn);
+    serveri_conn_ensure_output_buffer(r->conn);
     int rc = put_response(r);
     if (rc != BASE_OK)
         serveri_request_respond_error(r, rc, NULL, NULL);
-    serveri_conn_dirty(r->conn);
+    serveri_conn_schedule_flush(r->conn);
 }

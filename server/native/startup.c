@@ -17,10 +17,10 @@
 
 static const char authenticator_class[] = "org.apache.cassandra.auth.PasswordAuthenticator";
 
-static void protocol_error(struct serveri_native_conn *conn, const struct cql_message *m,
-                           const char *text)
+static void respond_protocol_error(struct serveri_native_conn *conn, const struct cql_message *m,
+                                   const char *text)
 {
-    serveri_conn_respond_code(conn, m->stream, CQL_ERROR_PROTOCOL, "%s", text);
+    serveri_conn_respond_errorf(conn, m->stream, CQL_ERROR_PROTOCOL, "%s", text);
 }
 
 /* OPTIONS. */
@@ -44,7 +44,7 @@ static void handle_options(struct serveri_native_conn *conn, const struct cql_me
     if (cql_wire_put_multimap(&body, entries, BASE_COUNT(entries)) == BASE_OK)
         serveri_conn_respond(conn, CQL_OPCODE_SUPPORTED, m->stream, base_buf_view(&body));
     else
-        serveri_conn_end(conn);
+        serveri_conn_close_after_flush(conn);
     base_buf_fini(&body);
 }
 
@@ -63,9 +63,9 @@ static bool set_compression(struct serveri_native_conn *conn, const struct cql_m
     } else if (base_slice_equal_nocase(name, BASE_SLICE_LIT("snappy")) && conn->version < 5) {
         compression = CQL_WIRE_SNAPPY;
     } else {
-        serveri_conn_respond_code(conn, m->stream, CQL_ERROR_PROTOCOL,
-                                  "Unknown or unsupported compression algorithm: %.*s",
-                                  (int)(name.len < 64 ? name.len : 64), (const char *)name.data);
+        serveri_conn_respond_errorf(conn, m->stream, CQL_ERROR_PROTOCOL,
+                                    "Unknown or unsupported compression algorithm: %.*s",
+                                    (int)(name.len < 64 ? name.len : 64), (const char *)name.data);
         return false;
     }
     conn->in.compression = compression;
@@ -81,7 +81,7 @@ static bool version_is_supported(struct base_slice version)
 }
 
 /* Returns a heap copy of at most 128 bytes of `s`, or NULL if it is empty or memory is short. */
-static char *copy_short(struct base_slice s)
+static char *copy_truncated(struct base_slice s)
 {
     return s.data && s.len ? strndup((const char *)s.data, s.len < 128 ? s.len : 128) : NULL;
 }
@@ -95,13 +95,13 @@ static void respond_to_startup(struct serveri_native_conn *conn, const struct cq
     conn->out.compression = CQL_WIRE_PLAIN;
     if (!nodei_auth_is_required(conn->native->node)) {
         conn->stage = SERVERI_NATIVE_READY;
-        serveri_conn_limit_messages(conn);
+        serveri_conn_update_message_limit(conn);
         serveri_conn_respond(conn, CQL_OPCODE_READY, m->stream, (struct base_slice){0});
     } else if (cql_wire_put_string(&body, base_slice_str(authenticator_class)) == BASE_OK) {
         conn->stage = SERVERI_NATIVE_AUTHENTICATING;
         serveri_conn_respond(conn, CQL_OPCODE_AUTHENTICATE, m->stream, base_buf_view(&body));
     } else {
-        serveri_conn_end(conn);
+        serveri_conn_close_after_flush(conn);
     }
     conn->out.compression = compression;
     conn->in.version = conn->version;
@@ -116,34 +116,34 @@ static void handle_startup(struct serveri_native_conn *conn, const struct cql_me
     struct cql_wire_pair *pairs;
     size_t count;
     if (conn->stage != SERVERI_NATIVE_NEW) {
-        protocol_error(conn, m,
-                       "Unexpected message STARTUP, the connection is already initialized");
+        respond_protocol_error(conn, m,
+                               "Unexpected message STARTUP, the connection is already initialized");
         return;
     }
     base_arena_init(&arena);
     if (!cql_wire_get_string_map(&r, &arena, &pairs, &count)) {
-        protocol_error(conn, m, "Truncated or malformed STARTUP message");
+        respond_protocol_error(conn, m, "Truncated or malformed STARTUP message");
         goto out;
     }
     struct base_slice version = cql_wire_map_get(pairs, count, "CQL_VERSION");
     if (!version.data) {
-        protocol_error(conn, m, "Missing value CQL_VERSION in STARTUP message");
+        respond_protocol_error(conn, m, "Missing value CQL_VERSION in STARTUP message");
         goto out;
     }
     if (!version_is_supported(version)) {
-        serveri_conn_respond_code(conn, m->stream, CQL_ERROR_PROTOCOL,
-                                  "CQL version %.*s is not supported by the binary protocol "
-                                  "(supported version are >= 3.0.0)",
-                                  (int)(version.len < 32 ? version.len : 32),
-                                  (const char *)version.data);
+        serveri_conn_respond_errorf(conn, m->stream, CQL_ERROR_PROTOCOL,
+                                    "CQL version %.*s is not supported by the binary protocol "
+                                    "(supported version are >= 3.0.0)",
+                                    (int)(version.len < 32 ? version.len : 32),
+                                    (const char *)version.data);
         goto out;
     }
     if (!set_compression(conn, m, cql_wire_map_get(pairs, count, "COMPRESSION")))
         goto out;
     conn->throws_on_overload =
         base_slice_equal(cql_wire_map_get(pairs, count, "THROW_ON_OVERLOAD"), BASE_SLICE_LIT("1"));
-    conn->driver_name = copy_short(cql_wire_map_get(pairs, count, "DRIVER_NAME"));
-    conn->driver_version = copy_short(cql_wire_map_get(pairs, count, "DRIVER_VERSION"));
+    conn->driver_name = copy_truncated(cql_wire_map_get(pairs, count, "DRIVER_NAME"));
+    conn->driver_version = copy_truncated(cql_wire_map_get(pairs, count, "DRIVER_VERSION"));
     respond_to_startup(conn, m);
 out:
     base_arena_fini(&arena);
@@ -166,7 +166,7 @@ static void end_connection(void *ctx)
               "closing the connection of %s because its role was dropped or disabled",
               conn->client.address);
     conn->registered = 0;
-    serveri_conn_end(conn);
+    serveri_conn_close_after_flush(conn);
 }
 
 static void login_done(struct nodei_login *ended)
@@ -176,20 +176,20 @@ static void login_done(struct nodei_login *ended)
     BASE_ASSERT(conn->login == ended);
     conn->login = NULL;
     conn->client.principal = ended->principal;
-    if (ended->rc == BASE_OK && !conn->dead) {
+    if (ended->rc == BASE_OK && !conn->is_closed) {
         static const uint8_t no_token[4] = {0xff, 0xff, 0xff, 0xff};
         ended->principal->ended = end_connection;
         ended->principal->ctx = conn;
         conn->stage = SERVERI_NATIVE_READY;
-        serveri_conn_limit_messages(conn);
+        serveri_conn_update_message_limit(conn);
         serveri_conn_respond(conn, CQL_OPCODE_AUTH_SUCCESS, l->stream,
                              base_slice(no_token, sizeof no_token));
-    } else if (!conn->dead) {
+    } else if (!conn->is_closed) {
         bool overloaded = ended->rc == BASE_E_OVERLOADED || ended->rc == BASE_E_NOMEM;
-        serveri_conn_respond_code(conn, l->stream,
-                                  overloaded ? CQL_ERROR_OVERLOADED : CQL_ERROR_CREDENTIALS, "%s",
-                                  ended->err.text);
-        serveri_conn_end(conn);
+        serveri_conn_respond_errorf(conn, l->stream,
+                                    overloaded ? CQL_ERROR_OVERLOADED : CQL_ERROR_CREDENTIALS, "%s",
+                                    ended->err.text);
+        serveri_conn_close_after_flush(conn);
     }
     free(l);
     serveri_conn_release(conn);
@@ -197,24 +197,25 @@ static void login_done(struct nodei_login *ended)
 
 /* Parses a SASL PLAIN token, which is [authorization id] NUL user NUL password. On failure, returns
  * false and sets *fault to the reason. */
-static bool take_credentials(struct base_slice token, struct nodei_login *login, const char **fault)
+static bool parse_credentials(struct base_slice token, struct nodei_login *login,
+                              const char **reason)
 {
     const uint8_t *end = token.data + token.len;
     const uint8_t *user = token.len ? memchr(token.data, 0, token.len) : NULL;
     const uint8_t *password = user ? memchr(user + 1, 0, (size_t)(end - user) - 1) : NULL;
-    *fault = "Credentials are not in SASL PLAIN format";
+    *reason = "Credentials are not in SASL PLAIN format";
     if (!password)
         return false;
     size_t user_len = (size_t)(password - user) - 1, password_len = (size_t)(end - password) - 1;
-    *fault = "Authentication ID must not be null";
+    *reason = "Authentication ID must not be null";
     if (user_len == 0)
         return false;
     memcpy(login->user, user + 1,
            user_len < sizeof login->user ? user_len : sizeof login->user - 1);
-    *fault = "Password must not be null";
+    *reason = "Password must not be null";
     if (password_len == 0)
         return false;
-    *fault = "Provided username and/or password are too long";
+    *reason = "Provided username and/or password are too long";
     if (user_len >= sizeof login->user || password_len >= sizeof login->password ||
         memchr(password + 1, 0, password_len))
         return false;
@@ -226,28 +227,28 @@ static void handle_auth_response(struct serveri_native_conn *conn, const struct 
 {
     struct base_reader r = base_reader(m->body);
     struct base_slice token;
-    const char *fault = "No credentials";
+    const char *reason = "No credentials";
     bool is_null;
     if (conn->stage != SERVERI_NATIVE_AUTHENTICATING || conn->login) {
-        protocol_error(conn, m,
-                       "Unexpected message AUTH_RESPONSE, no authentication response is expected");
+        respond_protocol_error(
+            conn, m, "Unexpected message AUTH_RESPONSE, no authentication response is expected");
         return;
     }
     struct login *l = calloc(1, sizeof *l);
     if (!l) {
-        serveri_conn_respond_code(conn, m->stream, CQL_ERROR_OVERLOADED, "out of memory");
+        serveri_conn_respond_errorf(conn, m->stream, CQL_ERROR_OVERLOADED, "out of memory");
         return;
     }
-    bool taken =
-        cql_wire_get_bytes(&r, &token, &is_null) && take_credentials(token, &l->login, &fault);
+    bool parsed =
+        cql_wire_get_bytes(&r, &token, &is_null) && parse_credentials(token, &l->login, &reason);
     if (m->body.len)
         explicit_bzero((void *)(uintptr_t)m->body.data,
                        m->body.len); /* our own buffer, which is not read again */
-    if (!taken) {
+    if (!parsed) {
         nodei_login_report_failure(conn->native->node, NODEI_LOGIN_NATIVE, conn->client.address,
-                                   l->login.user, fault);
-        serveri_conn_respond_code(conn, m->stream, CQL_ERROR_CREDENTIALS, "%s", fault);
-        serveri_conn_end(conn);
+                                   l->login.user, reason);
+        serveri_conn_respond_errorf(conn, m->stream, CQL_ERROR_CREDENTIALS, "%s", reason);
+        serveri_conn_close_after_flush(conn);
         explicit_bzero(l, sizeof *l);
         free(l);
         return;
@@ -274,14 +275,14 @@ static void handle_register(struct serveri_native_conn *conn, const struct cql_m
     base_arena_init(&arena);
     bool ok = cql_wire_get_string_list(&r, &arena, &names, &count);
     if (!ok)
-        protocol_error(conn, m, "Truncated or malformed REGISTER message");
+        respond_protocol_error(conn, m, "Truncated or malformed REGISTER message");
     for (size_t i = 0; ok && i < count; i++) {
         int kind = cql_event_by_name(names[i]);
         ok = kind >= 0;
         if (ok)
             kinds |= (uint8_t)(1u << kind);
         else
-            serveri_conn_respond_code(
+            serveri_conn_respond_errorf(
                 conn, m->stream, CQL_ERROR_PROTOCOL, "Invalid value '%.*s' for Event.Type",
                 (int)(names[i].len < 64 ? names[i].len : 64), (const char *)names[i].data);
     }
@@ -309,10 +310,10 @@ bool serveri_startup_handle(struct serveri_native_conn *conn, const struct cql_m
         break;
     }
     if (conn->stage != SERVERI_NATIVE_READY) {
-        serveri_conn_respond_code(
+        serveri_conn_respond_errorf(
             conn, m->stream, CQL_ERROR_PROTOCOL, "Unexpected message of opcode %u, expecting %s",
             m->opcode, conn->stage == SERVERI_NATIVE_NEW ? "STARTUP or OPTIONS" : "AUTH_RESPONSE");
-        serveri_conn_end(conn);
+        serveri_conn_close_after_flush(conn);
         return true;
     }
     if (m->opcode != CQL_OPCODE_REGISTER)

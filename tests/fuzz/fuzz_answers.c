@@ -46,15 +46,16 @@ static void use(struct driver_cluster *cluster)
     static const int64_t tokens[] = {INT64_MIN, -1, 0, INT64_MAX};
     uint16_t down[8];
     for (size_t i = 0; i < cluster->host_count; i++)
-        driver_host_up(&cluster->hosts[i]);
+        driver_host_on_connected(&cluster->hosts[i]);
     for (size_t i = 0; i < BASE_COUNT(tokens); i++) {
-        struct driver_route route = {.token = tokens[i], .has_token = true};
+        struct driver_query_plan route = {.token = tokens[i], .has_token = true};
         if (cluster->metadata && cluster->metadata->keyspace_count)
             route.keyspace =
                 cluster->metadata->keyspaces[i % cluster->metadata->keyspace_count].name;
-        for (size_t host; (host = driver_cluster_next(cluster, &route)) != DRIVER_NO_HOST;)
+        for (size_t host; (host = driver_cluster_next_host(cluster, &route)) != DRIVER_NO_HOST;)
             require(host < cluster->host_count && cluster->hosts[host].is_up);
-        require(driver_cluster_down(cluster, &route, down, BASE_COUNT(down)) <= BASE_COUNT(down));
+        require(driver_cluster_list_fallback_hosts(cluster, &route, down, BASE_COUNT(down)) <=
+                BASE_COUNT(down));
     }
 }
 
@@ -63,7 +64,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     struct driver_connection cql = {.config.host = "127.0.0.1", .version = VERSION};
     struct driver_control control;
     struct driver_cluster cluster;
-    struct driver_news news = {0};
+    struct driver_control_event news = {0};
     struct base_err err = {0};
     int fds[2];
     require(socketpair(AF_UNIX, SOCK_STREAM | SOCK_NONBLOCK, 0, fds) == 0);
@@ -73,16 +74,16 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     base_buf_init(&cql.received, 1u << 24);
     cql.in.version = cql.out.version = VERSION;
     driver_cluster_init(&cluster);
-    require(driver_cluster_add(&cluster, "127.0.0.1", 9042, &err) == BASE_OK);
-    driver_host_up(&cluster.hosts[0]);
+    require(driver_cluster_add_host(&cluster, "127.0.0.1", 9042, &err) == BASE_OK);
+    driver_host_on_connected(&cluster.hosts[0]);
 
     driver_control_begin(&control, &cql, 0, 1);
     put_messages(base_slice(data, size), fds[1]);
     /* The loop ends because the other side of the socket is shut down. */
-    for (uint64_t now_ms = 1; news.kind != DRIVER_NEWS_LOST; now_ms += 700) {
+    for (uint64_t now_ms = 1; news.kind != DRIVER_EVENT_CONNECTION_LOST; now_ms += 700) {
         driver_control_next(&control, now_ms, &news, &err);
-        if (news.kind == DRIVER_NEWS_CLUSTER &&
-            driver_cluster_learn(&cluster, 0, news.metadata, &err) != BASE_OK)
+        if (news.kind == DRIVER_EVENT_METADATA &&
+            driver_cluster_set_metadata(&cluster, 0, news.metadata, &err) != BASE_OK)
             require(err.text[0]);
         use(&cluster);
     }

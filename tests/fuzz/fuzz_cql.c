@@ -54,13 +54,13 @@ static struct base_slice next_text(const uint8_t **cell)
 static void describe(struct base_arena *arena, const struct base_schema *schema,
                      struct cql_result *result)
 {
-    static const struct cql_describe_facts facts = {.cluster_name = "c", .snitch = "s"};
+    static const struct cql_describe_cluster_info facts = {.cluster_name = "c", .snitch = "s"};
     struct cql_context context = {.schema = schema};
     struct cql_statement *statement;
     BASE_ASSERT(cql_parse(arena, BASE_SLICE_LIT("DESCRIBE SCHEMA WITH INTERNALS"), &statement,
                           NULL) == BASE_OK);
     cql_result_init(result, 1 << 26);
-    BASE_ASSERT(cql_describe_run(arena, statement, &context, &facts, result, NULL) == BASE_OK);
+    BASE_ASSERT(cql_execute_describe(arena, statement, &context, &facts, result, NULL) == BASE_OK);
 }
 
 /* Checks that executing the output of DESCRIBE on an empty schema reproduces the schema. */

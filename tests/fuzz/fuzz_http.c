@@ -42,7 +42,7 @@ static void fuzz_chunks(struct base_slice bytes)
     struct neti_chunk chunk;
     for (uint32_t number = 0;; number++) {
         const uint8_t *at = in.p;
-        int rc = neti_chunk_get(&in, NULL, 1, 1, number, FUZZ_SIZE_MAX, &chunk, NULL);
+        int rc = neti_chunk_decode(&in, NULL, 1, 1, number, FUZZ_SIZE_MAX, &chunk, NULL);
         if (rc != BASE_OK) {
             require(in.p == at &&
                     (rc == BASE_E_BUSY || rc == BASE_E_CORRUPT || rc == BASE_E_LIMIT));
@@ -51,7 +51,7 @@ static void fuzz_chunks(struct base_slice bytes)
         /* With one byte missing, the decoder must wait for more input. */
         struct base_reader shorter = base_reader(base_slice(at, (size_t)(in.p - at) - 1));
         struct neti_chunk none;
-        require(neti_chunk_get(&shorter, NULL, 1, 1, number, FUZZ_SIZE_MAX, &none, NULL) ==
+        require(neti_chunk_decode(&shorter, NULL, 1, 1, number, FUZZ_SIZE_MAX, &none, NULL) ==
                 BASE_E_BUSY);
         fuzz_payload(chunk.payload, (chunk.flags & NETI_CHUNK_LZ4) != 0, chunk.raw_size);
     }

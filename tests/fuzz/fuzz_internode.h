@@ -46,7 +46,7 @@ static inline void fuzz_payload(struct base_slice payload, bool lz4, size_t raw_
     struct base_slice frames;
     base_buf_init(&raw, 0);
     require(raw_size <= FUZZ_SIZE_MAX);
-    if (neti_payload_open(payload, lz4, raw_size, &raw, &frames, NULL) == BASE_OK) {
+    if (neti_payload_decompress(payload, lz4, raw_size, &raw, &frames, NULL) == BASE_OK) {
         require(frames.len == raw_size);
         fuzz_frames(frames);
     }

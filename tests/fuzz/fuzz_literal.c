@@ -193,7 +193,7 @@ static bool value_of(struct base_arena *arena, const char *form, struct base_sli
     int rc = type ? cqli_expr_prepare(&p, term, BASE_SLICE_LIT("v"), type, &expr)
                   : cqli_expr_prepare_selector(&p, term, &expr);
     require((rc == BASE_OK) == (expr != NULL));
-    if (rc != BASE_OK || cqli_expr_name(&p, term, &copy) != BASE_OK ||
+    if (rc != BASE_OK || cqli_selector_column_name(&p, term, &copy) != BASE_OK ||
         cqli_expr_has_aggregate(expr))
         return false;
     for (size_t i = 0; i < 64; i++)

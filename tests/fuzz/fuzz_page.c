@@ -28,7 +28,7 @@ static size_t walk(struct base_slice page, bool reversed, const struct base_page
     struct base_partition part;
     struct base_item item;
     size_t n = 0;
-    require(base_page_source(page, reversed, upto, &source, NULL) == BASE_OK);
+    require(base_page_open_source(page, reversed, upto, &source, NULL) == BASE_OK);
     for (;;) {
         require(source->ops->partition(source, &part, NULL) == BASE_OK);
         if (!part.pkey.len)
@@ -61,13 +61,13 @@ static void fuzz_page(struct base_slice page, bool reversed)
     for (size_t i = 0; i < n; i++) /* The positions point into the page. */
         (void)walk(page, reversed, &positions[i], NULL);
     base_buf_init(&out, 1 << 26);
-    require(base_page_source(page, reversed, NULL, &source, NULL) == BASE_OK);
+    require(base_page_open_source(page, reversed, NULL, &source, NULL) == BASE_OK);
     require(base_page_write(source, reversed, 1000, 500, &BASE_PAGE_LIMITS_NONE, &out, NULL) ==
             BASE_OK);
     source->ops->close(source);
     require(base_page_check(base_buf_view(&out), reversed, &again));
     base_buf_reset(&out);
-    require(base_page_source(page, reversed, NULL, &source, NULL) == BASE_OK);
+    require(base_page_open_source(page, reversed, NULL, &source, NULL) == BASE_OK);
     struct base_page_limits limits = {.rows_max = 1, .partition_rows_max = 1, .bytes_max = 1};
     require(base_page_write(source, reversed, 1000, INT64_MIN, &limits, &out, NULL) == BASE_OK);
     source->ops->close(source);

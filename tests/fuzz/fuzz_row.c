@@ -44,9 +44,9 @@ static void fuzz_mutation(struct base_slice bytes)
         struct base_slice ckey, row;
         struct base_range_deletion range;
         for (uint64_t i = 0; i < m.range_count; i++)
-            require(base_mutation_range(&m.ranges, &range));
+            require(base_mutation_next_range(&m.ranges, &range));
         for (uint64_t i = 0; i < m.row_count; i++) {
-            require(base_mutation_row(&m.rows, &ckey, &row));
+            require(base_mutation_next_row(&m.rows, &ckey, &row));
             if (ok)
                 fuzz_rows(row, row);
         }

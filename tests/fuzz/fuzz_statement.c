@@ -139,8 +139,8 @@ static void check_statement(struct base_arena *arena, const struct cql_statement
         check_relations(s->where, text);
         check_relations(m->conditions, text);
         break;
-    case CQL_REFUSED:
-        BASE_ASSERT(s->refused && s->refused_why);
+    case CQL_UNSUPPORTED:
+        BASE_ASSERT(s->refused && s->unsupported_reason);
         break;
     default:
         break;
@@ -201,13 +201,13 @@ static void prepare(struct base_arena *arena, const struct cql_statement *statem
 
 static void check_described(struct base_arena *arena, const struct cql_statement *statement)
 {
-    static const struct cql_describe_facts facts = {.cluster_name = "c", .snitch = "s"};
+    static const struct cql_describe_cluster_info facts = {.cluster_name = "c", .snitch = "s"};
     struct base_schema *schema = make_schema(arena);
     struct cql_context context = {.schema = schema, .keyspace = BASE_SLICE_LIT("k")};
     struct cql_result result;
     struct base_err err;
     cql_result_init(&result, 1 << 24);
-    (void)!cql_describe_run(arena, statement, &context, &facts, &result, &err);
+    (void)!cql_execute_describe(arena, statement, &context, &facts, &result, &err);
     cql_result_fini(&result);
     base_schema_release(schema);
 }

@@ -12,7 +12,8 @@
     do {                                                                                           \
         base_err_clear(&(err));                                                                    \
         int ck_rc_ = (expr);                                                                       \
-        ck_assert_msg(ck_rc_ == BASE_OK, "%s: %s: %s", #expr, base_err_words(ck_rc_), (err).text); \
+        ck_assert_msg(ck_rc_ == BASE_OK, "%s: %s: %s", #expr, base_err_describe(ck_rc_),           \
+                      (err).text);                                                                 \
     } while (0)
 /* Asserts that `expr` returns `code_` and sets `err` to that code and a non-empty message. */
 #define ck_fails(expr, code_, err)                                                                 \
@@ -20,7 +21,7 @@
         base_err_clear(&(err));                                                                    \
         int ck_rc_ = (expr);                                                                       \
         ck_assert_msg(ck_rc_ == (code_), "%s: %s (%s), expected %s", #expr,                        \
-                      base_err_words(ck_rc_), (err).text, base_err_words(code_));                  \
+                      base_err_describe(ck_rc_), (err).text, base_err_describe(code_));            \
         ck_assert_msg((err).code == (code_) && (err).text[0], "%s: no text", #expr);               \
     } while (0)
 

@@ -87,7 +87,7 @@ static int mem_get(struct cat_catalog *cat, struct base_slice key, struct base_b
         rc = base_buf_put(out, store->entries[i].value, store->entries[i].value_len);
         if (rc != BASE_OK)
             rc = base_err_set(err, rc, "catalog (memory): key %.*s: %s", BASE_SLICE_ARG(key),
-                              base_err_words(rc));
+                              base_err_describe(rc));
     }
     pthread_mutex_unlock(&store->lock);
     return rc;

@@ -159,7 +159,7 @@ bool registers_found(struct base_slice current, uint32_t column, char out[REGIST
     struct base_slice ckey, encoded;
     uint64_t count = 0;
     out[0] = 0;
-    if (!base_conditions_current_check(current) || !base_get_varint(&in, &count))
+    if (!base_conditions_check_current_rows(current) || !base_get_varint(&in, &count))
         return false;
     while (count-- > 0)
         if (!base_get_bytes(&in, &ckey) || !base_get_bytes(&in, &encoded) ||

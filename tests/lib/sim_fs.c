@@ -97,7 +97,7 @@ static int op_begin(struct sim_fs *fs, unsigned op, const char *path, bool *cut,
         code = f->code == BASE_OK ? BASE_E_IO : f->code;
     }
     return code ? base_err_set(err, code, "%s %s: %s (injected)", op_name(op), path,
-                               base_err_words(code))
+                               base_err_describe(code))
                 : BASE_OK;
 }
 

@@ -43,7 +43,7 @@ _Noreturn static void fail(const struct scene *s, const char *what, int rc,
 {
     alloc_fault_clear();
     fprintf(stderr, "\nFAILED at allocation %" PRIu64 " (%s): %s: %s: %s\n", s->k, s->dir, what,
-            base_err_words(rc), base_err_text(err));
+            base_err_describe(rc), base_err_text(err));
     exit(1);
 }
 
@@ -68,7 +68,7 @@ static int open_all(struct scene *s, struct base_err *err)
 {
     struct lsm_options o;
     struct lsm_table_desc d = lsm_table_desc(table_id, "alloc.t");
-    *lsm_compaction_option(&d.compaction, "min_threshold") = 2;
+    *lsm_compaction_find_option(&d.compaction, "min_threshold") = 2;
     lsm_options_init(&o);
     o.dir = s->dir;
     o.fs = node_posix_fs();

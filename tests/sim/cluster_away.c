@@ -75,7 +75,7 @@ void ca_leave_out(struct cluster_world *w, struct cf_faults *faults)
         if (by && !order.pending)
             cmb_propose(
                 &order, by,
-                &(struct ring_change){.kind = RING_CHANGE_LEAVE_OUT, .host_id = gone->host_id});
+                &(struct ring_change){.kind = RING_CHANGE_EXCLUDE, .host_id = gone->host_id});
         cluster_run(w, CLUSTER_S + rng_below(&w->rng, 2 * CLUSTER_S));
     }
     cmb_proposal_fini(&order);

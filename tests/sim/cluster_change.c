@@ -387,7 +387,7 @@ void cl_check_log(struct cl_load *load)
             cluster_fail(load->w, "a change is in the log %zu times", times);
         if (a->outcome == CM_REFUSED && times && !is_asked_again(load, a))
             cluster_fail(load->w, "a change that was refused (%s) is in the log",
-                         base_err_words(a->rc));
+                         base_err_describe(a->rc));
         if (a->outcome != CM_ACKED || (cl_is_given_up(load, a->by) && !load->all_is_known))
             continue;
         const struct cl_entry *entry = entry_at(log, a->epoch);
@@ -538,11 +538,11 @@ static void change_done(struct repl_change *change)
     default:
         if (!dying)
             cluster_fail(load->w, "a change through %s ends with %s: %s", c->node->address,
-                         base_err_words(o->rc), o->err.text);
+                         base_err_describe(o->rc), o->err.text);
     }
     if (load->calm && o->rc != BASE_OK && o->rc != BASE_E_STALE)
         cluster_fail(load->w, "a change through %s ends with %s although nothing is wrong: %s",
-                     c->node->address, base_err_words(o->rc), o->err.text);
+                     c->node->address, base_err_describe(o->rc), o->err.text);
     struct cl_asked *asked = cluster_must(calloc(1, sizeof *asked));
     *asked = (struct cl_asked){
         load->asked, copy_bytes(base_buf_view(&c->bytes)), outcome, change->epoch, o->rc, c->node};

@@ -96,8 +96,8 @@ static bool has_copy(struct cluster_node *node, struct cluster_node *other,
         return false;
     }
     base_buf_init(&lacking, SIZE_MAX / 2);
-    int rc =
-        repli_repair_difference(cmd->table_id, false, merged, sources[2], &lacking, &count, &err);
+    int rc = repli_repair_compute_difference(cmd->table_id, false, merged, sources[2], &lacking,
+                                             &count, &err);
     base_buf_fini(&lacking);
     return rc == BASE_OK && count == 0;
 }

@@ -25,7 +25,7 @@ void cl_must_(int rc, const char *spec)
 {
     if (rc == BASE_OK)
         return;
-    fprintf(stderr, "cluster load: %s: %s\n", spec, base_err_words(rc));
+    fprintf(stderr, "cluster load: %s: %s\n", spec, base_err_describe(rc));
     abort();
 }
 
@@ -395,7 +395,7 @@ static void check_found(struct cl_client *c)
     struct base_row row;
     struct base_cell cell;
     uint64_t count = 0, found = 0;
-    if (!base_conditions_current_check(c->write.current) || !base_get_varint(&in, &count))
+    if (!base_conditions_check_current_rows(c->write.current) || !base_get_varint(&in, &count))
         cluster_fail(c->load->w,
                      "condition: cannot decode the current values (operation %" PRIu64 ")",
                      c->op->number);
@@ -492,12 +492,12 @@ static enum cm_outcome outcome_of(struct cl_client *c, const struct repl_outcome
         if (o->write_type == REPL_WRITE_CAS && (o->rc == BASE_E_NOSPACE || o->rc == BASE_E_STOPPED))
             break; /* the store of the only replica refused a conditional write */
         cluster_fail(load->w, "%s at level %d through %s ends with %s: %s", spec, o->consistency,
-                     node->address, base_err_words(o->rc), o->err.text);
+                     node->address, base_err_describe(o->rc), o->err.text);
     }
     if (load->calm && o->rc != BASE_E_CONDITION && !table_gone && !cl_is_refused_for_clock(node, o))
         cluster_fail(load->w,
                      "%s at level %d through %s ends with %s although nothing is wrong: %s", spec,
-                     o->consistency, node->address, base_err_words(o->rc), o->err.text);
+                     o->consistency, node->address, base_err_describe(o->rc), o->err.text);
     return base_err_outcome(o->rc) == BASE_OUTCOME_MAYBE ? CM_UNKNOWN : CM_REFUSED;
 }
 

@@ -455,7 +455,7 @@ static bool check_atom(struct cm_model *m, struct atom_checker *j, const struct 
     if (found->op->outcome == CM_REFUSED) {
         char spec[64];
         snprintf(spec, sizeof spec, "operation %" PRIu64 " was refused (%s)", found->op->number,
-                 base_err_words(found->op->rc));
+                 base_err_describe(found->op->rc));
         return complain(j, complaint, spec, o);
     }
     if (must_be_truncated(found->op, j->read))

@@ -47,8 +47,8 @@ static int table_open(struct cluster_node *node, struct base_uuid id, const char
     desc.gc_grace_s = gc_grace_s;
     desc.compressor = BASE_COMPRESS_NONE;
     if (table) {
-        desc.gone = table->gone;
-        desc.gone_count = table->dropped_count;
+        desc.drop_filters = table->drop_filters;
+        desc.drop_filter_count = table->dropped_count;
         desc.keep_deletions = true;
         desc.keep_expired_cells = table->view || table->view_count;
         int rc = base_indexer_new(table, &desc.indexer, err);
@@ -70,7 +70,7 @@ static int user_table_open(struct cluster_node *node, const struct base_table *t
     char name[2 * BASE_NAME_LEN_MAX + 2];
     snprintf(name, sizeof name, "%.*s.%.*s", BASE_SLICE_ARG(table->keyspace),
              BASE_SLICE_ARG(table->name));
-    return table_open(node, table->id, name, base_gc_grace(&table->options), table, err);
+    return table_open(node, table->id, name, base_gc_get_grace_s(&table->options), table, err);
 }
 
 static int table_drop(struct cluster_node *node, struct base_uuid id, struct base_err *err)
@@ -273,7 +273,7 @@ static void trace_mutation(struct cluster_node *node, const struct base_mutation
     const struct base_table *table =
         log ? base_schema_table_by_id(repl_schema(node->repl), m->table_id) : NULL;
     int64_t oldest, newest;
-    if (table && base_mutation_times(m, &oldest, &newest))
+    if (table && base_mutation_get_timestamp_range(m, &oldest, &newest))
         fprintf(node->world->trace.out,
                 "    %s stores %.*s.%.*s token %" PRId64 ", timestamps %" PRId64 " to %" PRId64
                 "\n",
@@ -367,7 +367,7 @@ static int store_count(struct cluster_node *node, struct repl_store_op *op)
 {
     struct lsm_table *table = node->fs ? lsm_table_find(node->store, op->cmd->table_id) : NULL;
     if (table && rng_chance(&node->world->rng, 50))
-        return lsm_index_counts(table, op->cmd, op->counts, &op->err);
+        return lsm_index_estimate_rows(table, op->cmd, op->counts, &op->err);
     for (size_t i = 0; i < op->cmd->filter_count; i++)
         op->counts[i] = rng_below(&node->world->rng, 10);
     return BASE_OK;
@@ -474,11 +474,11 @@ uint64_t cluster_state_digest(const struct base_schema *schema, const struct rin
     return digest;
 }
 
-struct cat_log_keep cluster_log_keep(const struct cluster_world *w)
+struct cat_log_retention cluster_log_keep(const struct cluster_world *w)
 {
-    return (struct cat_log_keep){.entries = w->options.config.metadata_log_entries,
-                                 .bytes = REPL_LOG_BYTES_MAX,
-                                 .state_bytes_max = REPL_CHECKPOINT_SIZE_MAX};
+    return (struct cat_log_retention){.entries = w->options.config.metadata_log_entries,
+                                      .bytes = REPL_LOG_BYTES_MAX,
+                                      .state_bytes_max = REPL_CHECKPOINT_SIZE_MAX};
 }
 
 /* Reports a state that is in the node's catalog, even if the operation returned an error. */
@@ -513,7 +513,7 @@ static int meta_append(struct cluster_node *node, struct repl_meta_op *op)
     if (before->epoch + 1 != op->epoch)
         cluster_fail(node->world, "%s: appends entry %llu after %llu", node->address,
                      (unsigned long long)op->epoch, (unsigned long long)before->epoch);
-    struct cat_log_keep keep = cluster_log_keep(node->world);
+    struct cat_log_retention keep = cluster_log_keep(node->world);
     if (keep.entries != op->keep_entries)
         cluster_fail(node->world, "%s: keeps %llu entries", node->address,
                      (unsigned long long)op->keep_entries);

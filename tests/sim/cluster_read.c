@@ -413,7 +413,7 @@ static bool see_page(struct cl_client *c)
     struct base_page_end end;
     if (!base_page_check(c->read.page, c->cmd.reversed, &end))
         cluster_fail(c->load->w, "a damaged page");
-    CL_OK(base_page_source(c->read.page, c->cmd.reversed, NULL, &page, &err));
+    CL_OK(base_page_open_source(c->read.page, c->cmd.reversed, NULL, &page, &err));
     c->pages++;
     if (!see_stream(c, page))
         return false;
@@ -560,7 +560,7 @@ static void check_outcome(struct cl_client *c)
         (moved && (o->rc == BASE_E_STALE || o->rc == BASE_E_NOTFOUND || o->rc == BASE_E_INVALID));
     if (!allowed || ((load->calm || c->final) && !moved))
         cluster_fail(load->w, "a read at level %d through %s ends with %s%s: %s",
-                     c->read.consistency, c->node->address, base_err_words(o->rc),
+                     c->read.consistency, c->node->address, base_err_describe(o->rc),
                      allowed ? " although nothing is wrong" : "", o->err.text);
 }
 

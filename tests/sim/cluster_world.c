@@ -398,7 +398,7 @@ static void process_end(struct cluster_node *node, bool crash)
     if (node->repl && cluster_is_posted(&node->fences_event))
         repl_on_fences(node->repl);
     node->counter_host = node->repl && (!crash || w->options.keeps_counter_host)
-                             ? repl_counter_host(node->repl)
+                             ? repl_get_counter_id(node->repl)
                              : (struct base_uuid){{0}};
     if (node->repl)
         repl_close(node->repl);
@@ -687,7 +687,7 @@ static void append_everywhere(struct cluster_world *w, struct base_slice entry,
 {
     struct base_buf bytes;
     struct base_err err = {0};
-    const struct cat_log_keep keep = cluster_log_keep(w);
+    const struct cat_log_retention keep = cluster_log_keep(w);
     base_buf_init(&bytes, 64u << 20);
     int rc = ring_state_encode(ring, &bytes);
     for (size_t i = 0; rc == BASE_OK && i < w->options.nodes; i++) {
@@ -744,7 +744,7 @@ void cluster_world_change(struct cluster_world *w, const struct base_change *cha
     cat_close(node->catalog);
     node->catalog = NULL;
     if (rc != BASE_OK)
-        cluster_fail(w, "a change before the start: %s %s", base_err_words(rc), err.text);
+        cluster_fail(w, "a change before the start: %s %s", base_err_describe(rc), err.text);
     append_everywhere(w, base_buf_view(&entry), schema_after, ring_after);
     base_buf_fini(&entry);
     base_schema_release(schema);

@@ -322,7 +322,7 @@ BASE_MUST int cluster_store_read(struct cluster_node *node, const struct base_re
 /* Returns a hash of the encoded schema and ring. */
 uint64_t cluster_state_digest(const struct base_schema *schema, const struct ring_state *ring);
 /* Returns the retention limits of the metadata log, with the configured number of entries. */
-struct cat_log_keep cluster_log_keep(const struct cluster_world *w);
+struct cat_log_retention cluster_log_keep(const struct cluster_world *w);
 /* Schedules the node's pending background jobs. */
 void cluster_work_post(struct cluster_node *node);
 uint64_t cluster_draw_ns(struct cluster_world *w, uint64_t max_ns); /* favours small values */

@@ -77,8 +77,8 @@ static const char *base_name(const char *path)
 static void check_named(struct world *w, const char *path, int rc, const char *during)
 {
     if (rc != BASE_E_CORRUPT && rc != BASE_E_VERSION)
-        world_fail(w, "%s with a flipped bit in %s says %s: %s", during, path, base_err_words(rc),
-                   w->err.text);
+        world_fail(w, "%s with a flipped bit in %s says %s: %s", during, path,
+                   base_err_describe(rc), w->err.text);
     if (!strstr(w->err.text, base_name(path)))
         world_fail(w, "%s with a flipped bit in %s does not name the file: %s", during, path,
                    w->err.text);

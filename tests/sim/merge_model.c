@@ -276,7 +276,7 @@ static void one_op(struct run *run)
         gen_read(&w->gen, w->tables[1].desc.id, &cmd);
         check_read(run, &cmd);
     } else {
-        uint64_t mark = lsm_overlay_mark(run->overlays[at]);
+        uint64_t mark = lsm_overlay_get_savepoint(run->overlays[at]);
         for (uint64_t i = 1; i < 6; i++)
             apply(run, at, ROLLED_SEQ + i);
         gen_read(&w->gen, w->tables[1].desc.id, &cmd);

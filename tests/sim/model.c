@@ -52,8 +52,8 @@ struct m_partition {
 struct m_table {
     struct base_uuid id;
     LIST(struct m_partition *) partitions;
-    struct base_gone_column gone[16];
-    size_t gone_count;
+    struct base_drop_filter drop_filters[16];
+    size_t drop_filter_count;
 };
 struct m_touch {
     uint64_t seq;
@@ -199,12 +199,13 @@ void model_table_truncate(struct model *model, struct m_table *table)
     table_clear(table);
 }
 
-void model_table_set_gone(struct m_table *table, const struct base_gone_column *gone, size_t n)
+void model_table_set_gone(struct m_table *table, const struct base_drop_filter *drop_filters,
+                          size_t n)
 {
-    BASE_ASSERT(n <= BASE_COUNT(table->gone));
+    BASE_ASSERT(n <= BASE_COUNT(table->drop_filters));
     if (n)
-        memcpy(table->gone, gone, n * sizeof *gone);
-    table->gone_count = n;
+        memcpy(table->drop_filters, drop_filters, n * sizeof *drop_filters);
+    table->drop_filter_count = n;
 }
 
 /* Returns the index of `pkey`, or its insertion point. */
@@ -409,13 +410,13 @@ void model_set_floor(struct model *model, uint64_t n)
     if (n <= model->floor)
         return;
     model->floor = n;
-    size_t gone = 0;
-    while (gone < model->journal.count && model->journal.items[gone].seq <= n)
-        gone++;
-    if (gone)
-        memmove(model->journal.items, model->journal.items + gone,
-                (model->journal.count - gone) * sizeof *model->journal.items);
-    model->journal.count -= gone;
+    size_t drop_filters = 0;
+    while (drop_filters < model->journal.count && model->journal.items[drop_filters].seq <= n)
+        drop_filters++;
+    if (drop_filters)
+        memmove(model->journal.items, model->journal.items + drop_filters,
+                (model->journal.count - drop_filters) * sizeof *model->journal.items);
+    model->journal.count -= drop_filters;
 }
 
 /* Evaluating. */
@@ -483,9 +484,9 @@ static size_t winners(const struct model *model, const struct m_row *row, const 
 
 static int64_t dropped_at(const struct m_table *table, uint32_t column)
 {
-    for (size_t i = 0; i < table->gone_count; i++)
-        if (table->gone[i].id == column)
-            return table->gone[i].ts_max;
+    for (size_t i = 0; i < table->drop_filter_count; i++)
+        if (table->drop_filters[i].id == column)
+            return table->drop_filters[i].ts_max;
     return INT64_MIN;
 }
 

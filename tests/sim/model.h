@@ -70,7 +70,8 @@ struct m_table *model_table_add(struct model *model, struct base_uuid id);
 void model_table_remove(struct model *model, struct m_table *table);
 struct m_table *model_table_find(struct model *model, struct base_uuid id);
 void model_table_truncate(struct model *model, struct m_table *table);
-void model_table_set_gone(struct m_table *table, const struct base_gone_column *gone, size_t n);
+void model_table_set_gone(struct m_table *table, const struct base_drop_filter *drop_filters,
+                          size_t n);
 
 /* Applies a mutation. `seq` must not be smaller than that of any earlier call. */
 void model_apply(struct model *model, uint64_t seq, const struct w_mutation *m);

@@ -46,8 +46,8 @@ static void options_make(struct world_options *o, uint64_t seed)
     o->gen.partitions = 20;
     for (size_t i = 0; i < WORLD_TABLES_MAX; i++) {
         o->desc[i].compaction_enabled = true;
-        *lsm_compaction_option(&o->desc[i].compaction, "min_threshold") = 2;
-        *lsm_compaction_option(&o->desc[i].compaction, "min_sstable_size") = 50 << 20;
+        *lsm_compaction_find_option(&o->desc[i].compaction, "min_threshold") = 2;
+        *lsm_compaction_find_option(&o->desc[i].compaction, "min_sstable_size") = 50 << 20;
     }
 }
 
@@ -154,7 +154,7 @@ static bool run_until_off(struct world *w)
         rc = workload_step(w, i, &w->err);
     }
     if (!sim_fs_is_off(w->fs) && rc != BASE_OK)
-        world_fail(w, "the workload failed with the power on: %s: %s", base_err_words(rc),
+        world_fail(w, "the workload failed with the power on: %s: %s", base_err_describe(rc),
                    w->err.text);
     return sim_fs_is_off(w->fs);
 }
@@ -169,7 +169,7 @@ static void die_again(struct world *w, uint64_t k, bool power)
     if (rc == BASE_OK && !sim_fs_is_off(w->fs))
         return;
     if (!sim_fs_is_off(w->fs))
-        world_fail(w, "cannot open after a crash: %s: %s", base_err_words(rc), w->err.text);
+        world_fail(w, "cannot open after a crash: %s: %s", base_err_describe(rc), w->err.text);
     world_crash(w, power);
 }
 
@@ -217,7 +217,7 @@ static void check_stopped(struct world *w)
     int rc = lsm_write(w->store, base_buf_view(&w->group), w->mutation_count, LSM_DURABLE_LOG, 0,
                        &w->err);
     if (rc != BASE_E_STOPPED)
-        world_fail(w, "a write after the stop says %s (%s)", base_err_words(rc), w->err.text);
+        world_fail(w, "a write after the stop says %s (%s)", base_err_describe(rc), w->err.text);
 }
 
 /* Runs the workload with faults. Stops early when the state of the running store can no longer be
@@ -231,7 +231,7 @@ static void run_faulty(struct world *w)
         base_err_clear(&w->err);
         rc = workload_step(w, i, &w->err);
         if (rc != BASE_OK && (w->err.code != rc || !w->err.text[0]))
-            world_fail(w, "step %d failed with %s and no text", i, base_err_words(rc));
+            world_fail(w, "step %d failed with %s and no text", i, base_err_describe(rc));
         if (w->maybe && w->store)
             check_stopped(w);
         if (w->maybe || truncating || rc == BASE_E_STOPPED || !w->store)
@@ -332,7 +332,7 @@ static uint64_t sweep_full(uint64_t seed)
             world_advance(w, 3000000);
             int rc = world_write(w, 5, LSM_DURABLE_LOG, &w->err);
             if (rc != BASE_OK && rc != BASE_E_NOSPACE && rc != BASE_E_OVERLOADED)
-                world_fail(w, "on a full disk a write says %s: %s", base_err_words(rc),
+                world_fail(w, "on a full disk a write says %s: %s", base_err_describe(rc),
                            w->err.text);
             refused += rc != BASE_OK;
             sim_executor_run(&w->executor, 1);

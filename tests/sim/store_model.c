@@ -104,7 +104,7 @@ static void op_overlay(struct run *run)
             WORLD_OK(w, lsm_overlay_apply(overlay, base_buf_view(&w->group), &w->err));
             model_apply(w->model, OVERLAY_SEQ + ++n, &m);
         } else if (what == 5) {
-            mark = lsm_overlay_mark(overlay);
+            mark = lsm_overlay_get_savepoint(overlay);
             mark_n = n;
         } else if (what == 6) {
             lsm_overlay_rollback(overlay, mark);
@@ -178,17 +178,17 @@ static void op_alter(struct run *run)
     struct world_table *t = world_random_table(w);
     if (!t)
         return;
-    if (rng_chance(&w->rng, 50) && t->desc.gone_count < 3) {
+    if (rng_chance(&w->rng, 50) && t->desc.drop_filter_count < 3) {
         static const uint32_t columns[] = {3, 11, 20};
-        t->gone[t->desc.gone_count] = (struct base_gone_column){
-            .id = columns[t->desc.gone_count],
-            .is_back = true, /* the workload keeps writing to the column */
+        t->drop_filters[t->desc.drop_filter_count] = (struct base_drop_filter){
+            .id = columns[t->desc.drop_filter_count],
+            .is_readded = true, /* the workload keeps writing to the column */
             .ts_max = w->gen.now_us - (int64_t)rng_below(&w->rng, 5000000),
         };
-        t->desc.gone_count++;
-        model_table_set_gone(t->model, t->gone, t->desc.gone_count);
+        t->desc.drop_filter_count++;
+        model_table_set_gone(t->model, t->drop_filters, t->desc.drop_filter_count);
     }
-    *lsm_compaction_option(&t->desc.compaction, "min_threshold") =
+    *lsm_compaction_find_option(&t->desc.compaction, "min_threshold") =
         (double)rng_between(&w->rng, 2, 4);
     WORLD_OK(w, lsm_table_alter(t->handle, &t->desc, &w->err));
 }
@@ -224,7 +224,7 @@ static void op_maintain(struct run *run, unsigned what)
 /* Corruption. */
 
 enum { CORRUPT_EVERY_OPS = 500, PATH_LEN_MAX = 128 };
-static const struct lsm_tokens all_tokens = {INT64_MIN, INT64_MAX};
+static const struct lsm_token_range all_tokens = {INT64_MIN, INT64_MAX};
 
 struct victim {
     struct world *w;
@@ -313,10 +313,10 @@ static void op_corrupt(struct run *run)
     lsm_fences_salvage(w->store, t->desc.id, false);
     WORLD_OK(w, lsm_quiesce(w->store, &w->err));
     for (; lsm_fences_list(w->store, &fence, 1); run->fences++) {
-        struct lsm_tokens tokens = {fence.first - 1, fence.last};
+        struct lsm_token_range tokens = {fence.first - 1, fence.last};
         uint64_t import;
         WORLD_OK(w, lsm_import_open(w->store, t->desc.id, &tokens, 1, &import, &w->err));
-        WORLD_OK(w, lsm_import_take(w->store, import, base_buf_view(&piece), &w->err));
+        WORLD_OK(w, lsm_import_add_piece(w->store, import, base_buf_view(&piece), &w->err));
         WORLD_OK(w, lsm_import_commit(w->store, import, 0, &w->err));
         WORLD_OK(w, lsm_fence_clear(w->store, t->desc.id, fence.id, NULL, &w->err));
     }

@@ -46,7 +46,7 @@ static struct base_uuid table_id(uint64_t n)
 static struct lsm_table_desc desc_of(uint64_t n)
 {
     struct lsm_table_desc desc = lsm_table_desc(table_id(n), "threads.t");
-    *lsm_compaction_option(&desc.compaction, "min_threshold") = 2;
+    *lsm_compaction_find_option(&desc.compaction, "min_threshold") = 2;
     return desc;
 }
 
@@ -146,7 +146,7 @@ static void *read_on(void *arg)
             fail("a read saw a state of another time", NULL);
         atomic_fetch_add(&reads, 1);
         if (rng_chance(&rng, 50)) {
-            lsm_read_park(source);
+            lsm_read_release_pins(source);
             reuse = source;
         } else {
             source->ops->close(source);

@@ -30,10 +30,10 @@ static void desc_draw(struct lsm_table_desc *d, struct rng *rng)
     d->bloom_fp_chance = fps[rng_below(rng, BASE_COUNT(fps))];
     d->compressor = compressors[rng_below(rng, BASE_COUNT(compressors))];
     d->compaction_enabled = !rng_one_in(rng, 8);
-    *lsm_compaction_option(&d->compaction, "min_threshold") = (double)rng_between(rng, 2, 4);
-    *lsm_compaction_option(&d->compaction, "max_threshold") = (double)rng_between(rng, 4, 32);
+    *lsm_compaction_find_option(&d->compaction, "min_threshold") = (double)rng_between(rng, 2, 4);
+    *lsm_compaction_find_option(&d->compaction, "max_threshold") = (double)rng_between(rng, 4, 32);
     if (rng_chance(rng, 50))
-        *lsm_compaction_option(&d->compaction, "min_sstable_size") = 4096;
+        *lsm_compaction_find_option(&d->compaction, "min_sstable_size") = 4096;
 }
 
 void world_options_draw(struct world_options *o, uint64_t seed)
@@ -62,7 +62,7 @@ void world_options_draw(struct world_options *o, uint64_t seed)
 static double option(const struct world_options *o, size_t table, const char *name)
 {
     struct lsm_compaction compaction = o->desc[table].compaction;
-    return *lsm_compaction_option(&compaction, name);
+    return *lsm_compaction_find_option(&compaction, name);
 }
 
 void world_options_print(const struct world_options *o, FILE *out)
@@ -133,7 +133,7 @@ static void table_init(struct world *w, struct world_table *t, const struct lsm_
     base_put_be64(t->desc.id.b + 8, ++w->table_ids);
     snprintf(t->name, sizeof t->name, "sim.table%" PRIu64, w->table_ids);
     t->desc.name = t->name;
-    t->desc.gone = t->gone;
+    t->desc.drop_filters = t->drop_filters;
     gen_times_init(&t->times, t->desc.gc_grace_s);
     t->model = model_table_add(model, t->desc.id);
 }
@@ -488,7 +488,7 @@ static void reader_opened(struct world *w, struct reader *r, int rc)
     r->failed = true;
     r->source = NULL;
     if (!w->faulty)
-        world_fail(w, "%s: %s: %s", r->what, base_err_words(rc), w->err.text);
+        world_fail(w, "%s: %s: %s", r->what, base_err_describe(rc), w->err.text);
 }
 
 void reader_feed_raw(struct world *w, struct reader *r, struct base_source *const *sources,
@@ -593,7 +593,7 @@ static void compare(struct world *w, struct reader *r, struct base_slice ckey,
 static bool reader_error(struct world *w, struct reader *r, int rc)
 {
     if (!w->faulty)
-        world_fail(w, "%s: %s: %s", r->what, base_err_words(rc), w->err.text);
+        world_fail(w, "%s: %s: %s", r->what, base_err_describe(rc), w->err.text);
     r->failed = true;
     return false;
 }
@@ -638,7 +638,7 @@ bool reader_step(struct world *w, struct reader *r, size_t n)
 void reader_close(struct world *w, struct reader *r, bool park)
 {
     if (r->source && park && !w->reuse) {
-        lsm_read_park(r->source);
+        lsm_read_release_pins(r->source);
         w->reuse = r->source;
     } else if (r->source) {
         r->source->ops->close(r->source);

@@ -42,7 +42,7 @@ struct world_table {
     struct lsm_table *handle;
     struct lsm_table_desc desc;
     char name[32];
-    struct base_gone_column gone[16];
+    struct base_drop_filter drop_filters[16];
     struct gen_times times;
     struct m_table *model;
 };
@@ -111,7 +111,7 @@ _Noreturn void world_fail(struct world *w, const char *what, ...) BASE_PRINTF(2,
         base_err_clear(&(w)->err);                                                                 \
         int rc_ = (expr);                                                                          \
         if (rc_ != BASE_OK)                                                                        \
-            world_fail((w), "%s: %s: %s", #expr, base_err_words(rc_), (w)->err.text);              \
+            world_fail((w), "%s: %s: %s", #expr, base_err_describe(rc_), (w)->err.text);           \
     } while (0)
 
 /* Opens the store and its tables, replays the commit log, and rolls the model back to the writes

@@ -19,13 +19,13 @@
 
 SQLITE_EXTENSION_INIT3
 
-#define SCHEMA "ringlet_transaction"
+#define MARKER_SCHEMA "ringlet_transaction"
 /* See "Database File Format" in SQLite's documentation. */
 #define PAGE_SIZE_BYTES 512
 #define CHANGE_COUNTER_OFFSET 24
 #define ROOT_PAGE_OFFSET 100
 
-static bool run(sqlite3 *db, const char *sql)
+static bool exec_sql(sqlite3 *db, const char *sql)
 {
     return sqlite3_exec(db, sql, NULL, NULL, NULL) == SQLITE_OK;
 }
@@ -33,18 +33,18 @@ static bool run(sqlite3 *db, const char *sql)
 /* Returns SQLITE_TXN_*, or -1 if the database is not attached. */
 static int get_lock(sqlite3 *db)
 {
-    return sqlite3_txn_state(db, SCHEMA);
+    return sqlite3_txn_state(db, MARKER_SCHEMA);
 }
 
-static unsigned get_version(sqlite3 *db)
+static unsigned get_data_version(sqlite3 *db)
 {
     unsigned version = 0;
-    (void)sqlite3_file_control(db, SCHEMA, SQLITE_FCNTL_DATA_VERSION, &version);
+    (void)sqlite3_file_control(db, MARKER_SCHEMA, SQLITE_FCNTL_DATA_VERSION, &version);
     return version;
 }
 
 /* Replaces the attached database with an empty one in a buffer. Returns true on success. */
-static bool load_image(sqlite3 *db)
+static bool load_empty_database(sqlite3 *db)
 {
     static const char header[] = "SQLite format 3\0\x02\x00\x01\x01\x00\x40\x20\x20";
     static const char empty_leaf[] = "\x0d\x00\x00\x00\x00\x02\x00";
@@ -54,52 +54,53 @@ static bool load_image(sqlite3 *db)
     memset(page, 0, PAGE_SIZE_BYTES);
     memcpy(page, header, sizeof header);
     memcpy(page + ROOT_PAGE_OFFSET, empty_leaf, sizeof empty_leaf);
-    return sqlite3_deserialize(db, SCHEMA, page, PAGE_SIZE_BYTES, PAGE_SIZE_BYTES,
+    return sqlite3_deserialize(db, MARKER_SCHEMA, page, PAGE_SIZE_BYTES, PAGE_SIZE_BYTES,
                                SQLITE_DESERIALIZE_FREEONCLOSE | SQLITE_DESERIALIZE_RESIZEABLE) ==
            SQLITE_OK;
 }
 
 /* Increments the change counter in the database's header. Returns false if the application has
  * replaced the database with one of its own. */
-static bool raise_change_counter(sqlite3 *db)
+static bool increment_change_counter(sqlite3 *db)
 {
     sqlite3_int64 size;
-    unsigned char *page = sqlite3_serialize(db, SCHEMA, &size, SQLITE_SERIALIZE_NOCOPY);
+    unsigned char *page = sqlite3_serialize(db, MARKER_SCHEMA, &size, SQLITE_SERIALIZE_NOCOPY);
     if (!page || size < PAGE_SIZE_BYTES)
         return false;
     base_put_be32(page + CHANGE_COUNTER_OFFSET, base_get_be32(page + CHANGE_COUNTER_OFFSET) + 1);
     return true;
 }
 
-void vtabi_marker_set(struct vtabi_marker *marker, sqlite3 *db)
+void vtabi_txn_marker_set(struct vtabi_txn_marker *marker, sqlite3 *db)
 {
     const bool needs_write_lock = vtabi_running_statement_count(db) > 1;
     if (get_lock(db) < 0)
-        marker->has_image = run(db, "ATTACH ':memory:' AS " SCHEMA) && load_image(db);
+        marker->has_own_buffer =
+            exec_sql(db, "ATTACH ':memory:' AS " MARKER_SCHEMA) && load_empty_database(db);
     if (get_lock(db) == SQLITE_TXN_NONE)
-        (void)run(db, "PRAGMA " SCHEMA ".user_version");
+        (void)exec_sql(db, "PRAGMA " MARKER_SCHEMA ".user_version");
     if (get_lock(db) == SQLITE_TXN_READ && needs_write_lock)
-        (void)run(db, "PRAGMA " SCHEMA ".user_version = 0");
+        (void)exec_sql(db, "PRAGMA " MARKER_SCHEMA ".user_version = 0");
     marker->is_set = true;
     marker->lock = get_lock(db);
     if (marker->lock == SQLITE_TXN_READ) {
-        marker->has_image = marker->has_image && raise_change_counter(db);
-        marker->version = get_version(db);
+        marker->has_own_buffer = marker->has_own_buffer && increment_change_counter(db);
+        marker->version = get_data_version(db);
     }
     marker->is_exact = marker->lock == SQLITE_TXN_READ
                            ? !needs_write_lock
-                           : marker->lock == SQLITE_TXN_WRITE && !vtabi_marker_is_ambiguous(db);
+                           : marker->lock == SQLITE_TXN_WRITE && !vtabi_txn_marker_is_ambiguous(db);
 }
 
-bool vtabi_marker_has_ended(const struct vtabi_marker *marker, sqlite3 *db)
+bool vtabi_txn_marker_has_ended(const struct vtabi_txn_marker *marker, sqlite3 *db)
 {
     if (!marker->is_set || marker->lock <= SQLITE_TXN_NONE)
         return !marker->is_set;
     return get_lock(db) < marker->lock ||
-           (marker->lock == SQLITE_TXN_READ && get_version(db) != marker->version);
+           (marker->lock == SQLITE_TXN_READ && get_data_version(db) != marker->version);
 }
 
-bool vtabi_marker_is_ambiguous(sqlite3 *db)
+bool vtabi_txn_marker_is_ambiguous(sqlite3 *db)
 {
     return get_lock(db) == SQLITE_TXN_WRITE && sqlite3_txn_state(db, "main") == SQLITE_TXN_WRITE;
 }

@@ -11,24 +11,24 @@
 #include <stdbool.h>
 
 /* One per connection. Zero-initialize it. */
-struct vtabi_marker {
+struct vtabi_txn_marker {
     bool is_set;   /* the other members describe a transaction */
     bool is_exact; /* the lock is certain to disappear when the transaction ends */
     int lock;      /* the lock on the private database when the marker was set (SQLITE_TXN_*) */
     /* The private database is held in our own buffer, so we can increment the change counter in its
      * header to detect a new transaction. */
-    bool has_image;
+    bool has_own_buffer;
     unsigned version; /* the database's data version when the marker was set */
 };
 
 /* Sets the marker in the current transaction. It cannot fail, but leaves is_exact false if the
  * connection does not allow the lock that is needed. It does not affect changes(). */
-void vtabi_marker_set(struct vtabi_marker *marker, sqlite3 *db);
+void vtabi_txn_marker_set(struct vtabi_txn_marker *marker, sqlite3 *db);
 /* Returns true if the transaction in which the marker was set has ended, or if it was never set.
  * The result true is certain. The result false is certain only if the marker is exact. */
-bool vtabi_marker_has_ended(const struct vtabi_marker *marker, sqlite3 *db);
+bool vtabi_txn_marker_has_ended(const struct vtabi_txn_marker *marker, sqlite3 *db);
 /* Returns true if the transaction may have begun with BEGIN IMMEDIATE or EXCLUSIVE. These lock
  * every attached database, so two such transactions in a row look the same to the marker. */
-bool vtabi_marker_is_ambiguous(sqlite3 *db);
+bool vtabi_txn_marker_is_ambiguous(sqlite3 *db);
 
 #endif

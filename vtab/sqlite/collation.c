@@ -21,7 +21,7 @@ struct collation {
 
 /* Collation names by type, such as "ringlet_date". */
 #define X(name, row, id) [BASE_TYPE_##name] = "ringlet_" #row,
-static const char *const names[BASE_TYPE_LIST] = {BASE_TYPE_SCALARS(X)};
+static const char *const collation_names[BASE_TYPE_LIST] = {BASE_TYPE_SCALARS(X)};
 #undef X
 
 /* Durations are excluded because they have no meaningful order. */
@@ -31,28 +31,29 @@ bool vtabi_has_collation(const struct base_type *type)
            !base_type_is_textual(type) && type->kind != BASE_TYPE_DURATION;
 }
 
-const char *vtabi_collation(const struct base_type *type)
+const char *vtabi_collation_name(const struct base_type *type)
 {
-    return vtabi_has_collation(type) ? names[type->kind] : "BINARY";
+    return vtabi_has_collation(type) ? collation_names[type->kind] : "BINARY";
 }
 
 /* Converts the text to a serialized value in `out`. Returns BASE_OPERAND_EXACT if the text is a
- * value of the type, BASE_OPERAND_BELOW if `out` holds the greatest value below it, and
- * BASE_OPERAND_LOW or BASE_OPERAND_HIGH if it sorts before or after all values. */
-static enum base_operand place_text(const struct base_type *type, struct base_slice text,
-                                    struct base_buf *out)
+ * value of the type, BASE_OPERAND_ROUNDED_DOWN if `out` holds the greatest value below it, and
+ * BASE_OPERAND_BELOW_ALL or BASE_OPERAND_ABOVE_ALL if it sorts before or after all values. */
+static enum base_operand convert_text_operand(const struct base_type *type, struct base_slice text,
+                                              struct base_buf *out)
 {
     const struct base_sql_value sql = {.kind = BASE_SQL_TEXT, .bytes = text};
     enum base_operand operand;
     base_buf_reset(out);
-    return base_operand_from_sql(type, &sql, &operand, out, NULL) == BASE_OK ? operand
-                                                                             : BASE_OPERAND_HIGH;
+    return base_operand_from_sql(type, &sql, &operand, out, NULL) == BASE_OK
+               ? operand
+               : BASE_OPERAND_ABOVE_ALL;
 }
 
 /* Returns -1 below all values of the type, 1 above all of them, and 0 among them. */
-static int region_of(enum base_operand operand)
+static int compare_with_type_range(enum base_operand operand)
 {
-    return operand == BASE_OPERAND_LOW ? -1 : operand == BASE_OPERAND_HIGH;
+    return operand == BASE_OPERAND_BELOW_ALL ? -1 : operand == BASE_OPERAND_ABOVE_ALL;
 }
 
 static int collate(void *arg, int a_len, const void *a_data, int b_len, const void *b_data)
@@ -61,14 +62,14 @@ static int collate(void *arg, int a_len, const void *a_data, int b_len, const vo
     struct base_slice a = base_slice(a_data, (size_t)a_len), b = base_slice(b_data, (size_t)b_len);
     if (base_slice_equal(a, b))
         return 0;
-    const enum base_operand x = place_text(collation->type, a, &collation->a);
-    const enum base_operand y = place_text(collation->type, b, &collation->b);
-    int c = region_of(x) - region_of(y);
-    if (c == 0 && region_of(x) == 0)
+    const enum base_operand x = convert_text_operand(collation->type, a, &collation->a);
+    const enum base_operand y = convert_text_operand(collation->type, b, &collation->b);
+    int c = compare_with_type_range(x) - compare_with_type_range(y);
+    if (c == 0 && compare_with_type_range(x) == 0)
         c = base_value_compare(collation->type, base_buf_view(&collation->a),
                                base_buf_view(&collation->b));
     if (c == 0)
-        c = (x == BASE_OPERAND_BELOW) - (y == BASE_OPERAND_BELOW);
+        c = (x == BASE_OPERAND_ROUNDED_DOWN) - (y == BASE_OPERAND_ROUNDED_DOWN);
     return c || x == BASE_OPERAND_EXACT ? c : base_slice_compare(a, b);
 }
 
@@ -92,8 +93,8 @@ int vtabi_collations_register(sqlite3 *db)
         collation->type = type;
         base_buf_init(&collation->a, SIZE_MAX / 2);
         base_buf_init(&collation->b, SIZE_MAX / 2);
-        int rc = sqlite3_create_collation_v2(db, names[kind], SQLITE_UTF8, collation, collate,
-                                             collation_free);
+        int rc = sqlite3_create_collation_v2(db, collation_names[kind], SQLITE_UTF8, collation,
+                                             collate, collation_free);
         if (rc != SQLITE_OK) {
             /* this SQLite function does not call the destructor on failure */
             collation_free(collation);

@@ -13,6 +13,6 @@ int vtabi_collations_register(sqlite3 *db);
 bool vtabi_has_collation(const struct base_type *type);
 /* Returns the name of the collation for columns of this type, as a static string: "ringlet_date",
  * for example, or "BINARY" if the type has none. */
-const char *vtabi_collation(const struct base_type *type);
+const char *vtabi_collation_name(const struct base_type *type);
 
 #endif

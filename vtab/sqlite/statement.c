@@ -8,7 +8,7 @@ SQLITE_EXTENSION_INIT3
 
 /* Returns the next running statement after `statement`, or the first if that is NULL. Returns NULL
  * at the end. */
-static sqlite3_stmt *next_running(sqlite3 *db, sqlite3_stmt *statement)
+static sqlite3_stmt *next_running_statement(sqlite3 *db, sqlite3_stmt *statement)
 {
     do
         statement = sqlite3_next_stmt(db, statement);
@@ -25,15 +25,15 @@ static struct base_slice text_of(sqlite3_stmt *statement)
 unsigned vtabi_running_statement_count(sqlite3 *db)
 {
     unsigned count = 0;
-    for (sqlite3_stmt *s = next_running(db, NULL); s; s = next_running(db, s))
+    for (sqlite3_stmt *s = next_running_statement(db, NULL); s; s = next_running_statement(db, s))
         count++;
     return count;
 }
 
 bool vtabi_is_select_without_table(sqlite3 *db)
 {
-    sqlite3_stmt *statement = next_running(db, NULL);
-    if (!statement || next_running(db, statement))
+    sqlite3_stmt *statement = next_running_statement(db, NULL);
+    if (!statement || next_running_statement(db, statement))
         return false;
     struct base_slice text = text_of(statement);
     struct base_slice token = vtabi_next_token(&text);
@@ -60,7 +60,7 @@ static bool skip_parenthesized(struct base_slice *text)
 /* Single-row INSERT. */
 
 /* Returns true if the token, without its quotes, equals `name`, ignoring case. */
-static bool token_names(struct base_slice token, const char *name)
+static bool token_matches_name(struct base_slice token, const char *name)
 {
     if (token.len >= 2 && !vtabi_is_word_byte(token.data[0]))
         token = base_slice(token.data + 1, token.len - 2);
@@ -105,7 +105,7 @@ static bool yields_single_row(struct base_slice text)
 bool vtabi_is_single_row_insert(sqlite3 *db, const char *table)
 {
     sqlite3_stmt *writer = NULL;
-    for (sqlite3_stmt *s = next_running(db, NULL); s; s = next_running(db, s)) {
+    for (sqlite3_stmt *s = next_running_statement(db, NULL); s; s = next_running_statement(db, s)) {
         if (sqlite3_stmt_readonly(s))
             continue;
         if (writer)
@@ -115,20 +115,21 @@ bool vtabi_is_single_row_insert(sqlite3 *db, const char *table)
     if (!writer)
         return false;
     struct base_slice text = text_of(writer);
-    return token_names(read_insert_target(&text), table) && yields_single_row(text);
+    return token_matches_name(read_insert_target(&text), table) && yields_single_row(text);
 }
 
 /* RETURNING. */
 
 bool vtabi_is_insert_returning(sqlite3 *db, const char *table)
 {
-    const bool has_quote = strpbrk(table, "\"'`") != NULL; /* token_names does not unescape */
-    for (sqlite3_stmt *s = next_running(db, NULL); s; s = next_running(db, s)) {
+    const bool has_quote =
+        strpbrk(table, "\"'`") != NULL; /* token_matches_name does not unescape */
+    for (sqlite3_stmt *s = next_running_statement(db, NULL); s; s = next_running_statement(db, s)) {
         /* A statement that has produced a row has finished writing. */
         if (sqlite3_stmt_readonly(s) || !sqlite3_column_count(s) || sqlite3_data_count(s))
             continue;
         struct base_slice text = text_of(s);
-        if (!token_names(read_insert_target(&text), table) && !has_quote)
+        if (!token_matches_name(read_insert_target(&text), table) && !has_quote)
             continue;
         while (text.len) /* PRAGMA count_changes also adds a result column */
             if (vtabi_token_is(vtabi_next_token(&text), "returning"))
@@ -168,7 +169,7 @@ static bool is_same_name(struct base_slice a, struct base_slice b)
 
 /* Returns true if the text may equate `column` with another column. Any USING or NATURAL join
  * counts. */
-static bool joins_on(struct base_slice text, struct base_slice column)
+static bool may_join_on(struct base_slice text, struct base_slice column)
 {
     struct base_slice left = {0};
     for (bool is_parameter = false; text.len;) {
@@ -188,8 +189,8 @@ static bool joins_on(struct base_slice text, struct base_slice column)
 
 bool vtabi_is_join_column(sqlite3 *db, struct base_slice column)
 {
-    for (sqlite3_stmt *s = next_running(db, NULL); s; s = next_running(db, s))
-        if (joins_on(text_of(s), column))
+    for (sqlite3_stmt *s = next_running_statement(db, NULL); s; s = next_running_statement(db, s))
+        if (may_join_on(text_of(s), column))
             return true;
     return false;
 }
@@ -206,7 +207,7 @@ static bool read_update_target(struct base_slice *text, const char *table)
             return names_table;
         if (vtabi_token_is(token, "("))
             (void)skip_parenthesized(text);
-        names_table |= is_update && token_names(token, table);
+        names_table |= is_update && token_matches_name(token, table);
         is_update |= vtabi_token_is(token, "update");
     }
     return false;
@@ -218,7 +219,7 @@ static bool assigns_column(struct base_slice text, const char *column)
     bool on_left = true;
     for (struct base_slice previous = {0}; text.len;) {
         const struct base_slice token = vtabi_next_token(&text);
-        if (on_left && token_names(token, column))
+        if (on_left && token_matches_name(token, column))
             return true;
         if (vtabi_token_is(token, "where") || vtabi_token_is(token, "returning") ||
             (vtabi_token_is(token, "from") && !vtabi_token_is(previous, "distinct")))
@@ -233,7 +234,7 @@ static bool assigns_column(struct base_slice text, const char *column)
 
 bool vtabi_is_in_set_list(sqlite3 *db, const char *table, const char *column)
 {
-    for (sqlite3_stmt *s = next_running(db, NULL); s; s = next_running(db, s)) {
+    for (sqlite3_stmt *s = next_running_statement(db, NULL); s; s = next_running_statement(db, s)) {
         struct base_slice text = text_of(s);
         if (!sqlite3_stmt_readonly(s) && read_update_target(&text, table) &&
             assigns_column(text, column))
@@ -297,7 +298,8 @@ static unsigned find_collations(const char *sql)
             found |= VTABI_COLLATED_ROW_VALUE;
         if (vtabi_token_is(token, "collate")) {
             struct base_slice rest = text;
-            found |= token_names(vtabi_next_token(&rest), "binary") ? VTABI_COLLATED_BINARY : 0;
+            found |=
+                token_matches_name(vtabi_next_token(&rest), "binary") ? VTABI_COLLATED_BINARY : 0;
         }
     }
     return found;
@@ -373,7 +375,7 @@ static unsigned search_schemas(sqlite3 *db, search_fn *search_text)
 static unsigned search_statements(sqlite3 *db, bool in_schema, search_fn *search_text)
 {
     unsigned found = 0;
-    for (sqlite3_stmt *s = next_running(db, NULL); s; s = next_running(db, s))
+    for (sqlite3_stmt *s = next_running_statement(db, NULL); s; s = next_running_statement(db, s))
         found |= search_text(sqlite3_sql(s));
     return in_schema ? found | search_schemas(db, search_text) : found;
 }

@@ -13,7 +13,7 @@ static void make_digest(uint8_t tag, const void *data, size_t len, uint8_t out[B
     out[0] = (uint8_t)(tag + 1);
 }
 
-void vtabi_image_put(const struct base_sql_value *value, uint8_t entry[VTABI_IMAGE_ENTRY_LEN])
+void vtabi_image_put_entry(const struct base_sql_value *value, uint8_t entry[VTABI_IMAGE_ENTRY_LEN])
 {
     switch (value->kind) {
     case BASE_SQL_NULL:
@@ -41,7 +41,7 @@ bool vtabi_image_matches(struct base_slice image, int column, const struct base_
     const size_t at = (size_t)column * sizeof entry;
     if (image.len < at + sizeof entry)
         return false;
-    vtabi_image_put(value, entry);
+    vtabi_image_put_entry(value, entry);
     return memcmp(image.data + at, entry, sizeof entry) == 0;
 }
 
@@ -70,8 +70,8 @@ static int grow_set(struct vtabi_key_set *set)
 
 /* Returns the slot of a key and column, which is added if necessary. Returns NULL if memory is
  * exhausted. */
-static struct vtabi_key_slot *claim_slot(struct vtabi_key_set *set, struct base_slice key,
-                                         int column)
+static struct vtabi_key_slot *find_or_add_slot(struct vtabi_key_set *set, struct base_slice key,
+                                               int column)
 {
     uint8_t digest[BASE_DIGEST_LEN];
     if (2 * set->count >= set->cap && grow_set(set) != BASE_OK)
@@ -88,14 +88,14 @@ static struct vtabi_key_slot *claim_slot(struct vtabi_key_set *set, struct base_
 int vtabi_key_set_add(struct vtabi_key_set *set, struct base_slice key, bool *is_new)
 {
     const size_t count = set->count;
-    const struct vtabi_key_slot *slot = claim_slot(set, key, 0);
+    const struct vtabi_key_slot *slot = find_or_add_slot(set, key, 0);
     *is_new = set->count > count;
     return slot ? BASE_OK : BASE_E_NOMEM;
 }
 
 uint64_t *vtabi_key_set_get_value(struct vtabi_key_set *set, struct base_slice key, int column)
 {
-    struct vtabi_key_slot *slot = claim_slot(set, key, column);
+    struct vtabi_key_slot *slot = find_or_add_slot(set, key, column);
     return slot ? &slot->value : NULL;
 }
 

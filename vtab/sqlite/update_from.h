@@ -15,7 +15,8 @@ struct base_sql_value;
  * xUpdate through a hidden column. */
 enum { VTABI_IMAGE_ENTRY_LEN = BASE_DIGEST_LEN };
 /* Writes the row image's entry for a value. */
-void vtabi_image_put(const struct base_sql_value *value, uint8_t entry[VTABI_IMAGE_ENTRY_LEN]);
+void vtabi_image_put_entry(const struct base_sql_value *value,
+                           uint8_t entry[VTABI_IMAGE_ENTRY_LEN]);
 /* Returns true if the scan fetched the column and returned this value. An image that is too short
  * matches nothing. */
 bool vtabi_image_matches(struct base_slice image, int column, const struct base_sql_value *value);

@@ -38,7 +38,7 @@ void vtabi_value_get(sqlite3_value *in, struct base_sql_value *out)
 
 /* Results are always SQLITE_TRANSIENT, because min(), max() and GROUP BY keep a SQLITE_STATIC
  * pointer past xNext. SQLite copies the value into memory that its register already owns. */
-void vtabi_value_result(sqlite3_context *context, const struct base_sql_value *value)
+void vtabi_set_result(sqlite3_context *context, const struct base_sql_value *value)
 {
     switch (value->kind) {
     case BASE_SQL_NULL:
@@ -113,7 +113,7 @@ int vtabi_sqlite_code(int code)
     return SQLITE_ERROR;
 }
 
-int vtabi_fail(sqlite3_vtab *vtab, int code, const struct base_err *err)
+int vtabi_report_status(sqlite3_vtab *vtab, int code, const struct base_err *err)
 {
     if (code != BASE_OK) {
         sqlite3_free(vtab->zErrMsg);
@@ -125,9 +125,9 @@ int vtabi_fail(sqlite3_vtab *vtab, int code, const struct base_err *err)
 void vtabi_fail_function(sqlite3_context *context, int code, const struct base_err *err)
 {
     sqlite3_result_error(context, base_err_message(err, code), -1);
-    int sqlite = vtabi_sqlite_code(code);
-    if (sqlite != SQLITE_ERROR)
-        sqlite3_result_error_code(context, sqlite);
+    int sqlite_rc = vtabi_sqlite_code(code);
+    if (sqlite_rc != SQLITE_ERROR)
+        sqlite3_result_error_code(context, sqlite_rc);
 }
 
 char *vtabi_strdup(struct base_slice text)
@@ -141,8 +141,8 @@ char *vtabi_strdup(struct base_slice text)
     return copy;
 }
 
-int vtabi_token(const struct base_table *table, int argc, sqlite3_value **argv, int64_t *token,
-                struct base_err *err)
+int vtabi_compute_partition_token(const struct base_table *table, int argc, sqlite3_value **argv,
+                                  int64_t *token, struct base_err *err)
 {
     struct base_buf values, pk;
     size_t n = table->partition_key_count;

@@ -14,17 +14,18 @@ struct base_table;
 /* Converts an SQLite value. Text and blobs in `out` are borrowed from `in`. */
 void vtabi_value_get(sqlite3_value *in, struct base_sql_value *out);
 /* Sets the result of a function or an xColumn call to a copy of the value. */
-void vtabi_value_result(sqlite3_context *context, const struct base_sql_value *value);
+void vtabi_set_result(sqlite3_context *context, const struct base_sql_value *value);
 /* Returns the SQLite result code for a BASE_E_* code. */
 int vtabi_sqlite_code(int code);
 /* Sets the virtual table's error message, unless `code` is BASE_OK, and returns SQLite's result
  * code. */
-int vtabi_fail(sqlite3_vtab *vtab, int code, const struct base_err *err);
+int vtabi_report_status(sqlite3_vtab *vtab, int code, const struct base_err *err);
 /* Makes an SQL function call fail with the error's message and the matching SQLite result code. */
 void vtabi_fail_function(sqlite3_context *context, int code, const struct base_err *err);
 /* Computes the token of a partition key from one value for each of its columns. */
-BASE_MUST int vtabi_token(const struct base_table *table, int argc, sqlite3_value **argv,
-                          int64_t *token, struct base_err *err);
+BASE_MUST int vtabi_compute_partition_token(const struct base_table *table, int argc,
+                                            sqlite3_value **argv, int64_t *token,
+                                            struct base_err *err);
 /* Returns a NUL-terminated copy to be freed with sqlite3_free, or NULL if memory runs out. */
 char *vtabi_strdup(struct base_slice text);
 

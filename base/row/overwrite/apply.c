@@ -10,7 +10,7 @@
 #include "base/row/overwrite/overwrite.h"
 #include "base/schema/schema.h"
 
-struct raise {
+struct raiser {
     const struct base_overwrite *rule;
     struct base_arena *arena;
     struct base_mutation stored; /* the merged summaries; its rows are consumed in order */
@@ -28,7 +28,7 @@ static int64_t max_time(int64_t a, int64_t b)
 enum kind { KIND_VALUE, KIND_DEAD_CELL, KIND_DELETION };
 
 /* Returns the new timestamp of something that has `ts` and must win against `floor_us`. */
-static int64_t raise_time(struct raise *r, enum kind kind, int64_t ts, int64_t floor_us)
+static int64_t raise_time(struct raiser *r, enum kind kind, int64_t ts, int64_t floor_us)
 {
     if (r->rule->time != BASE_OVERWRITE_OWN_TIME) {
         const int64_t commit_us = r->rule->commit_us - (kind == KIND_DELETION);
@@ -40,7 +40,7 @@ static int64_t raise_time(struct raise *r, enum kind kind, int64_t ts, int64_t f
     return INT64_MAX;
 }
 
-static struct base_deletion raise_deletion(struct raise *r, struct base_deletion deletion,
+static struct base_deletion raise_deletion(struct raiser *r, struct base_deletion deletion,
                                            int64_t floor_us)
 {
     if (!base_deletion_is_none(deletion))
@@ -55,7 +55,7 @@ static struct base_deletion find_deletion(const struct base_mutation *m, struct 
     struct base_deletion found = m->deletion;
     struct base_reader in = m->ranges;
     struct base_range_deletion range;
-    for (uint64_t i = 0; i < m->range_count && base_mutation_range(&in, &range); i++)
+    for (uint64_t i = 0; i < m->range_count && base_mutation_next_range(&in, &range); i++)
         if (base_slice_compare(range.lo, hi) < 0 && base_slice_compare(lo, range.hi) < 0)
             found = base_deletion_max(found, range.deletion);
     return found;
@@ -68,7 +68,7 @@ struct cursor {
     bool has_cell;
 };
 
-static void advance(struct cursor *c)
+static void advance_cursor(struct cursor *c)
 {
     c->has_cell = base_cells_next(&c->it, &c->cell) > 0;
 }
@@ -77,24 +77,25 @@ static void advance(struct cursor *c)
 static int64_t seek_column(struct cursor *c, uint32_t column)
 {
     while (c->has_cell && c->cell.column < column)
-        advance(c);
+        advance_cursor(c);
     if (!c->has_cell || c->cell.column > column || !(c->cell.flags & BASE_CELL_COMPLEX_DELETION))
         return BASE_TS_NONE;
     const int64_t ts = c->cell.ts;
-    advance(c);
+    advance_cursor(c);
     return ts;
 }
 
 /* Returns the newest timestamp of the stored cells that `cell` replaces, or BASE_TS_NONE. */
-static int64_t find_replaced(struct cursor *c, const struct base_cell *cell)
+static int64_t find_replaced_time(struct cursor *c, const struct base_cell *cell)
 {
     if (cell->flags & BASE_CELL_COMPLEX_DELETION) {
         int64_t newest = BASE_TS_NONE;
-        for (struct cursor all = *c; all.has_cell && all.cell.column == cell->column; advance(&all))
+        for (struct cursor all = *c; all.has_cell && all.cell.column == cell->column;
+             advance_cursor(&all))
             newest = max_time(newest, all.cell.ts);
         return newest;
     }
-    for (; c->has_cell && c->cell.column == cell->column; advance(c)) {
+    for (; c->has_cell && c->cell.column == cell->column; advance_cursor(c)) {
         const int order = base_slice_compare(c->cell.path, cell->path);
         if (order >= 0)
             return order == 0 ? c->cell.ts : BASE_TS_NONE;
@@ -124,7 +125,7 @@ static bool is_dropped(const struct base_table *table, uint32_t column)
 
 /* Appends the cells of `row` to `out`. Each is raised above `row_floor_us`, the tombstone and drop
  * time of its column, and the cells of `stored` that it replaces. */
-static int raise_cells(struct raise *r, const struct base_row *row, const struct base_row *stored,
+static int raise_cells(struct raiser *r, const struct base_row *row, const struct base_row *stored,
                        int64_t row_floor_us, struct base_row_builder *out)
 {
     struct base_cells it = base_cells_begin(row);
@@ -134,7 +135,7 @@ static int raise_cells(struct raise *r, const struct base_row *row, const struct
     int rc = BASE_OK, more = 0;
     if (stored->cells.len) {
         cursor.it = base_cells_begin(stored);
-        advance(&cursor);
+        advance_cursor(&cursor);
     }
     while (rc == BASE_OK && (more = base_cells_next(&it, &cell)) > 0) {
         const enum kind kind = cell.flags & BASE_CELL_COMPLEX_DELETION ? KIND_DELETION
@@ -149,7 +150,8 @@ static int raise_cells(struct raise *r, const struct base_row *row, const struct
                 max_time(floor_us, base_overwrite_find_drop_time(r->rule->table, cell.column));
         }
         column = cell.column;
-        cell.ts = raise_time(r, kind, cell.ts, max_time(floor_us, find_replaced(&cursor, &cell)));
+        cell.ts =
+            raise_time(r, kind, cell.ts, max_time(floor_us, find_replaced_time(&cursor, &cell)));
         if (kind == KIND_DELETION)
             floor_us = cell.ts;
         rc = base_row_put_cell(out, &cell);
@@ -157,10 +159,10 @@ static int raise_cells(struct raise *r, const struct base_row *row, const struct
     return more < 0 ? BASE_E_CORRUPT : rc;
 }
 
-/* Replaces *encoded with the raised row, which is empty if `own`, the mutation's original tombstone
+/* Replaces *encoded with the raised row, which is empty if `own_deletion`, the mutation's original tombstone
  * over the row, shadows all of it. `floor_us` is the newest tombstone over the row afterwards. */
-static int raise_row(struct raise *r, struct base_slice *encoded, struct base_slice stored_row,
-                     struct base_deletion own, int64_t floor_us)
+static int raise_row(struct raiser *r, struct base_slice *encoded, struct base_slice stored_row,
+                     struct base_deletion own_deletion, int64_t floor_us)
 {
     struct base_row row, stored = {.deletion = BASE_DELETION_NONE};
     struct base_row_stats stats = BASE_ROW_STATS_INIT;
@@ -169,9 +171,9 @@ static int raise_row(struct raise *r, struct base_slice *encoded, struct base_sl
     base_buf_init_in_arena(&visible, r->arena, SIZE_MAX / 2);
     int rc = r->rule->time == BASE_OVERWRITE_LATER_OF_BOTH
                  ? BASE_OK
-                 : basei_place_list_elements(r->rule->table, encoded, stored_row, r->arena);
+                 : basei_reposition_list_elements(r->rule->table, encoded, stored_row, r->arena);
     if (rc == BASE_OK)
-        rc = base_row_merge(encoded, 1, own, &visible);
+        rc = base_row_merge(encoded, 1, own_deletion, &visible);
     *encoded = (struct base_slice){0};
     if (rc != BASE_OK || visible.len == 0)
         return rc;
@@ -204,16 +206,16 @@ static int raise_row(struct raise *r, struct base_slice *encoded, struct base_sl
 }
 
 /* Returns the summary of a row, or an empty slice. Calls must have ascending keys. */
-static struct base_slice find_stored_row(struct raise *r, struct base_slice ckey)
+static struct base_slice find_stored_row(struct raiser *r, struct base_slice ckey)
 {
     while (base_slice_compare(r->stored_ckey, ckey) < 0 && r->stored.row_count > 0 &&
-           base_mutation_row(&r->stored.rows, &r->stored_ckey, &r->stored_row))
+           base_mutation_next_row(&r->stored.rows, &r->stored_ckey, &r->stored_row))
         r->stored.row_count--;
     return base_slice_equal(r->stored_ckey, ckey) ? r->stored_row : (struct base_slice){0};
 }
 
 /* Appends a copy of `m` with all timestamps raised to `out`. */
-static int raise_mutation(struct raise *r, const struct base_mutation *m, struct base_buf *out)
+static int raise_mutation(struct raiser *r, const struct base_mutation *m, struct base_buf *out)
 {
     struct base_reader in_ranges = m->ranges, in_rows = m->rows;
     struct base_range_deletion *ranges =
@@ -229,14 +231,14 @@ static int raise_mutation(struct raise *r, const struct base_mutation *m, struct
         rc = raise_row(r, &static_row, r->stored.static_row, m->deletion, partition_us);
     for (size_t i = 0; rc == BASE_OK && i < m->range_count; i++) {
         struct base_range_deletion *range = &ranges[i];
-        if (!base_mutation_range(&in_ranges, range))
+        if (!base_mutation_next_range(&in_ranges, range))
             return BASE_E_CORRUPT;
         range->deletion =
             raise_deletion(r, range->deletion, find_deletion(&r->stored, range->lo, range->hi).ts);
     }
     for (size_t i = 0; rc == BASE_OK && i < m->row_count; i++) {
         struct base_mutation_row_part *row = &rows[row_count];
-        if (!base_mutation_row(&in_rows, &row->ckey, &row->row))
+        if (!base_mutation_next_row(&in_rows, &row->ckey, &row->row))
             return BASE_E_CORRUPT;
         int64_t floor_us =
             max_time(partition_us, find_deletion(&r->stored, row->ckey, row->ckey).ts);
@@ -260,7 +262,7 @@ static bool decode_mutation(struct base_slice encoded, struct base_mutation *out
 }
 
 /* Merges the replicas' summaries into r->stored. */
-static int merge_summaries(struct raise *r)
+static int merge_summaries(struct raiser *r)
 {
     struct base_mutation *all =
         base_arena_alloc(r->arena, (r->rule->summary_count + 1) * sizeof *all);
@@ -282,7 +284,7 @@ static int merge_summaries(struct raise *r)
 int base_overwrite_apply(struct base_slice mutation, const struct base_overwrite *rule,
                          struct base_arena *arena, struct base_slice *out, struct base_err *err)
 {
-    struct raise r = {.rule = rule, .arena = arena, .stored.deletion = BASE_DELETION_NONE};
+    struct raiser r = {.rule = rule, .arena = arena, .stored.deletion = BASE_DELETION_NONE};
     struct base_mutation m;
     struct base_buf raised;
     *out = mutation;
@@ -298,7 +300,7 @@ int base_overwrite_apply(struct base_slice mutation, const struct base_overwrite
         rc = raise_mutation(&r, &m, &raised);
     *out = rc == BASE_OK && !r.overflowed ? base_buf_view(&raised) : (struct base_slice){0};
     if (rc != BASE_OK)
-        return base_err_set(err, rc, "assign write timestamps: %s", base_err_words(rc));
+        return base_err_set(err, rc, "assign write timestamps: %s", base_err_describe(rc));
     return r.overflowed ? base_err_set(err, BASE_E_INVALID,
                                        "cannot overwrite data that has the greatest possible "
                                        "timestamp: use another key, or TRUNCATE the table")

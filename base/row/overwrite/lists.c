@@ -42,7 +42,7 @@ bool base_overwrite_extends_list(const struct base_table *table, const struct ba
 {
     struct base_reader rows = m->rows;
     struct base_slice ckey, row;
-    for (uint64_t i = 0; i < m->row_count && base_mutation_row(&rows, &ckey, &row); i++)
+    for (uint64_t i = 0; i < m->row_count && base_mutation_next_row(&rows, &ckey, &row); i++)
         if (extends_any_list(table, row))
             return true;
     return extends_any_list(table, m->static_row);
@@ -147,12 +147,12 @@ static int set_position(const struct base_type *list, struct base_cell *cell,
 
 /* Moves the appended elements (step 1) after the stored ones, or the prepended ones (step -1)
  * before them. Neither set of cells is empty. */
-static int place_at_end(const struct base_type *list, struct cells written, struct cells stored,
-                        int step, struct base_arena *arena)
+static int move_past_stored(const struct base_type *list, struct cells written, struct cells stored,
+                            int step, struct base_arena *arena)
 {
     struct base_uuid position;
     int rc = get_position(list, &stored.at[step > 0 ? stored.count - 1 : 0], arena, &position);
-    int64_t end = rc == BASE_OK ? base_list_position_ticks(position) : 0;
+    int64_t end_ticks = rc == BASE_OK ? base_list_position_ticks(position) : 0;
     for (size_t i = 0; rc == BASE_OK && i < written.count; i++) {
         struct base_cell *cell = &written.at[step > 0 ? i : written.count - 1 - i];
         if (bsearch(cell, stored.at, stored.count, sizeof *cell, compare_paths))
@@ -163,10 +163,10 @@ static int place_at_end(const struct base_type *list, struct cells written, stru
         const int64_t ticks = base_list_position_ticks(position);
         if ((ticks >= BASE_LIST_MIDDLE_TICKS) != (step > 0))
             continue;
-        if (step > 0 ? ticks > end : ticks < end)
+        if (step > 0 ? ticks > end_ticks : ticks < end_ticks)
             break; /* this element and the rest are in order */
-        end += step;
-        rc = set_position(list, cell, base_list_position(end, position.b + 8), arena);
+        end_ticks += step;
+        rc = set_position(list, cell, base_list_position(end_ticks, position.b + 8), arena);
     }
     return rc;
 }
@@ -193,8 +193,8 @@ static int encode_row(const struct base_row *row, struct cells cells, struct bas
     return rc;
 }
 
-int basei_place_list_elements(const struct base_table *table, struct base_slice *row,
-                              struct base_slice stored, struct base_arena *arena)
+int basei_reposition_list_elements(const struct base_table *table, struct base_slice *row,
+                                   struct base_slice stored, struct base_arena *arena)
 {
     struct base_row head, stored_head;
     struct cells cells, stored_cells;
@@ -211,9 +211,9 @@ int basei_place_list_elements(const struct base_table *table, struct base_slice 
                            old = find_elements(stored_cells, column->id);
         if (!written.count || !old.count)
             continue;
-        rc = place_at_end(column->type, written, old, 1, arena);
+        rc = move_past_stored(column->type, written, old, 1, arena);
         if (rc == BASE_OK)
-            rc = place_at_end(column->type, written, old, -1, arena);
+            rc = move_past_stored(column->type, written, old, -1, arena);
         qsort(written.at, written.count, sizeof *written.at, compare_paths);
     }
     return rc == BASE_OK ? encode_row(&head, cells, arena, row) : rc;

@@ -24,7 +24,7 @@ BASE_MUST int basei_make_footprint_row(const struct base_table *table, struct ba
 
 /* Replaces the encoded *row with one whose new list elements lie beyond those of `stored`, the
  * summary of the row, in their original order. Returns CORRUPT, NOMEM or LIMIT. */
-BASE_MUST int basei_place_list_elements(const struct base_table *table, struct base_slice *row,
-                                        struct base_slice stored, struct base_arena *arena);
+BASE_MUST int basei_reposition_list_elements(const struct base_table *table, struct base_slice *row,
+                                             struct base_slice stored, struct base_arena *arena);
 
 #endif

@@ -79,8 +79,8 @@ BASE_MUST int base_overwrite_apply(struct base_slice mutation, const struct base
 
 /* Reads `source` to its end and sets the least and the greatest timestamp in it, or INT64_MAX and
  * BASE_TS_NONE if it is empty. Returns CORRUPT or the error of the source. */
-BASE_MUST int base_overwrite_find_times(struct base_source *source, int64_t *oldest,
-                                        int64_t *newest, struct base_err *err);
+BASE_MUST int base_overwrite_find_timestamp_range(struct base_source *source, int64_t *oldest,
+                                                  int64_t *newest, struct base_err *err);
 
 /* Replaces *source with a source that adds `shift_us` (> 0) to every timestamp, up to INT64_MAX.
  * This shows a transaction its buffered writes above the stored data, where its commit will put

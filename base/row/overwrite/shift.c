@@ -2,14 +2,14 @@
  * (base_overwrite_shift). */
 #include "base/row/overwrite/overwrite.h"
 
-struct shifted {
+struct shifted_source {
     struct base_source source;
     struct base_source *inner;
     uint64_t shift_us;
     struct base_buf static_row, row; /* shifted copies of the current static row and row */
 };
 
-static int64_t shift_time(const struct shifted *s, int64_t ts)
+static int64_t shift_time(const struct shifted_source *s, int64_t ts)
 {
     int64_t sum;
     if (ts == BASE_TS_NONE)
@@ -18,8 +18,8 @@ static int64_t shift_time(const struct shifted *s, int64_t ts)
 }
 
 /* Replaces *encoded with a shifted copy in `copy`. */
-static int shift_row(const struct shifted *s, struct base_slice *encoded, struct base_buf *copy,
-                     struct base_err *err)
+static int shift_row(const struct shifted_source *s, struct base_slice *encoded,
+                     struct base_buf *copy, struct base_err *err)
 {
     struct base_row_builder builder;
     struct base_row row;
@@ -44,7 +44,7 @@ static int shift_row(const struct shifted *s, struct base_slice *encoded, struct
     if (more < 0)
         rc = BASE_E_CORRUPT;
     if (rc != BASE_OK)
-        return base_err_set(err, rc, "read buffered writes: %s", base_err_words(rc));
+        return base_err_set(err, rc, "read buffered writes: %s", base_err_describe(rc));
     base_row_end(&builder);
     *encoded = base_buf_view(copy);
     return BASE_OK;
@@ -53,7 +53,7 @@ static int shift_row(const struct shifted *s, struct base_slice *encoded, struct
 static int next_partition(struct base_source *source, struct base_partition *out,
                           struct base_err *err)
 {
-    struct shifted *s = BASE_CONTAINER(source, struct shifted, source);
+    struct shifted_source *s = BASE_CONTAINER(source, struct shifted_source, source);
     const int rc = s->inner->ops->partition(s->inner, out, err);
     if (rc != BASE_OK || out->pkey.len == 0)
         return rc;
@@ -63,7 +63,7 @@ static int next_partition(struct base_source *source, struct base_partition *out
 
 static int next_item(struct base_source *source, struct base_item *out, struct base_err *err)
 {
-    struct shifted *s = BASE_CONTAINER(source, struct shifted, source);
+    struct shifted_source *s = BASE_CONTAINER(source, struct shifted_source, source);
     const int rc = s->inner->ops->next(s->inner, out, err);
     if (rc != BASE_OK || out->kind == BASE_ITEM_END)
         return rc;
@@ -76,7 +76,7 @@ static int next_item(struct base_source *source, struct base_item *out, struct b
 
 static void close_source(struct base_source *source)
 {
-    struct shifted *s = BASE_CONTAINER(source, struct shifted, source);
+    struct shifted_source *s = BASE_CONTAINER(source, struct shifted_source, source);
     s->inner->ops->close(s->inner);
     base_buf_fini(&s->static_row);
     base_buf_fini(&s->row);
@@ -86,10 +86,10 @@ static void close_source(struct base_source *source)
 int base_overwrite_shift(struct base_source **source, uint64_t shift_us)
 {
     static const struct base_source_ops ops = {next_partition, next_item, close_source};
-    struct shifted *s = malloc(sizeof *s);
+    struct shifted_source *s = malloc(sizeof *s);
     if (!s)
         return BASE_E_NOMEM;
-    *s = (struct shifted){.source.ops = &ops, .inner = *source, .shift_us = shift_us};
+    *s = (struct shifted_source){.source.ops = &ops, .inner = *source, .shift_us = shift_us};
     base_buf_init(&s->static_row, SIZE_MAX / 2);
     base_buf_init(&s->row, SIZE_MAX / 2);
     *source = &s->source;

@@ -45,12 +45,12 @@ int base_overwrite_find_slices(const struct base_mutation *all, size_t count,
         struct base_range_deletion range;
         struct base_slice ckey, row;
         while (m.row_count-- > 0) {
-            if (!base_mutation_row(&m.rows, &ckey, &row))
+            if (!base_mutation_next_row(&m.rows, &ckey, &row))
                 return BASE_E_CORRUPT;
             *next++ = (struct base_range){ckey, ckey};
         }
         while (m.range_count-- > 0) {
-            if (!base_mutation_range(&m.ranges, &range))
+            if (!base_mutation_next_range(&m.ranges, &range))
                 return BASE_E_CORRUPT;
             *next++ = (struct base_range){range.lo, range.hi};
         }
@@ -73,10 +73,10 @@ int base_overwrite_make_footprint(const struct base_table *table, const struct b
     if (!ranges || !rows)
         return BASE_E_NOMEM;
     for (size_t i = 0; i < m->range_count; i++)
-        if (!base_mutation_range(&in.ranges, &ranges[i]))
+        if (!base_mutation_next_range(&in.ranges, &ranges[i]))
             return BASE_E_CORRUPT;
     for (size_t i = 0; i < m->row_count; i++) {
-        if (!base_mutation_row(&in.rows, &rows[i].ckey, &rows[i].row))
+        if (!base_mutation_next_row(&in.rows, &rows[i].ckey, &rows[i].row))
             return BASE_E_CORRUPT;
         const int rc =
             basei_make_footprint_row(table, rows[i].row, lacks_cells, false, arena, &rows[i].row);
@@ -106,19 +106,19 @@ static bool add_times(const struct base_item *item, struct base_row_stats *stats
     return true;
 }
 
-int base_overwrite_find_times(struct base_source *source, int64_t *oldest, int64_t *newest,
-                              struct base_err *err)
+int base_overwrite_find_timestamp_range(struct base_source *source, int64_t *oldest,
+                                        int64_t *newest, struct base_err *err)
 {
     struct base_row_stats stats = BASE_ROW_STATS_INIT;
     struct base_partition partition;
-    bool is_sound = true;
+    bool is_valid = true;
     int rc;
     while ((rc = source->ops->partition(source, &partition, err)) == BASE_OK &&
            partition.pkey.len) {
         struct base_item item = {.kind = BASE_ITEM_MARKER, .before = partition.deletion};
-        is_sound &= !partition.static_row.len || base_row_stats(partition.static_row, &stats);
+        is_valid &= !partition.static_row.len || base_row_stats(partition.static_row, &stats);
         while (rc == BASE_OK && item.kind != BASE_ITEM_END) {
-            is_sound &= add_times(&item, &stats);
+            is_valid &= add_times(&item, &stats);
             rc = source->ops->next(source, &item, err);
         }
         if (rc != BASE_OK)
@@ -126,7 +126,7 @@ int base_overwrite_find_times(struct base_source *source, int64_t *oldest, int64
     }
     *oldest = stats.ts_min;
     *newest = stats.ts_max;
-    return rc != BASE_OK || is_sound
+    return rc != BASE_OK || is_valid
                ? rc
                : base_err_set(err, BASE_E_CORRUPT, "read timestamps: a row is corrupt");
 }
@@ -140,7 +140,7 @@ struct summary {
     struct base_arena *arena;
     bool deletes_partition;
     /* the write's range deletions, with the newest stored timestamp in each */
-    struct base_range_deletion *deleted;
+    struct base_range_deletion *deleted_ranges;
     size_t deleted_count;
     struct base_mutation written; /* its rows are consumed as the source advances */
     struct base_slice written_ckey, written_row;
@@ -154,7 +154,7 @@ struct summary {
 };
 
 /* Raises `*newest` to `ts`, unless `ts` is too old for the summary. */
-static void note_time(const struct summary *s, int64_t ts, struct base_deletion *newest)
+static void record_newest(const struct summary *s, int64_t ts, struct base_deletion *newest)
 {
     if (ts >= s->since_us && ts > newest->ts)
         *newest = (struct base_deletion){ts, 0};
@@ -162,8 +162,8 @@ static void note_time(const struct summary *s, int64_t ts, struct base_deletion 
 
 /* Copies the recent timestamps of a row without its values, and the positions of the lists that
  * the row `written` extends. *out is empty if there are none. */
-static int strip_row(struct summary *s, struct base_slice encoded, struct base_slice written,
-                     struct base_slice *out)
+static int strip_row_values(struct summary *s, struct base_slice encoded, struct base_slice written,
+                            struct base_slice *out)
 {
     struct base_row_builder builder;
     struct base_row row;
@@ -211,7 +211,7 @@ static int copy_key(struct summary *s, struct base_slice key, struct base_slice 
 static bool is_written(struct summary *s, struct base_slice ckey)
 {
     while (base_slice_compare(s->written_ckey, ckey) < 0 && s->written.row_count > 0 &&
-           base_mutation_row(&s->written.rows, &s->written_ckey, &s->written_row))
+           base_mutation_next_row(&s->written.rows, &s->written_ckey, &s->written_row))
         s->written.row_count--;
     return base_slice_equal(s->written_ckey, ckey);
 }
@@ -222,12 +222,12 @@ static int add_row(struct summary *s, const struct base_item *item, int64_t newe
 {
     struct base_mutation_row_part part;
     for (size_t i = 0; i < s->deleted_count; i++)
-        if (base_slice_compare(s->deleted[i].lo, item->ckey) < 0 &&
-            base_slice_compare(item->ckey, s->deleted[i].hi) < 0)
-            note_time(s, newest_us, &s->deleted[i].deletion);
+        if (base_slice_compare(s->deleted_ranges[i].lo, item->ckey) < 0 &&
+            base_slice_compare(item->ckey, s->deleted_ranges[i].hi) < 0)
+            record_newest(s, newest_us, &s->deleted_ranges[i].deletion);
     if (!is_written(s, item->ckey))
         return BASE_OK;
-    int rc = strip_row(s, item->row, s->written_row, &part.row);
+    int rc = strip_row_values(s, item->row, s->written_row, &part.row);
     if (rc == BASE_OK)
         rc = copy_key(s, item->ckey, &part.ckey);
     return rc == BASE_OK && part.row.len ? base_buf_put(&s->rows, &part, sizeof part) : rc;
@@ -256,13 +256,13 @@ static int add_item(struct summary *s, const struct base_item *item)
     const bool has_positions = s->extends_list && item->kind == BASE_ITEM_ROW;
     if (rc == BASE_OK && (stats.ts_max >= s->since_us || has_positions)) {
         if (s->deletes_partition)
-            note_time(s, stats.ts_max, &s->deletion);
+            record_newest(s, stats.ts_max, &s->deletion);
         else if (item->kind == BASE_ITEM_MARKER)
             rc = add_range(s, item);
         else if (item->ckey.len)
             rc = add_row(s, item, stats.ts_max);
         else
-            rc = strip_row(s, item->row, s->written.static_row, &s->static_row);
+            rc = strip_row_values(s, item->row, s->written.static_row, &s->static_row);
     }
     if (rc != BASE_OK || item->kind != BASE_ITEM_MARKER)
         return rc;
@@ -274,7 +274,7 @@ static int describe_failure(int rc, struct base_err *err)
 {
     return rc == BASE_OK ? rc
                          : base_err_set(err, rc, "read the timestamps that a write overwrites: %s",
-                                        base_err_words(rc));
+                                        base_err_describe(rc));
 }
 
 static int scan_partition(struct summary *s, struct base_source *stored, struct base_err *err)
@@ -283,7 +283,7 @@ static int scan_partition(struct summary *s, struct base_source *stored, struct 
     int rc = stored->ops->partition(stored, &partition, err);
     if (rc != BASE_OK || partition.pkey.len == 0)
         return rc;
-    note_time(s, partition.deletion.ts, &s->deletion);
+    record_newest(s, partition.deletion.ts, &s->deletion);
     struct base_item item = {.kind = BASE_ITEM_ROW, .row = partition.static_row};
     if (item.row.len)
         rc = describe_failure(add_item(s, &item), err);
@@ -296,13 +296,14 @@ static int scan_partition(struct summary *s, struct base_source *stored, struct 
 /* Fills s->deleted with the write's range deletions, initially without a timestamp. */
 static int list_deleted_ranges(struct summary *s)
 {
-    s->deleted = base_arena_alloc(s->arena, (s->deleted_count + 1) * sizeof *s->deleted);
-    if (!s->deleted)
+    s->deleted_ranges =
+        base_arena_alloc(s->arena, (s->deleted_count + 1) * sizeof *s->deleted_ranges);
+    if (!s->deleted_ranges)
         return BASE_E_NOMEM;
     for (size_t i = 0; i < s->deleted_count; i++) {
-        if (!base_mutation_range(&s->written.ranges, &s->deleted[i]))
+        if (!base_mutation_next_range(&s->written.ranges, &s->deleted_ranges[i]))
             return BASE_E_CORRUPT;
-        s->deleted[i].deletion = BASE_DELETION_NONE;
+        s->deleted_ranges[i].deletion = BASE_DELETION_NONE;
     }
     return BASE_OK;
 }
@@ -312,8 +313,8 @@ static int encode_summary(struct summary *s, struct base_slice *out)
     struct base_buf bytes;
     int rc = BASE_OK;
     for (size_t i = 0; rc == BASE_OK && i < s->deleted_count; i++)
-        if (!base_deletion_is_none(s->deleted[i].deletion))
-            rc = base_buf_put(&s->ranges, &s->deleted[i], sizeof s->deleted[i]);
+        if (!base_deletion_is_none(s->deleted_ranges[i].deletion))
+            rc = base_buf_put(&s->ranges, &s->deleted_ranges[i], sizeof s->deleted_ranges[i]);
     if (rc != BASE_OK || (base_deletion_is_none(s->deletion) && !s->static_row.len &&
                           !s->ranges.len && !s->rows.len))
         return rc;

@@ -209,7 +209,7 @@ static void check_error(struct wl_client *client, const struct repl_outcome *out
     if (!is_temporary || !has_cause)
         cluster_fail(load->w, "%s: a request at level %d through %s ends with %s%s: %s",
                      client->run->workload->name, outcome->consistency, base->node->address,
-                     base_err_words(rc), is_temporary ? " although there is no fault" : "",
+                     base_err_describe(rc), is_temporary ? " although there is no fault" : "",
                      outcome->err.text);
 }
 
@@ -273,7 +273,7 @@ static void deliver_row(struct wl_client *client, struct base_slice page)
     struct base_rows rows = {0};
     struct base_live_row row;
     struct base_err err;
-    CL_OK(base_page_source(page, false, NULL, &stored, &err));
+    CL_OK(base_page_open_source(page, false, NULL, &stored, &err));
     CL_OK(base_merge_open(&stored, 1, &live_only, &live, &err));
     base_rows_open(&rows, &base->cmd, base->table, live);
     CL_OK(base_rows_next(&rows, &row, &err));
@@ -350,7 +350,7 @@ void wl_run_request(struct wl_run *run, void (*start)(struct wl_client *client, 
     }
     if (client->rc != BASE_OK)
         cluster_fail(run->w, "%s: a request fails after healing: %s", run->workload->name,
-                     base_err_words(client->rc));
+                     base_err_describe(client->rc));
 }
 
 /* Fails the run if the node stores a live row of an era that ended before the table's last

@@ -30,7 +30,7 @@ static int set(const char *part, const char *level)
     return base_log_set(&sink, base_slice_str(part), base_slice_str(level), &err);
 }
 
-static bool traces(enum base_log_part part)
+static bool traces(enum base_logger part)
 {
     return base_log_is_on(&sink, part, BASE_LOG_TRACE);
 }
@@ -71,9 +71,9 @@ START_TEST(submodule_inherits_module_level)
     ck_ok(set("root", "all"), err);
     ck_assert(traces(BASE_LOG_OF_lsm_index));
     base_log_reset(&sink);
-    for (int i = 0; i < BASE_LOG_PART_COUNT; i++)
-        ck_assert(!traces((enum base_log_part)i) &&
-                  base_log_is_on(&sink, (enum base_log_part)i, BASE_LOG_INFO));
+    for (int i = 0; i < BASE_LOGGER_COUNT; i++)
+        ck_assert(!traces((enum base_logger)i) &&
+                  base_log_is_on(&sink, (enum base_logger)i, BASE_LOG_INFO));
 }
 END_TEST
 
@@ -81,7 +81,7 @@ START_TEST(old_names_control_moved_code)
 {
     static const struct {
         const char *name;
-        enum base_log_part logger;
+        enum base_logger logger;
     } cases[] = {
         {"node", BASE_LOG_OF_server},
         {"node", BASE_LOG_OF_server_native},

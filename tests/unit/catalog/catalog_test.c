@@ -185,7 +185,7 @@ END_TEST
 
 /* The metadata log. */
 
-static struct cat_log_keep keep; /* by default, keeps all entries */
+static struct cat_log_retention keep; /* by default, keeps all entries */
 
 /* Applies "create keyspace kN", appends the change to the log and returns the new schema. Takes
  * ownership of `schema`. */
@@ -308,7 +308,7 @@ START_TEST(log_is_truncated)
     struct base_schema *schema;
     ck_ok(cat_schema_load(cat, &schema, &err), err);
     ck_assert_uint_eq(first_kept(), 1);
-    keep = (struct cat_log_keep){.entries = 3, .bytes = 1 << 20, .state_bytes_max = 1 << 20};
+    keep = (struct cat_log_retention){.entries = 3, .bytes = 1 << 20, .state_bytes_max = 1 << 20};
     for (unsigned n = 0; n < 10; n++) {
         schema = append_keyspace(schema, n);
         check_kept(n < 3 ? 1 : n - 1, n + 1);
@@ -371,7 +371,7 @@ START_TEST(installed_snapshot_replaces_log)
     base_schema_release(loaded);
     /* A snapshot must be newer than the stored epoch. */
     ck_fails(cat_log_install(cat, later, S("a ring"), "note", S(""), &err), BASE_E_STALE, err);
-    keep = (struct cat_log_keep){.entries = 3, .bytes = 1 << 20, .state_bytes_max = 1 << 20};
+    keep = (struct cat_log_retention){.entries = 3, .bytes = 1 << 20, .state_bytes_max = 1 << 20};
     for (unsigned n = 0; n < 5; n++) {
         later = append_keyspace(later, n);
         check_kept(n < 3 ? 41 : 39 + n, 41 + n);

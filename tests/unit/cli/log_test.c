@@ -43,7 +43,7 @@ static void repeat(void)
     for (int i = 0; i < 1000; i++)
         base_log_of(BASE_LOG_OF_node, &log_, BASE_LOG_WARN, "peer %d does not answer", i);
     base_log_of(BASE_LOG_OF_node, &log_, BASE_LOG_ERROR, "something else");
-    cli_log_end();
+    cli_log_flush();
 }
 
 START_TEST(repeated_messages_are_summarized)
@@ -80,8 +80,8 @@ static void quote(void)
 
 START_TEST(json)
 {
-    ck_assert(!cli_log_format("xml"));
-    ck_assert(cli_log_format("json"));
+    ck_assert(!cli_log_set_format("xml"));
+    ck_assert(cli_log_set_format("json"));
     listen_to(quote);
     struct base_buf text;
     base_buf_init(&text, 1000);

@@ -77,20 +77,20 @@ static inline void put_cells(struct base_row_builder *b, const struct base_colum
         ck_assert_int_eq(base_row_put_cell(b, &cell), BASE_OK);
         return;
     }
-    struct base_explode it;
+    struct base_cell_splitter it;
     bool end;
-    ck_assert_int_eq(base_explode_begin(&it, column->type, value, &err), BASE_OK);
+    ck_assert_int_eq(base_cell_splitter_begin(&it, column->type, value, &err), BASE_OK);
     for (uint32_t i = 0;; i++) {
         uint8_t node[8] = {0};
         struct base_uuid place = base_list_position(1000 + i, node);
-        int rc = base_explode_next(&it, column->type->kind == BASE_TYPE_LIST ? &place : NULL, &cell,
-                                   &end, &err);
+        int rc = base_cell_splitter_next(&it, column->type->kind == BASE_TYPE_LIST ? &place : NULL,
+                                         &cell, &end, &err);
         ck_assert_msg(rc == BASE_OK, "%s", err.text);
         if (end)
             break;
         ck_assert_int_eq(base_row_put_cell(b, &cell), BASE_OK);
     }
-    base_explode_fini(&it);
+    base_cell_splitter_fini(&it);
 }
 
 /* Encodes the static or the regular columns given in `text` as a row. The result is empty if there

@@ -61,11 +61,11 @@ static struct driver_metadata *make_metadata(const struct place *places, size_t 
 static void begin(void)
 {
     driver_cluster_init(&cluster);
-    ck_ok(driver_cluster_add(&cluster, "seed.example", 9042, &err), err);
-    driver_host_up(&cluster.hosts[0]);
-    ck_ok(driver_cluster_learn(&cluster, 0, make_metadata(six, 6), &err), err);
+    ck_ok(driver_cluster_add_host(&cluster, "seed.example", 9042, &err), err);
+    driver_host_on_connected(&cluster.hosts[0]);
+    ck_ok(driver_cluster_set_metadata(&cluster, 0, make_metadata(six, 6), &err), err);
     for (size_t i = 0; i < cluster.host_count; i++)
-        driver_host_up(&cluster.hosts[i]);
+        driver_host_on_connected(&cluster.hosts[i]);
 }
 static void end(void)
 {
@@ -74,11 +74,11 @@ static void end(void)
 
 /* Returns the indexes of the hosts that a request would try, as text: the first `replicas` hosts, a
  * comma, and the rest. Each group is sorted. */
-static const char *route(struct driver_route route, size_t replicas)
+static const char *route(struct driver_query_plan route, size_t replicas)
 {
     static char plan_text[64];
     size_t host, parts[2][16], counts[2] = {0}, n = 0;
-    while ((host = driver_cluster_next(&cluster, &route)) != DRIVER_NO_HOST) {
+    while ((host = driver_cluster_next_host(&cluster, &route)) != DRIVER_NO_HOST) {
         size_t part = n++ >= replicas, at = counts[part]++;
         for (; at && parts[part][at - 1] > host; at--)
             parts[part][at] = parts[part][at - 1];
@@ -95,7 +95,7 @@ static const char *route(struct driver_route route, size_t replicas)
     return plan_text;
 }
 
-static const struct driver_route of_150 = {
+static const struct driver_query_plan of_150 = {
     .keyspace = BASE_SLICE_LIT("k"), .token = 150, .has_token = true};
 
 START_TEST(a_request_goes_to_a_near_replica_then_to_its_neighbours)
@@ -103,7 +103,7 @@ START_TEST(a_request_goes_to_a_near_replica_then_to_its_neighbours)
     ck_assert_str_eq(cluster.dc, "eu");
     for (int i = 0; i < 5; i++)
         ck_assert_str_eq(route(of_150, 2), "1 2, 0");
-    struct driver_route other = of_150;
+    struct driver_query_plan other = of_150;
     other.keyspace = BASE_SLICE_LIT("unknown");
     ck_assert_str_eq(route(other, 3), "0 1 2");
     driver_host_mark_down(&cluster.hosts[1], 0);
@@ -119,8 +119,8 @@ START_TEST(replicas_are_used_round_robin)
 {
     unsigned asked[6] = {0};
     for (int i = 0; i < 100; i++) {
-        struct driver_route one = of_150;
-        asked[driver_cluster_next(&cluster, &one)]++;
+        struct driver_query_plan one = of_150;
+        asked[driver_cluster_next_host(&cluster, &one)]++;
     }
     ck_assert_uint_eq(asked[1], 50);
     ck_assert_uint_eq(asked[2], 50);
@@ -129,7 +129,7 @@ END_TEST
 
 START_TEST(another_centre_is_asked_only_when_that_is_allowed)
 {
-    struct driver_route local = of_150;
+    struct driver_query_plan local = of_150;
     uint16_t down[8];
     local.is_local = true;
     cluster.remote_max = 2;
@@ -138,7 +138,7 @@ START_TEST(another_centre_is_asked_only_when_that_is_allowed)
     for (size_t i = 0; i < 3; i++)
         driver_host_mark_down(&cluster.hosts[i], 0);
     ck_assert_str_eq(route(local, 0), "");
-    ck_assert_uint_eq(driver_cluster_down(&cluster, &local, down, 8), 3);
+    ck_assert_uint_eq(driver_cluster_list_fallback_hosts(&cluster, &local, down, 8), 3);
     cluster.remote_max = 0;
     ck_assert_str_eq(route(of_150, 0), "");
 }
@@ -149,24 +149,26 @@ START_TEST(down_host_is_probed_with_backoff)
     struct driver_host *host = &cluster.hosts[4];
     uint64_t now = 5000, waits = 0;
     cluster.remote_max = 1;
-    ck_assert_uint_eq(driver_cluster_due(&cluster, now), DRIVER_NO_HOST);
+    ck_assert_uint_eq(driver_cluster_next_host_to_probe(&cluster, now), DRIVER_NO_HOST);
     driver_host_mark_down(host, now);
-    ck_assert_uint_eq(driver_cluster_due(&cluster, now), 4);
-    ck_assert_uint_eq(driver_cluster_due(&cluster, now), DRIVER_NO_HOST); /* already being probed */
+    ck_assert_uint_eq(driver_cluster_next_host_to_probe(&cluster, now), 4);
+    ck_assert_uint_eq(driver_cluster_next_host_to_probe(&cluster, now),
+                      DRIVER_NO_HOST); /* already being probed */
     for (uint64_t wait = 1000; waits < 10; waits++, wait = wait < 30000 ? wait * 2 : 60000) {
-        driver_host_missed(host, now);
+        driver_host_on_failure(host, now);
         ck_assert_uint_eq(host->next_ms - now, wait);
-        ck_assert_uint_eq(driver_cluster_due(&cluster, now + wait - 1), DRIVER_NO_HOST);
+        ck_assert_uint_eq(driver_cluster_next_host_to_probe(&cluster, now + wait - 1),
+                          DRIVER_NO_HOST);
         now += wait;
-        ck_assert_uint_eq(driver_cluster_due(&cluster, now), 4);
+        ck_assert_uint_eq(driver_cluster_next_host_to_probe(&cluster, now), 4);
     }
-    driver_host_up(host);
+    driver_host_on_connected(host);
     driver_host_mark_down(host, now);
-    ck_assert_uint_eq(driver_cluster_due(&cluster, now), 4);
+    ck_assert_uint_eq(driver_cluster_next_host_to_probe(&cluster, now), 4);
     /* Hosts in an unused data center are not probed. */
-    driver_host_missed(host, 0);
+    driver_host_on_failure(host, 0);
     cluster.remote_max = 0;
-    ck_assert_uint_eq(driver_cluster_due(&cluster, now), DRIVER_NO_HOST);
+    ck_assert_uint_eq(driver_cluster_next_host_to_probe(&cluster, now), DRIVER_NO_HOST);
 }
 END_TEST
 
@@ -174,14 +176,14 @@ START_TEST(removed_host_keeps_its_index_and_is_unused)
 {
     static const struct place after[] = {
         {"10.0.0.2", "eu", "200"}, {"10.0.0.1", "eu", "100"}, {"10.0.0.9", "eu", "300"}};
-    ck_ok(driver_cluster_learn(&cluster, 1, make_metadata(after, 3), &err), err);
+    ck_ok(driver_cluster_set_metadata(&cluster, 1, make_metadata(after, 3), &err), err);
     /* the contact point's name differs from its address */
     ck_assert_uint_eq(cluster.host_count, 8);
-    ck_assert_uint_eq(driver_cluster_find(&cluster, "10.0.0.9", 9042), 7);
+    ck_assert_uint_eq(driver_cluster_find_host(&cluster, "10.0.0.9", 9042), 7);
     ck_assert_str_eq(route(of_150, 1), "1"); /* new hosts are unused until probed */
-    ck_assert_uint_eq(driver_cluster_due(&cluster, 0), 6);
-    ck_assert_uint_eq(driver_cluster_due(&cluster, 0), 7);
-    driver_host_up(&cluster.hosts[7]);
+    ck_assert_uint_eq(driver_cluster_next_host_to_probe(&cluster, 0), 6);
+    ck_assert_uint_eq(driver_cluster_next_host_to_probe(&cluster, 0), 7);
+    driver_host_on_connected(&cluster.hosts[7]);
     ck_assert_str_eq(route(of_150, 2), "1 7");
 }
 END_TEST
@@ -191,8 +193,9 @@ START_TEST(a_data_centre_that_is_not_there_is_refused_with_those_that_are)
     struct driver_cluster other;
     driver_cluster_init(&other);
     snprintf(other.dc, sizeof other.dc, "EU");
-    ck_ok(driver_cluster_add(&other, "10.0.0.1", 9042, &err), err);
-    ck_fails(driver_cluster_learn(&other, 0, make_metadata(six, 6), &err), BASE_E_CONFIG, err);
+    ck_ok(driver_cluster_add_host(&other, "10.0.0.1", 9042, &err), err);
+    ck_fails(driver_cluster_set_metadata(&other, 0, make_metadata(six, 6), &err), BASE_E_CONFIG,
+             err);
     ck_assert_msg(strstr(err.text, "eu, us") != NULL, "%s", err.text);
     driver_cluster_fini(&other);
 }
@@ -212,20 +215,20 @@ START_TEST(errors_are_retried_as_the_drivers_do)
                              few = {.required = 2, .received = 1}, log = {.write_type = 4},
                              simple = {.write_type = 0};
     ck_assert_int_eq(after(CQL_ERROR_READ_TIMEOUT, digests, true, 0), DRIVER_RETRY_SAME);
-    ck_assert_int_eq(after(CQL_ERROR_READ_TIMEOUT, digests, true, 1), DRIVER_RETRY_NOT);
-    ck_assert_int_eq(after(CQL_ERROR_READ_TIMEOUT, data, true, 0), DRIVER_RETRY_NOT);
-    ck_assert_int_eq(after(CQL_ERROR_READ_TIMEOUT, few, true, 0), DRIVER_RETRY_NOT);
+    ck_assert_int_eq(after(CQL_ERROR_READ_TIMEOUT, digests, true, 1), DRIVER_RETRY_NONE);
+    ck_assert_int_eq(after(CQL_ERROR_READ_TIMEOUT, data, true, 0), DRIVER_RETRY_NONE);
+    ck_assert_int_eq(after(CQL_ERROR_READ_TIMEOUT, few, true, 0), DRIVER_RETRY_NONE);
     ck_assert_int_eq(after(CQL_ERROR_WRITE_TIMEOUT, log, true, 0), DRIVER_RETRY_SAME);
-    ck_assert_int_eq(after(CQL_ERROR_WRITE_TIMEOUT, log, false, 0), DRIVER_RETRY_NOT);
-    ck_assert_int_eq(after(CQL_ERROR_WRITE_TIMEOUT, simple, true, 0), DRIVER_RETRY_NOT);
+    ck_assert_int_eq(after(CQL_ERROR_WRITE_TIMEOUT, log, false, 0), DRIVER_RETRY_NONE);
+    ck_assert_int_eq(after(CQL_ERROR_WRITE_TIMEOUT, simple, true, 0), DRIVER_RETRY_NONE);
     ck_assert_int_eq(after(CQL_ERROR_UNAVAILABLE, none, false, 0), DRIVER_RETRY_NEXT);
-    ck_assert_int_eq(after(CQL_ERROR_UNAVAILABLE, none, true, 1), DRIVER_RETRY_NOT);
+    ck_assert_int_eq(after(CQL_ERROR_UNAVAILABLE, none, true, 1), DRIVER_RETRY_NONE);
     ck_assert_int_eq(after(CQL_ERROR_BOOTSTRAPPING, none, false, 3), DRIVER_RETRY_NEXT);
     ck_assert_int_eq(after(CQL_ERROR_OVERLOADED, none, true, 3), DRIVER_RETRY_NEXT);
-    ck_assert_int_eq(after(CQL_ERROR_OVERLOADED, none, false, 0), DRIVER_RETRY_NOT);
-    ck_assert_int_eq(after(CQL_ERROR_READ_FAILURE, none, true, 0), DRIVER_RETRY_NOT);
-    ck_assert_int_eq(after(CQL_ERROR_INVALID, none, true, 0), DRIVER_RETRY_NOT);
-    ck_assert_int_eq(after(0x7777, none, true, 0), DRIVER_RETRY_NOT);
+    ck_assert_int_eq(after(CQL_ERROR_OVERLOADED, none, false, 0), DRIVER_RETRY_NONE);
+    ck_assert_int_eq(after(CQL_ERROR_READ_FAILURE, none, true, 0), DRIVER_RETRY_NONE);
+    ck_assert_int_eq(after(CQL_ERROR_INVALID, none, true, 0), DRIVER_RETRY_NONE);
+    ck_assert_int_eq(after(0x7777, none, true, 0), DRIVER_RETRY_NONE);
 }
 END_TEST
 

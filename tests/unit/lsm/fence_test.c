@@ -198,7 +198,7 @@ START_TEST(healing_clears_only_the_loss_it_knew)
     check_scan_is_fenced();
     OK(scan(true, &left));
     ck_assert_uint_ge(left, ROWS - BLOCK_ROWS_MAX);
-    OK(lsm_fence_raise(w.s.store, STORE_T1, fence.last, fence.last, &w.s.err));
+    OK(lsm_fence_add(w.s.store, STORE_T1, fence.last, fence.last, &w.s.err));
     ck_assert_int_eq(lsm_fence_clear(w.s.store, STORE_T1, fence.id, NULL, NULL), BASE_E_NOTFOUND);
     put_rows(10);
     OK(lsm_fence_clear(w.s.store, STORE_T1, get_fence().id, NULL, &w.s.err));
@@ -275,7 +275,7 @@ START_TEST(part_of_a_fence_is_cleared)
     const struct base_key_range middle = base_key_range_from_tokens(20, 29);
     store_tables_init(&w, 1);
     store_tables_open(&w);
-    OK(lsm_fence_raise(w.s.store, STORE_T1, 10, 39, &w.s.err));
+    OK(lsm_fence_add(w.s.store, STORE_T1, 10, 39, &w.s.err));
     OK(lsm_fence_clear(w.s.store, STORE_T1, get_fence().id, &middle, &w.s.err));
     store_tables_die(&w, true);
     store_tables_open(&w);
@@ -355,7 +355,7 @@ END_TEST
 
 START_TEST(discard_does_not_wait_for_healing)
 {
-    static const struct lsm_tokens all = {INT64_MIN, INT64_MAX};
+    static const struct lsm_token_range all = {INT64_MIN, INT64_MAX};
     size_t left;
     build_store(BASE_COMPRESS_LZ4);
     flip(DATA, 50);
@@ -371,7 +371,7 @@ END_TEST
 
 START_TEST(missing_file_is_skipped_by_set_aside_and_discard)
 {
-    static const struct lsm_tokens all = {INT64_MIN, INT64_MAX};
+    static const struct lsm_token_range all = {INT64_MIN, INT64_MAX};
     bool linked;
     build_store(BASE_COMPRESS_LZ4);
     store_put(&w, ROWS, 10, "the only row of its file");
@@ -388,7 +388,7 @@ END_TEST
 /* The corrupt block is known beforehand or not, and lies inside or outside the discarded range. */
 START_TEST(discard_sets_a_corrupt_file_aside)
 {
-    static const struct lsm_tokens upper = {0, INT64_MAX};
+    static const struct lsm_token_range upper = {0, INT64_MAX};
     size_t left;
     build_store(BASE_COMPRESS_LZ4);
     const size_t size = sim_fs_bytes(w.s.fs, path).len;
@@ -421,7 +421,7 @@ START_TEST(clean_close_removes_cleared_fences_from_the_manifest)
 {
     const int64_t token = INT64_C(0x1234567812345678);
     build_store(BASE_COMPRESS_LZ4);
-    OK(lsm_fence_raise(w.s.store, STORE_T1, token, token, &w.s.err));
+    OK(lsm_fence_add(w.s.store, STORE_T1, token, token, &w.s.err));
     ck_assert(manifest_has_token(token));
     OK(lsm_fence_clear(w.s.store, STORE_T1, get_fence().id, NULL, &w.s.err));
     reopen();
@@ -432,7 +432,7 @@ END_TEST
 
 START_TEST(export_finds_corruption_and_is_refused)
 {
-    static const struct lsm_tokens all = {INT64_MIN, INT64_MAX};
+    static const struct lsm_token_range all = {INT64_MIN, INT64_MAX};
     struct lsm_export_info info;
     struct base_buf piece, next;
     build_store(BASE_COMPRESS_LZ4);
@@ -459,7 +459,7 @@ START_TEST(fenced_tombstones_are_not_purged)
     store_tables_open(&w);
     store_put(&w, 1, 20, NULL); /* deleted in 1970, so far beyond gc_grace_seconds */
     OK(lsm_flush(w.s.store, NULL, NULL, &w.s.err));
-    OK(lsm_fence_raise(w.s.store, STORE_T1, INT64_MIN, INT64_MAX, &w.s.err));
+    OK(lsm_fence_add(w.s.store, STORE_T1, INT64_MIN, INT64_MAX, &w.s.err));
     OK(lsm_compact(w.s.store, w.table, NULL, &w.s.err));
     OK(scan(true, &count));
     ck_assert_uint_eq(count, 1);
@@ -494,7 +494,7 @@ START_TEST(fences_are_bounded_and_hold_without_the_manifest)
     store_tables_open(&w);
     sim_fs_fail(w.s.fs, SIM_FS_WRITE, 0, UINT64_MAX / 2, BASE_E_NOSPACE);
     for (int64_t i = 0; i < 2 * LSM_FENCES_MAX; i++)
-        ck_assert_int_eq(lsm_fence_raise(w.s.store, STORE_T1, i * 9, i * 9, NULL), BASE_E_NOSPACE);
+        ck_assert_int_eq(lsm_fence_add(w.s.store, STORE_T1, i * 9, i * 9, NULL), BASE_E_NOSPACE);
     sim_fs_clear_faults(w.s.fs);
     sim_executor_run(&w.s.executor, 10);
     store_tables_die(&w, true);

@@ -193,7 +193,8 @@ START_TEST(test_unknown_record_kinds)
     ck_ok(open_manifest(fs, &m, &err), err);
     ck_ok(commit(&m, 0, &err), err);
     lsmi_manifest_close(&m);
-    put_record(fs, LSM_RECORD_NEEDS - 1); /* skipped; later edits are appended after it */
+    put_record(fs,
+               LSM_RECORD_REQUIRES_FEATURE - 1); /* skipped; later edits are appended after it */
     ck_ok(open_manifest(fs, &m, &err), err);
     ck_assert_uint_eq(edits_in(&m), 1);
     ck_ok(commit(&m, 1, &err), err);
@@ -201,7 +202,7 @@ START_TEST(test_unknown_record_kinds)
     ck_ok(open_manifest(fs, &m, &err), err);
     ck_assert_uint_eq(edits_in(&m), 2);
     lsmi_manifest_close(&m);
-    put_record(fs, LSM_RECORD_NEEDS);
+    put_record(fs, LSM_RECORD_REQUIRES_FEATURE);
     ck_fails(open_manifest(fs, &m, &err), BASE_E_VERSION, err);
     ck_assert_msg(strstr(err.text, "MANIFEST-") && strstr(err.text, "requires wishes; upgrade"),
                   "%s", err.text);
@@ -250,7 +251,7 @@ END_TEST
  * skipped. */
 START_TEST(test_versions)
 {
-    static const struct lsm_tokens tokens[] = {{-5, 5}, {7, 9}};
+    static const struct lsm_token_range tokens[] = {{-5, 5}, {7, 9}};
     struct base_err err;
     struct lsmi_manifest m;
     struct base_file *file;

@@ -116,7 +116,7 @@ END_TEST
 START_TEST(test_tokens)
 {
     static const int64_t halves[] = {INT64_MIN, 0, 0, INT64_MAX}, low[] = {INT64_MIN, 0};
-    struct lsm_tokens ours = {INT64_MIN, 0};
+    struct lsm_token_range ours = {INT64_MIN, 0};
     struct store_tables w;
     struct base_repair_bytes bytes;
     store_tables_init(&w, 1);
@@ -129,12 +129,12 @@ START_TEST(test_tokens)
     ck_assert_uint_eq(unrepaired(&w, 1), 0);
     /* A range moves to other nodes and back. Its rows may have been deleted there in the meantime,
      * so they are no longer repaired. */
-    lsm_table_keep_repaired(w.table, &ours, 1);
+    lsm_table_restrict_repaired(w.table, &ours, 1);
     ck_assert_uint_eq(unrepaired(&w, 1), 100);
     end(&w, mark, 1000, halves, 2); /* a late END message */
     ck_assert_uint_eq(unrepaired(&w, 1), 100);
     ours.upto = INT64_MAX;
-    lsm_table_keep_repaired(w.table, &ours, 1);
+    lsm_table_restrict_repaired(w.table, &ours, 1);
     ck_assert_uint_eq(unrepaired(&w, 1), 100);
     store_tables_close(&w, 0);
     store_tables_open(&w);

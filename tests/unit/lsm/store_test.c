@@ -77,7 +77,7 @@ START_TEST(test_reuse)
         ck_assert(!src || next == src);
         src = next;
         if (k == 100)
-            lsm_read_park(src);
+            lsm_read_release_pins(src);
         size_t n = 0;
         for (;; n++) {
             struct base_partition p;
@@ -252,8 +252,8 @@ END_TEST
 /* Cleanup removes unowned rows, either in the background or immediately on request. */
 START_TEST(test_cleanup)
 {
-    static const struct lsm_tokens half = {INT64_MIN, 0},
-                                   parts[] = {{-(INT64_C(1) << 62), -1000}, {0, INT64_MAX}};
+    static const struct lsm_token_range half = {INT64_MIN, 0},
+                                        parts[] = {{-(INT64_C(1) << 62), -1000}, {0, INT64_MAX}};
     struct store_tables w;
     store_tables_init(&w, 12);
     store_tables_open(&w);
@@ -262,7 +262,7 @@ START_TEST(test_cleanup)
     size_t kept = store_count_of(&w, w.table, parts[0].after, parts[0].upto);
     ck_assert_uint_gt(kept, 0);
 
-    lsm_table_own(w.table, parts, 2); /* rows in memory */
+    lsm_table_set_owned_ranges(w.table, parts, 2); /* rows in memory */
     ck_ok(lsm_schedule_cleanup(w.s.store, &w.s.err), w.s.err);
     ck_ok(lsm_quiesce(w.s.store, &w.s.err), w.s.err);
     size_t upper = store_count_of(&w, w.table, 0, INT64_MAX);
@@ -272,14 +272,14 @@ START_TEST(test_cleanup)
     ck_ok(lsm_quiesce(w.s.store, &w.s.err), w.s.err);
     ck_assert_uint_eq(store_merges(&w), merges); /* no unowned rows, so no compaction */
 
-    lsm_table_own(w.table, &half, 1); /* rows in SSTables */
+    lsm_table_set_owned_ranges(w.table, &half, 1); /* rows in SSTables */
     ck_ok(lsm_cleanup(w.s.store, w.table, NULL, &w.s.err), w.s.err);
     ck_assert_uint_eq(store_count(&w, w.table), kept);
 
-    lsm_table_own(w.table, NULL, LSM_TOKENS_ALL);
+    lsm_table_set_owned_ranges(w.table, NULL, LSM_TOKENS_ALL);
     ck_ok(lsm_cleanup(w.s.store, w.table, NULL, &w.s.err), w.s.err);
     ck_assert_uint_eq(store_count(&w, w.table), kept);
-    lsm_table_own(w.table, NULL, 0);
+    lsm_table_set_owned_ranges(w.table, NULL, 0);
     ck_ok(lsm_cleanup(w.s.store, w.table, NULL, &w.s.err), w.s.err);
     ck_assert_uint_eq(store_count(&w, w.table), 0);
     store_tables_close(&w, 0);
@@ -330,7 +330,7 @@ START_TEST(test_close_busy)
     ck_ok(lsm_read(w.table, &cmd, false, NULL, 0, NULL, &src, &w.s.err), w.s.err);
     ck_fails(lsm_close(w.s.store, 0, &w.s.err), BASE_E_BUSY, w.s.err);
     store_put(&w, 2, 1, "v"); /* the store is still open */
-    lsm_read_park(src);
+    lsm_read_release_pins(src);
     src->ops->close(src);
     store_tables_close(&w, 0);
     store_tables_fini(&w);

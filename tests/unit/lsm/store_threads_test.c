@@ -139,7 +139,7 @@ static void *reader_main(void *arg)
             struct lsm_table_stats table_stats;
             lsm_get_stats(w->store, &stats);
             lsm_table_get_stats(w->table, &table_stats);
-            lsm_read_park(src);
+            lsm_read_release_pins(src);
         }
     }
     if (src)

@@ -12,7 +12,7 @@
 #include "tests/unit/lsm/store_tables.h"
 
 enum { KEYS = 600 };
-static const struct lsm_tokens half = {-1, INT64_MAX}, everything = {INT64_MIN, INT64_MAX};
+static const struct lsm_token_range half = {-1, INT64_MAX}, everything = {INT64_MIN, INT64_MAX};
 
 static const char *value_of(uint64_t key)
 {
@@ -49,7 +49,7 @@ static int carry(struct store_tables *from, uint64_t export, struct store_tables
         ck_ok(lsm_export_read(from->s.store, export, base_buf_view(&place), 5000, &piece, &next,
                               &from->s.err),
               from->s.err);
-        rc = lsm_import_take(to->s.store, import, base_buf_view(&piece), err);
+        rc = lsm_import_add_piece(to->s.store, import, base_buf_view(&piece), err);
         struct base_buf swap = place;
         place = next;
         next = swap;
@@ -60,7 +60,7 @@ static int carry(struct store_tables *from, uint64_t export, struct store_tables
     return rc;
 }
 
-static uint64_t open_export(struct store_tables *w, const struct lsm_tokens *tokens)
+static uint64_t open_export(struct store_tables *w, const struct lsm_token_range *tokens)
 {
     struct lsm_export_info info;
     ck_ok(lsm_export_open(w->s.store, STORE_T1, tokens, 1, NULL, &info, &w->s.err), w->s.err);
@@ -114,7 +114,7 @@ START_TEST(test_range_is_transferred)
     fill(&a);
     store_tables_open(&b);
     store_put(&b, 5, 30, "newer");
-    const struct lsm_tokens *tokens = _i ? &everything : &half;
+    const struct lsm_token_range *tokens = _i ? &everything : &half;
     uint64_t export = open_export(&a, tokens);
     const size_t expected = store_count_of(&a, a.table, tokens->after, tokens->upto);
     /* Compactions and writes on the sender do not affect the open export. */

@@ -68,7 +68,7 @@ static void start(void)
     struct net_http_server_config config = {.host = "127.0.0.1",
                                             .body_size_max = 1000,
                                             .connections_max = 20,
-                                            .any_host_below = "/internode/",
+                                            .any_host_path_prefix = "/internode/",
                                             .idle_timeout_s = TEST_TIMEOUT_MS / 1000,
                                             .handle = handle};
     struct base_err err = {0};
@@ -277,7 +277,7 @@ START_TEST(token_files)
     snprintf(path, sizeof path, "%s/token", dir);
     ck_assert_int_eq(stat(path, &st), 0);
     ck_assert_uint_eq(st.st_mode & 0777, 0600);
-    ck_assert_msg(net_token_announce("127.0.0.1", 7000, dir, &err) == BASE_OK, "%s", err.text);
+    ck_assert_msg(net_token_register_path("127.0.0.1", 7000, dir, &err) == BASE_OK, "%s", err.text);
     ck_assert_int_eq(net_token_find("127.0.0.1", 7000, again, &err), BASE_OK);
     ck_assert_str_eq(token, again);
     ck_assert_int_eq(net_token_find("127.0.0.1", 7001, again, &err), BASE_E_NOTFOUND);
@@ -288,7 +288,7 @@ START_TEST(token_files)
     ck_assert_int_eq(net_token_write(path, bytes, &err), BASE_OK);
     ck_assert_int_eq(net_token_read(path, again, &err), BASE_OK);
     ck_assert_str_eq(again, "___-AAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAA");
-    net_token_withdraw("127.0.0.1", 7000);
+    net_token_unregister_path("127.0.0.1", 7000);
     ck_assert_int_eq(net_token_find("127.0.0.1", 7000, again, &err), BASE_E_NOTFOUND);
 }
 END_TEST
@@ -309,7 +309,7 @@ START_TEST(partial_bodies_share_a_memory_limit)
                                             .body_size_max = 100000,
                                             .bodies_bytes_max = 150000,
                                             .connections_max = 20,
-                                            .also_host = "Node1.example",
+                                            .extra_host = "Node1.example",
                                             .idle_timeout_s = TEST_TIMEOUT_MS / 1000,
                                             .body_limit = probe,
                                             .handle = handle};
@@ -552,16 +552,16 @@ static void on_hook(struct net_hook *hook)
     int which = (int)(hook - hooks);
     hook_runs[which]++;
     if (which == 0)
-        net_loop_at_end(loop, &hooks[1]);
+        net_loop_schedule_hook(loop, &hooks[1]);
     if (which == 2)
-        net_loop_at_end(loop, &hooks[2]);
+        net_loop_schedule_hook(loop, &hooks[2]);
 }
 static void on_hook_timer(struct net_timer *timer)
 {
     if (timer == &timers[0]) {
-        net_loop_at_end(loop, &hooks[0]);
-        net_loop_at_end(loop, &hooks[0]);
-        net_loop_at_end(loop, &hooks[2]);
+        net_loop_schedule_hook(loop, &hooks[0]);
+        net_loop_schedule_hook(loop, &hooks[0]);
+        net_loop_schedule_hook(loop, &hooks[2]);
         ck_assert_int_eq(hook_runs[0], 0);
     } else {
         net_loop_stop(loop);

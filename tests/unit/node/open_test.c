@@ -140,9 +140,9 @@ START_TEST(a_node_that_starts_is_not_ready)
 {
     fixture_open();
     const struct nodei_backend *backend = atomic_load(&fixture.node->backend);
-    OK(nodei_cluster_ready(fixture.node, &fixture.err));
+    OK(nodei_cluster_check_ready(fixture.node, &fixture.err));
     atomic_store(&fixture.node->backend, NULL);
-    FAILS(BASE_E_STOPPED, nodei_cluster_ready(fixture.node, &fixture.err));
+    FAILS(BASE_E_STOPPED, nodei_cluster_check_ready(fixture.node, &fixture.err));
     SAYS("it is starting");
     atomic_store(&fixture.node->backend, backend);
     fixture_close();

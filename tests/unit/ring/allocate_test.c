@@ -49,7 +49,7 @@ static double max_to_mean(const char *factor)
     ck_ok(place(state, WORDS("class", "NetworkTopologyStrategy", "dc1", factor), host(1), &p, &err),
           err);
     for (size_t i = 0; i < state->member_count; i++) {
-        double owns = ring_placement_owns(p, state->members[i].host_id);
+        double owns = ring_placement_get_ownership(p, state->members[i].host_id);
         sum += owns;
         max = owns > max ? owns : max;
     }
@@ -132,7 +132,7 @@ START_TEST(load_goes_by_the_number_of_tokens)
           err);
     for (size_t n = 1; n <= 24; n++) {
         double fair = 3.0 * (n % 4 ? 16 : 32) / (18 * 16 + 6 * 32),
-               owns = ring_placement_owns(p, host(n));
+               owns = ring_placement_get_ownership(p, host(n));
         ck_assert_msg(owns >= fair * 0.93 && owns <= fair * 1.07, "member %zu: %f, fair is %f", n,
                       owns, fair);
     }
@@ -143,7 +143,7 @@ START_TEST(load_goes_by_the_number_of_tokens)
         add_allocated(&state, n, "dc1", "r1", n == 2 ? 256 : 8, 3);
     ck_ok(place(state, WORDS("class", "NetworkTopologyStrategy", "dc1", "3"), host(1), &p, &err),
           err);
-    ck_assert_double_ge(ring_placement_owns(p, host(2)), 0.95);
+    ck_assert_double_ge(ring_placement_get_ownership(p, host(2)), 0.95);
     ring_placement_release(p);
 }
 END_TEST
@@ -216,7 +216,8 @@ START_TEST(data_centres_do_not_disturb_each_other)
                 &p, &err),
           err);
     for (size_t i = 0; i < state->member_count; i++)
-        ck_assert_double_le(ring_placement_owns(p, state->members[i].host_id), 3 / 24.0 * 1.05);
+        ck_assert_double_le(ring_placement_get_ownership(p, state->members[i].host_id),
+                            3 / 24.0 * 1.05);
     ring_placement_release(p);
 }
 END_TEST

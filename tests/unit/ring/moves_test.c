@@ -3,7 +3,7 @@
  * switched to the new replicas too early, or a write omitted the pending replicas.
  *
  * For each of a few tokens, the model records the version that each member holds, if any. Writes,
- * streaming and reads use only the placements and ring_move_source(). */
+ * streaming and reads use only the placements and ring_move_find_source(). */
 #include "tests/unit/ring/cluster_lib.h"
 
 enum { HOSTS = 24, TOKENS = 24, KEYSPACES = 3 };
@@ -215,7 +215,7 @@ static void progress(struct world *w)
         return;
     }
     uint16_t member = move->lacking.members[rng_below(&w->rng, move->lacking.count)];
-    int source = ring_move_source(w->state, move, member);
+    int source = ring_move_find_source(w->state, move, member);
     for (size_t t = 0; t < TOKENS; t++) {
         bool hit[HOSTS] = {false};
         if (w->tokens[t] <= span.after || w->tokens[t] > span.upto)
@@ -295,7 +295,7 @@ static void change_members(struct world *w)
 static void leave_out(struct world *w)
 {
     size_t member = rng_below(&w->rng, w->state->member_count);
-    struct ring_change c = {.kind = RING_CHANGE_LEAVE_OUT,
+    struct ring_change c = {.kind = RING_CHANGE_EXCLUDE,
                             .host_id = w->state->members[member].host_id};
     struct ring_state *before = ring_state_acquire(w->state);
     size_t number = host_of(w, (uint16_t)member);

@@ -152,7 +152,7 @@ START_TEST(no_members)
         ck_ok(place(state, all[i], host(1), &p, &err), err);
         check_ranges(p, RANGES({INT64_MAX, ""}));
         ck_assert_ptr_eq(ring_placement_find(p, INT64_MIN), p->ranges);
-        ck_assert_double_eq(ring_placement_owns(p, host(1)), 0);
+        ck_assert_double_eq(ring_placement_get_ownership(p, host(1)), 0);
         ring_placement_release(p);
     }
 }
@@ -312,7 +312,7 @@ static void check_cover(const struct ring_placement *p, struct rng *rng)
     }
     ck_assert_ptr_eq(ring_placement_find(p, INT64_MIN), p->ranges);
     for (size_t i = 0; i < state->member_count; i++)
-        sum += ring_placement_owns(p, state->members[i].host_id);
+        sum += ring_placement_get_ownership(p, state->members[i].host_id);
     ck_assert_double_eq_tol(sum, p->ranges[0].read.count, 1e-9);
 }
 

@@ -71,12 +71,13 @@ START_TEST(shares_add_up)
 {
     const struct ring_owner ring[] = {
         {INT64_MIN / 2, a}, {0, b}, {INT64_MAX / 2 + 1, a}, {INT64_MAX, c}};
-    ck_assert_double_eq_tol(ring_share(ring, 4, a), 0.5, 1e-9);
-    ck_assert_double_eq_tol(ring_share(ring, 4, b), 0.25, 1e-9);
-    ck_assert_double_eq_tol(
-        ring_share(ring, 4, a) + ring_share(ring, 4, b) + ring_share(ring, 4, c), 1, 1e-9);
-    ck_assert_double_eq(ring_share(ring, 1, a), 1);
-    ck_assert_double_eq(ring_share(ring, 1, b), 0);
+    ck_assert_double_eq_tol(ring_get_ownership(ring, 4, a), 0.5, 1e-9);
+    ck_assert_double_eq_tol(ring_get_ownership(ring, 4, b), 0.25, 1e-9);
+    ck_assert_double_eq_tol(ring_get_ownership(ring, 4, a) + ring_get_ownership(ring, 4, b) +
+                                ring_get_ownership(ring, 4, c),
+                            1, 1e-9);
+    ck_assert_double_eq(ring_get_ownership(ring, 1, a), 1);
+    ck_assert_double_eq(ring_get_ownership(ring, 1, b), 0);
 }
 END_TEST
 

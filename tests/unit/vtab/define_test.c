@@ -28,7 +28,7 @@ static int parse(struct vtabi_definition *d, int argc, const char *const *args)
     for (int i = 0; i < argc; i++)
         argv[3 + i] = args[i];
     base_err_clear(&err);
-    return vtabi_define_parse(&arena, 3 + argc, argv, d, &err);
+    return vtabi_definition_parse(&arena, 3 + argc, argv, d, &err);
 }
 #define PARSE(d, ...)                                                                              \
     parse(d, (int)BASE_COUNT(((const char *[]){__VA_ARGS__})), (const char *[]){__VA_ARGS__})
@@ -45,7 +45,7 @@ START_TEST(test_definition)
     ck_slice(d.keyspace, "lab");
     ck_slice(d.table, "readings");
     ck_slice(d.with, "CLUSTERING ORDER BY (ts DESC) AND comment = 'x,y'");
-    ck_slice(d.node_dir, "/data/dir");
+    ck_slice(d.node_spec, "/data/dir");
     ck_slice(d.columns,
              "sensor TEXT, tags MAP<TEXT,TEXT>, note text, PRIMARY KEY ((sensor, day), ts)");
     ck_assert(!d.attach && !d.names_table);
@@ -84,12 +84,12 @@ END_TEST
 
 START_TEST(test_columns_from_text)
 {
-    struct vtabi_declared *columns;
+    struct vtabi_declared_column *columns;
     int count;
     struct base_slice text = base_slice_str("Id INT PRIMARY KEY, \"My Col\" frozen<list<int>>, s "
                                             "double STATIC, place my_type, primary_colour blob, "
                                             "d decimal, PRIMARY KEY (id)");
-    ck_ok(vtabi_define_columns(&arena, text, &columns, &count, &err), err);
+    ck_ok(vtabi_definition_parse_columns(&arena, text, &columns, &count, &err), err);
     static const char *const expected[][2] = {
         {"id", "INTEGER"}, {"My Col", "TEXT"},         {"s", "REAL"},
         {"place", "TEXT"}, {"primary_colour", "BLOB"}, {"d", "TEXT"}};
@@ -110,7 +110,7 @@ START_TEST(test_plan_encoding)
                                       .kind = (enum vtabi_plan_kind)(bits & 3),
                                       .reversed = bits >> 2 & 1,
                                       .in = bits >> 3 & 1,
-                                      .allow = bits >> 4 & 1,
+                                      .has_allow_filtering = bits >> 4 & 1,
                                       .consistency = bits >> 5 & 1,
                                       .limit = bits >> 6 & 1,
                                       .offset = bits >> 7 & 1,
@@ -122,7 +122,7 @@ START_TEST(test_plan_encoding)
                               back;
             vtabi_plan_decode(vtabi_plan_encode(&plan), &back);
             ck_assert(back.kind == plan.kind && back.reversed == plan.reversed &&
-                      back.in == plan.in && back.allow == plan.allow &&
+                      back.in == plan.in && back.has_allow_filtering == plan.has_allow_filtering &&
                       back.consistency == plan.consistency && back.limit == plan.limit &&
                       back.offset == plan.offset && back.lower == plan.lower &&
                       back.upper == plan.upper && back.prefix_count == plan.prefix_count &&

@@ -201,9 +201,9 @@ static void check_paging(struct world *w, const struct base_page_limits *limits,
         ck_assert_msg(n == 0 || base_page_end_compare(&last, &end, w->cmd.reversed) < 0,
                       "round %u: no progress", round);
         rows += end.rows;
-        ck_assert_int_eq(
-            base_page_source(base_buf_view(&pages[n]), w->cmd.reversed, NULL, &sources[n], NULL),
-            BASE_OK);
+        ck_assert_int_eq(base_page_open_source(base_buf_view(&pages[n]), w->cmd.reversed, NULL,
+                                               &sources[n], NULL),
+                         BASE_OK);
         n++;
     } while (end.more);
     rewrite(sources, n, &w->cmd, &glued);
@@ -263,7 +263,8 @@ START_TEST(source_stops_at_given_end)
         struct base_source *source;
         ck_assert(base_page_check(base_buf_view(&piece), w.cmd.reversed, &end));
         ck_assert_int_eq(
-            base_page_source(base_buf_view(&whole), w.cmd.reversed, &end, &source, NULL), BASE_OK);
+            base_page_open_source(base_buf_view(&whole), w.cmd.reversed, &end, &source, NULL),
+            BASE_OK);
         rewrite(&source, 1, &w.cmd, &again);
         ck_assert_msg(base_slice_equal(body(base_buf_view(&piece), w.cmd.reversed),
                                        body(base_buf_view(&again), w.cmd.reversed)),
@@ -361,7 +362,8 @@ START_TEST(a_deletion_is_in_each_page)
     ck_assert_int_eq(base_page_add(&w, source, cmd.pkey, 3, NULL), BASE_OK);
     ck_assert_int_eq(base_page_finish(&w, NULL, NULL), BASE_OK);
     source->ops->close(source);
-    ck_assert_int_eq(base_page_source(base_buf_view(&page), false, NULL, &source, NULL), BASE_OK);
+    ck_assert_int_eq(base_page_open_source(base_buf_view(&page), false, NULL, &source, NULL),
+                     BASE_OK);
     ck_assert_int_eq(source->ops->partition(source, &part, NULL), BASE_OK);
     ck_assert(base_slice_equal(part.pkey, lib_pkey(2)) && part.deletion.ts == 7);
     source->ops->close(source);

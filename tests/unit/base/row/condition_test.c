@@ -183,10 +183,12 @@ START_TEST(corrupt_conditions_are_safe)
         if (base_conditions_check(bad, table, &err) == BASE_OK) {
             passed++;
             base_buf_reset(&current);
-            ck_ok(base_conditions_slices(&arena, bad, (struct base_slice){0}, &slices, &err), err);
+            ck_ok(
+                base_conditions_compute_slices(&arena, bad, (struct base_slice){0}, &slices, &err),
+                err);
             ck_ok(base_conditions_evaluate(bad, table, rows, n, &hold, &current, &err), err);
             ck_assert(hold ? current.len == 0
-                           : base_conditions_current_check(base_buf_view(&current)));
+                           : base_conditions_check_current_rows(base_buf_view(&current)));
         }
         free(bytes);
     }
@@ -258,8 +260,8 @@ START_TEST(slices_cover_referenced_rows)
                                                    {rows[2].ckey, rows[2].row}};
     OK(base_mutation_put(&mutation, table->id, base_buf_view(&pkey), BASE_DELETION_NONE,
                          (struct base_slice){0}, NULL, 0, parts, 2));
-    ck_ok(base_conditions_slices(&arena, base_buf_view(&conditions), base_buf_view(&mutation),
-                                 &slices, &err),
+    ck_ok(base_conditions_compute_slices(&arena, base_buf_view(&conditions),
+                                         base_buf_view(&mutation), &slices, &err),
           err);
     ck_assert_uint_eq(slices.count, 3);
     for (size_t i = 0; i < 3; i++)
@@ -279,7 +281,7 @@ START_TEST(slices_cover_referenced_rows)
     ck_assert(base_get_bytes(&in, &ckey) && base_slice_equal(ckey, ckey_of(3)) &&
               base_get_bytes(&in, &row));
     for (size_t cut = 0; cut < current.len; cut++)
-        ck_assert(!base_conditions_current_check(base_slice(current.data, cut)));
+        ck_assert(!base_conditions_check_current_rows(base_slice(current.data, cut)));
     for (size_t i = 0; i < BASE_COUNT(all); i++)
         base_buf_fini(all[i]);
     end();

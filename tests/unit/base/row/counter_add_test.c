@@ -106,10 +106,10 @@ static void add(struct base_slice mutation, struct base_slice stored, int64_t no
     base_arena_fini(&scratch);
     struct base_reader in = base_reader(base_buf_view(&out));
     ck_assert(base_mutation_decode(&in, &m) && base_mutation_check(&m) && m.row_count == 1);
-    ck_assert(base_mutation_row(&m.rows, &key, &row) && base_row_decode(row, &decoded));
+    ck_assert(base_mutation_next_row(&m.rows, &key, &row) && base_row_decode(row, &decoded));
     struct base_cells it = base_cells_begin(&decoded);
     ck_assert_int_eq(base_cells_next(&it, &cell), 1);
-    ck_assert(base_counter_shard(cell.value, own.b, clock, count));
+    ck_assert(base_counter_get_shard(cell.value, own.b, clock, count));
     int64_t total;
     ck_assert(base_counter_total(cell.value, &total));
     ck_assert_int_eq(total, *count); /* no other shard contributes */
@@ -159,10 +159,10 @@ START_TEST(deletions)
     ADDS(m, make_row(40, own, 90, 10, none), 100, 100, 5);
     ADDS(m, make_row(46, own, 90, 10, none), 100, 100, 15);
     struct base_mutation decoded = decode(m);
-    ck_assert(!base_counters_only_add(&decoded));
+    ck_assert(!base_counters_has_only_increments(&decoded));
     m = make_mutation(make_row(50, drawn, 1, 5, none), make_row(50, drawn, 1, 5, none));
     decoded = decode(m);
-    ck_assert(base_counters_only_add(&decoded));
+    ck_assert(base_counters_has_only_increments(&decoded));
 }
 END_TEST
 
@@ -179,7 +179,7 @@ START_TEST(static_counter_and_corrupt_row)
     struct base_slices slices;
     int64_t total;
     base_buf_init_in_arena(&out, &arena, 1000);
-    OK(base_counters_slices(&arena, &m, &slices, &err));
+    OK(base_counters_compute_slices(&arena, &m, &slices, &err));
     ck_assert_uint_eq(slices.count, 0);
     OK(base_counters_add(&m, &source.source, own, 100, &arena, &out, &err));
     struct base_reader in = base_reader(base_buf_view(&out));

@@ -85,10 +85,10 @@ static void walk(const struct base_indexer *ix, struct base_slice pkey,
     struct base_index_emit emit = {note, &seen, &scratch};
     seen_begin();
     if (pkey.len)
-        ck_assert_int_eq(base_indexer_key_terms(ix, pkey, &emit), BASE_OK);
-    ck_assert_int_eq(base_indexer_static_terms(ix, static_row, &emit), BASE_OK);
+        ck_assert_int_eq(base_indexer_emit_key_terms(ix, pkey, &emit), BASE_OK);
+    ck_assert_int_eq(base_indexer_emit_static_terms(ix, static_row, &emit), BASE_OK);
     if (row.len)
-        ck_assert_int_eq(base_indexer_row_terms(ix, ckey, row, &emit), BASE_OK);
+        ck_assert_int_eq(base_indexer_emit_row_terms(ix, ckey, row, &emit), BASE_OK);
     base_buf_fini(&scratch);
 }
 
@@ -178,7 +178,7 @@ START_TEST(every_kind_of_column_gives_its_terms)
     for (size_t i = 0; i < 6; i++) {
         ck_assert_uint_eq(seen.count[i], 1);
         ck_assert_uint_eq(base_indexer_id(ix, i), i < 5 ? i + 1 : 7);
-        ck_assert(base_indexer_of_partition(ix, i) == (i < 2 || i == 4));
+        ck_assert(base_indexer_is_partition_level(ix, i) == (i < 2 || i == 4));
     }
     /* A tombstone has no term. A row with only tombstones has none either, even for its key. */
     walk(ix, (struct base_slice){0}, row_of(5, int32(8), true), base_buf_view(&ckey),
@@ -198,23 +198,23 @@ static struct base_slice exploded_row(uint32_t column, const struct base_type *t
 {
     struct base_buf out;
     struct base_row_builder b;
-    struct base_explode it;
+    struct base_cell_splitter it;
     base_buf_init(&out, 1 << 24);
     ck_assert_int_eq(base_row_begin(&b, &out, 10), BASE_OK);
     ck_assert_int_eq(base_row_put_liveness(&b, 0, 0), BASE_OK);
-    ck_assert_msg(base_explode_begin(&it, type, value, &err) == BASE_OK, "%s", err.text);
+    ck_assert_msg(base_cell_splitter_begin(&it, type, value, &err) == BASE_OK, "%s", err.text);
     for (uint8_t i = 0;; i++) {
         struct base_uuid item = {{0, 0, 0, i, 0, 0, 0x10, 0, 0x80}};
         struct base_cell cell = {.column = column, .ts = 10};
         bool end;
-        ck_assert_msg(base_explode_next(&it, type->kind == BASE_TYPE_LIST ? &item : NULL, &cell,
-                                        &end, &err) == BASE_OK,
+        ck_assert_msg(base_cell_splitter_next(&it, type->kind == BASE_TYPE_LIST ? &item : NULL,
+                                              &cell, &end, &err) == BASE_OK,
                       "%s", err.text);
         if (end)
             break;
         ck_assert_int_eq(base_row_put_cell(&b, &cell), BASE_OK);
     }
-    base_explode_fini(&it);
+    base_cell_splitter_fini(&it);
     base_row_end(&b);
     struct base_slice copy;
     ck_assert_int_eq(base_arena_copy(&arena, base_buf_view(&out), &copy), BASE_OK);

@@ -65,19 +65,20 @@ START_TEST(round_trip)
         ck_assert_uint_eq(m.range_count, 2);
         ck_assert_uint_eq(m.row_count, 2);
         struct base_range_deletion range;
-        ck_assert(base_mutation_range(&m.ranges, &range) && base_mutation_range(&m.ranges, &range));
+        ck_assert(base_mutation_next_range(&m.ranges, &range) &&
+                  base_mutation_next_range(&m.ranges, &range));
         ck_assert(base_slice_equal(range.hi, BASE_SLICE_LIT("\x40")));
         ck_assert(base_deletion_equal(range.deletion, (struct base_deletion){-9, 4}));
-        ck_assert(!base_mutation_range(&m.ranges, &range));
+        ck_assert(!base_mutation_next_range(&m.ranges, &range));
         struct base_slice ckey, row;
-        ck_assert(base_mutation_row(&m.rows, &ckey, &row));
+        ck_assert(base_mutation_next_row(&m.rows, &ckey, &row));
         ck_assert(base_slice_equal(ckey, CKEY("\x30"
                                               "a")));
         base_buf_reset(&text);
         row_print(row, &text);
         ck_assert_str_eq((char *)text.data, "live@5 1=a@5 2x@6/9");
-        ck_assert(base_mutation_row(&m.rows, &ckey, &row));
-        ck_assert(!base_mutation_row(&m.rows, &ckey, &row));
+        ck_assert(base_mutation_next_row(&m.rows, &ckey, &row));
+        ck_assert(!base_mutation_next_row(&m.rows, &ckey, &row));
     }
     base_buf_fini(&out);
     base_buf_fini(&text);
@@ -119,7 +120,7 @@ START_TEST(mutations_merge_into_one)
     ck_assert_uint_eq(m.row_count, BASE_COUNT(rows));
     for (size_t i = 0; i < BASE_COUNT(rows); i++) {
         struct base_slice ckey, got;
-        ck_assert(base_mutation_row(&m.rows, &ckey, &got));
+        ck_assert(base_mutation_next_row(&m.rows, &ckey, &got));
         base_buf_reset(&text);
         row_print(got, &text);
         ck_assert_str_eq((char *)text.data, rows[i]);

@@ -219,7 +219,7 @@ static const char *read_pages(const struct base_read *cmd, bool *stopped, unsign
     base_buf_init(&pk, 1000);
     base_buf_init(&ck, 1000);
     base_rows_open(&rows, cmd, table, &source.source);
-    base_rows_page(&rows, &source.source, to < EVENTS);
+    base_rows_feed_page(&rows, &source.source, to < EVENTS);
     for (;;) {
         ck_ok(base_rows_next(&rows, &row, &err), err);
         if (!row.pkey.len && rows.stopped)
@@ -231,7 +231,7 @@ static const char *read_pages(const struct base_read *cmd, bool *stopped, unsign
             to = page_end(cuts, from);
             source = (struct data_source){
                 .source = {&data_ops}, .partition = -1, .from = from, .to = to};
-            base_rows_page(&rows, &source.source, to < EVENTS);
+            base_rows_feed_page(&rows, &source.source, to < EVENTS);
             continue;
         }
         base_buf_reset(&pk);

@@ -332,7 +332,7 @@ START_TEST(counters_are_read_as_sums)
     }
     ck_assert_int_eq(base_row_merge(encoded, 2, BASE_DELETION_NONE, &merged), BASE_OK);
     ck_assert_int_eq(
-        base_row_column(base_buf_view(&merged), 1, &counter, &scratch, &value, &is_null, &err),
+        base_row_get_column(base_buf_view(&merged), 1, &counter, &scratch, &value, &is_null, &err),
         BASE_OK);
     ck_assert(!is_null && value.len == 8);
     ck_assert_int_eq((int64_t)base_get_be64(value.data), 37);
@@ -593,11 +593,12 @@ END_TEST
 
 START_TEST(dropped_columns_are_purged)
 {
-    const struct base_gone_column gone[] = {{.id = 2, .ts_max = 5},
-                                            {.id = 4, .ts_max = 5, .is_back = true}};
+    const struct base_drop_filter drop_filters[] = {{.id = 2, .ts_max = 5},
+                                                    {.id = 4, .ts_max = 5, .is_readded = true}};
     struct base_purge read = READ(50), keep = KEEP(50), compact = COMPACT(50, 4, 100);
-    read.gone = keep.gone = compact.gone = gone;
-    read.gone_count = keep.gone_count = compact.gone_count = BASE_COUNT(gone);
+    read.drop_filters = keep.drop_filters = compact.drop_filters = drop_filters;
+    read.drop_filter_count = keep.drop_filter_count = compact.drop_filter_count =
+        BASE_COUNT(drop_filters);
     compact.keep_newer = true;
     PURGES("1=a@5 3=c@5 5=e@5", read, "1=a@5 3=c@5 5=e@5", true);
     PURGES("1=a@5 2=b@5 3=c@5", read, "1=a@5 3=c@5", true);

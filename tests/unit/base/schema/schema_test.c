@@ -595,10 +595,12 @@ START_TEST(indexes_are_kept_and_their_ids_are_never_given_twice)
               base_slice_equal(t->indexes[1].index_class, S("sai")));
     ck_assert_int_eq(t->indexes[1].target, BASE_INDEX_ENTRIES);
     const struct base_table *found;
-    ck_assert_ptr_eq(base_keyspace_index(base_schema_keyspace(schema, S("lab")), S("c"), &found),
-                     &t->indexes[2]);
+    ck_assert_ptr_eq(
+        base_keyspace_find_index(base_schema_keyspace(schema, S("lab")), S("c"), &found),
+        &t->indexes[2]);
     ck_assert_ptr_eq(found, t);
-    ck_assert_ptr_null(base_keyspace_index(base_schema_keyspace(schema, S("lab")), S("d"), NULL));
+    ck_assert_ptr_null(
+        base_keyspace_find_index(base_schema_keyspace(schema, S("lab")), S("d"), NULL));
 
     /* next_index_id must not decrease. */
     ck_assert_int_eq(with_indexes(&schema, indexes, 2, 3), BASE_E_INVALID);

@@ -44,7 +44,7 @@ static void gives(arith_fn *fn, enum base_type_kind kind, const char *a, enum ba
     base_buf_init(&y, 1 << 20);
     base_buf_init(&out, 1 << 20);
     int rc = fn(op, of_text(kind, a, &x), of_text(kind, b, &y), &out);
-    ck_assert_msg(rc == BASE_OK, "%s %d %s: %s", a, op, b, base_err_words(rc));
+    ck_assert_msg(rc == BASE_OK, "%s %d %s: %s", a, op, b, base_err_describe(rc));
     ck_assert_str_eq(as_text(kind, base_buf_view(&out)), wanted);
     base_buf_fini(&x);
     base_buf_fini(&y);

@@ -36,40 +36,40 @@ static struct base_uuid item_id(uint32_t i)
 static void round_trip(const struct base_type *type, struct base_slice value, struct base_buf *out,
                        bool *is_null)
 {
-    struct base_explode it;
+    struct base_cell_splitter it;
     struct base_err err;
     struct base_buf encoded;
     struct base_row_builder b;
     base_buf_init(&encoded, 1 << 20);
     ck_assert_int_eq(base_row_begin(&b, &encoded, 100), BASE_OK);
     ck_assert_int_eq(base_row_put_liveness(&b, 0, 0), BASE_OK);
-    ck_assert_int_eq(base_explode_begin(&it, type, value, &err), BASE_OK);
+    ck_assert_int_eq(base_cell_splitter_begin(&it, type, value, &err), BASE_OK);
     for (uint32_t i = 0;; i++) {
         struct base_cell cell = {.column = 7, .ts = 100};
         struct base_uuid id = item_id(i);
         bool end;
-        int rc =
-            base_explode_next(&it, type->kind == BASE_TYPE_LIST ? &id : NULL, &cell, &end, &err);
+        int rc = base_cell_splitter_next(&it, type->kind == BASE_TYPE_LIST ? &id : NULL, &cell,
+                                         &end, &err);
         ck_assert_msg(rc == BASE_OK, "%s", err.text);
         if (end)
             break;
         ck_assert_int_eq(base_row_put_cell(&b, &cell), BASE_OK);
     }
     base_row_end(&b);
-    base_explode_fini(&it);
+    base_cell_splitter_fini(&it);
 
     struct base_row row;
-    struct base_implode im;
+    struct base_cell_assembler im;
     struct base_cell cell;
     int more;
     ck_assert(base_row_check(base_buf_view(&encoded))); /* checks the cell order */
     ck_assert(base_row_decode(base_buf_view(&encoded), &row));
     struct base_cells cells = base_cells_begin(&row);
-    ck_assert_int_eq(base_implode_begin(&im, type, out, &err), BASE_OK);
+    ck_assert_int_eq(base_cell_assembler_begin(&im, type, out, &err), BASE_OK);
     while ((more = base_cells_next(&cells, &cell)) == 1)
-        ck_assert_int_eq(base_implode_add(&im, &cell, &err), BASE_OK);
+        ck_assert_int_eq(base_cell_assembler_add(&im, &cell, &err), BASE_OK);
     ck_assert_int_eq(more, 0);
-    ck_assert_int_eq(base_implode_end(&im, is_null, &err), BASE_OK);
+    ck_assert_int_eq(base_cell_assembler_end(&im, is_null, &err), BASE_OK);
     base_buf_fini(&encoded);
 }
 
@@ -135,15 +135,15 @@ START_TEST(unsorted_is_refused_and_normalized)
     const struct base_type set = {.kind = BASE_TYPE_SET, .param_count = 1, .params = params};
     struct base_slice value =
         base_slice("\0\0\0\x03\0\0\0\x01\x02\0\0\0\x01\xff\0\0\0\x01\x02", 19);
-    struct base_explode it;
+    struct base_cell_splitter it;
     struct base_cell cell;
     struct base_err err;
     struct base_buf out;
     bool end;
-    ck_assert_int_eq(base_explode_begin(&it, &set, value, &err), BASE_OK);
-    ck_assert_int_eq(base_explode_next(&it, NULL, &cell, &end, &err), BASE_OK);
-    ck_assert_int_eq(base_explode_next(&it, NULL, &cell, &end, &err), BASE_E_INVALID);
-    base_explode_fini(&it);
+    ck_assert_int_eq(base_cell_splitter_begin(&it, &set, value, &err), BASE_OK);
+    ck_assert_int_eq(base_cell_splitter_next(&it, NULL, &cell, &end, &err), BASE_OK);
+    ck_assert_int_eq(base_cell_splitter_next(&it, NULL, &cell, &end, &err), BASE_E_INVALID);
+    base_cell_splitter_fini(&it);
     base_buf_init(&out, 100);
     ck_assert_int_eq(base_value_normalize(&set, value, &out, &err), BASE_OK);
     ck_assert(base_slice_equal(base_buf_view(&out),
@@ -156,21 +156,21 @@ START_TEST(dead_cells_are_no_elements)
 {
     const struct base_type *params[] = {base_type_scalar(BASE_TYPE_INT)};
     const struct base_type list = {.kind = BASE_TYPE_LIST, .param_count = 1, .params = params};
-    struct base_implode im;
+    struct base_cell_assembler im;
     struct base_buf out;
     struct base_err err;
     bool is_null;
     base_buf_init(&out, 100);
     ck_assert_int_eq(base_buf_put_u8(&out, 'x'), BASE_OK);
-    ck_assert_int_eq(base_implode_begin(&im, &list, &out, &err), BASE_OK);
+    ck_assert_int_eq(base_cell_assembler_begin(&im, &list, &out, &err), BASE_OK);
+    ck_assert_int_eq(base_cell_assembler_add(
+                         &im, &(struct base_cell){.flags = BASE_CELL_COMPLEX_DELETION}, &err),
+                     BASE_OK);
     ck_assert_int_eq(
-        base_implode_add(&im, &(struct base_cell){.flags = BASE_CELL_COMPLEX_DELETION}, &err),
-        BASE_OK);
-    ck_assert_int_eq(
-        base_implode_add(
+        base_cell_assembler_add(
             &im, &(struct base_cell){.flags = BASE_CELL_DEAD, .path = BASE_SLICE_LIT("p")}, &err),
         BASE_OK);
-    ck_assert_int_eq(base_implode_end(&im, &is_null, &err), BASE_OK);
+    ck_assert_int_eq(base_cell_assembler_end(&im, &is_null, &err), BASE_OK);
     ck_assert(is_null);
     ck_assert_uint_eq(out.len, 1);
     base_buf_fini(&out);

@@ -171,7 +171,7 @@ START_TEST(token_parts_cover_the_ring)
     for (size_t i = 0; i < BASE_COUNT(counts); i++) {
         int64_t after, upto, end = INT64_MIN;
         for (unsigned part = 0; part < counts[i]; part++) {
-            base_token_part(part, counts[i], &after, &upto);
+            base_token_get_subrange(part, counts[i], &after, &upto);
             ck_assert_int_eq(after, end);
             ck_assert_int_lt(after, upto);
             end = upto;
@@ -205,7 +205,7 @@ static void check_decode(const struct base_type *type, bool descending, struct b
                          basei_put_hex(&hex, got) | base_buf_put_u8(&hex, 0),
                      0);
     ck_assert_msg(exact == base_slice_equal(got, value), "%s %d: %s",
-                  basei_type_text(type, text, sizeof text), exact, (char *)hex.data);
+                  basei_format_type(type, text, sizeof text), exact, (char *)hex.data);
     base_buf_fini(&hex);
     component(type, descending, got, &again, &exact_again);
     ck_assert(
@@ -240,7 +240,7 @@ static void check_pair(const struct base_type *type, struct base_slice a, struct
             base_buf_init(&hex, 1 << 20);
             ck_assert_int_eq(
                 basei_put_hex(&hex, a) | base_buf_put(&hex, " ", 1) | basei_put_hex(&hex, b), 0);
-            ck_abort_msg("%s %s: order %d, keys %d", basei_type_text(type, text, sizeof text),
+            ck_abort_msg("%s %s: order %d, keys %d", basei_format_type(type, text, sizeof text),
                          (char *)hex.data, want, got);
         }
         if (got) { /* neither is a prefix of the other: they differ inside the shorter one */
@@ -418,8 +418,8 @@ START_TEST(limits)
     ck_assert_int_eq(base_pk_compose(two, 2, &out, &err), BASE_E_LIMIT);
     ck_assert_int_eq(base_pk_compose(&nothing, 1, &out, &err), BASE_E_INVALID);
     ck_assert_str_eq(err.text, "Key may not be empty");
-    ck_assert_int_eq(base_key_check(65535, &err), BASE_OK);
-    ck_assert_int_eq(base_key_check(65536, &err), BASE_E_LIMIT);
+    ck_assert_int_eq(base_key_check_length(65535, &err), BASE_OK);
+    ck_assert_int_eq(base_key_check_length(65536, &err), BASE_E_LIMIT);
     ck_assert_int_eq(
         base_ckey_put(base_type_scalar(BASE_TYPE_INT), true, base_slice(big, 3), &out, NULL, &err),
         BASE_E_INVALID);

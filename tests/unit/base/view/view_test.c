@@ -77,7 +77,7 @@ static void write_to(struct lsm_overlay *store, struct base_slice mutations)
     struct base_buf out;
     base_arena_init(&scratch);
     base_buf_init(&out, 1 << 20);
-    ck_assert_int_eq(base_view_partitions(schema, mutations, &scratch, &partition), BASE_OK);
+    ck_assert_int_eq(base_view_find_partitions(schema, mutations, &scratch, &partition), BASE_OK);
     for (; partition; partition = partition->next) {
         struct base_read cmd = BASE_READ_INIT;
         struct base_view_writer w = {.table = partition->table, .now_s = vl.now_s, .out = &out};
@@ -199,7 +199,8 @@ static void build(struct lsm_overlay *store)
             struct base_read cmd = BASE_READ_INIT;
             struct base_view_writer w = start;
             cmd.table_id = vl.table->id;
-            ck_assert_int_eq(base_view_scan_next(&scan, INT64_MIN, INT64_MAX, &cmd), BASE_OK);
+            ck_assert_int_eq(base_view_scan_prepare_read(&scan, INT64_MIN, INT64_MAX, &cmd),
+                             BASE_OK);
             struct base_source *rows = open_read(store, &cmd, true);
             ck_ok(base_view_scan_rows(&scan, &w, rows, rng_below(&vl.rng, 3) * 100 + 1, &end, &err),
                   err);

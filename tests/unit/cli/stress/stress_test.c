@@ -20,7 +20,7 @@ START_TEST(percentiles_are_never_low_and_at_most_a_128th_high)
         values[i] = (uint64_t)(i + 1) << (i % 24);
         cli_histogram_record(i % 2 ? &h : &other, values[i]);
     }
-    cli_histogram_add(&h, &other);
+    cli_histogram_merge(&h, &other);
     ck_assert_uint_eq(h.count, BASE_COUNT(values));
     for (size_t i = 1; i < BASE_COUNT(values); i++) /* insertion sort is fast enough here */
         for (size_t k = i; k > 0 && values[k - 1] > values[k]; k--) {
@@ -106,8 +106,8 @@ START_TEST(generated_values_are_valid_and_repeatable)
         for (uint64_t seed = 0; seed < 1000; seed++) {
             base_buf_reset(&one);
             base_buf_reset(&two);
-            ck_ok(cli_stress_value(type, cli_stress_mix(seed), 34, &one), err);
-            ck_ok(cli_stress_value(type, cli_stress_mix(seed), 34, &two), err);
+            ck_ok(cli_stress_generate_value(type, cli_stress_mix(seed), 34, &one), err);
+            ck_ok(cli_stress_generate_value(type, cli_stress_mix(seed), 34, &two), err);
             ck_ok(base_value_validate(type, base_buf_view(&one), &err), err);
             ck_assert_msg(base_slice_equal(base_buf_view(&one), base_buf_view(&two)), "%s",
                           types[i]);

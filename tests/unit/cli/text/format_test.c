@@ -117,7 +117,7 @@ START_TEST(values_look_as_in_cqlsh_and_come_back_from_csv)
         {"set<int>", "{}", NULL, NULL},
     };
     const struct cli_csv_formats forms = {
-        .decimal_separator = '.', .yes = "True", .no = "False", .null = ""};
+        .decimal_separator = '.', .true_text = "True", .false_text = "False", .null = ""};
     struct base_err err = {0};
     for (size_t i = 0; i < BASE_COUNT(cases); i++) {
         const struct base_type *type = type_of(cases[i].type);
@@ -125,13 +125,13 @@ START_TEST(values_look_as_in_cqlsh_and_come_back_from_csv)
         const char *in_csv = cases[i].in_csv ? cases[i].in_csv : cases[i].field;
         struct base_buf again;
         base_buf_reset(&bytes);
-        ck_ok(cli_csv_value(&forms, type, base_slice_str(cases[i].field), &bytes, &err), err);
+        ck_ok(cli_csv_parse_value(&forms, type, base_slice_str(cases[i].field), &bytes, &err), err);
         ck_ok(base_value_validate(type, base_buf_view(&bytes), &err), err);
         ck_assert_str_eq(show(&cli_format_shell, type, base_buf_view(&bytes), NULL), in_shell);
         const char *csv = show(&cli_format_copy, type, base_buf_view(&bytes), NULL);
         ck_assert_str_eq(csv, in_csv);
         base_buf_init(&again, 1 << 20);
-        ck_ok(cli_csv_value(&forms, type, base_slice_str(csv), &again, &err), err);
+        ck_ok(cli_csv_parse_value(&forms, type, base_slice_str(csv), &again, &err), err);
         if (strcmp(in_csv, "1.2346e+05") != 0)
             ck_assert_msg(base_slice_equal(base_buf_view(&again), base_buf_view(&bytes)), "%s",
                           csv);
@@ -169,13 +169,13 @@ START_TEST(fields_that_are_no_value_are_refused)
         {"set<int>", "[1}"},
     };
     const struct cli_csv_formats forms = {
-        .decimal_separator = '.', .yes = "True", .no = "False", .null = ""};
+        .decimal_separator = '.', .true_text = "True", .false_text = "False", .null = ""};
     struct base_err err = {0};
     for (size_t i = 0; i < BASE_COUNT(cases); i++) {
         base_buf_reset(&bytes);
         base_err_clear(&err);
-        int rc = cli_csv_value(&forms, type_of(cases[i].type), base_slice_str(cases[i].field),
-                               &bytes, &err);
+        int rc = cli_csv_parse_value(&forms, type_of(cases[i].type), base_slice_str(cases[i].field),
+                                     &bytes, &err);
         ck_assert_msg(rc != BASE_OK, "%s took \"%s\"", cases[i].type, cases[i].field);
         ck_assert_msg(err.text[0], "%s: \"%s\": no text", cases[i].type, cases[i].field);
     }
@@ -186,16 +186,16 @@ START_TEST(separators_and_styles_are_read_and_written)
 {
     const struct cli_csv_formats forms = {.decimal_separator = ',',
                                           .thousands_separator = ".",
-                                          .yes = "ja",
-                                          .no = "nein",
+                                          .true_text = "ja",
+                                          .false_text = "nein",
                                           .null = "",
                                           .date_time_format = "%d.%m.%Y %H:%M"};
     struct cli_format format = cli_format_copy;
     struct base_err err = {0};
     format.decimal_separator = ',';
     format.thousands = ".";
-    format.yes = "ja";
-    format.no = "nein";
+    format.true_text = "ja";
+    format.false_text = "nein";
     format.date_time_format = "%d.%m.%Y %H:%M";
     static const struct {
         const char *type, *field;
@@ -209,7 +209,7 @@ START_TEST(separators_and_styles_are_read_and_written)
     for (size_t i = 0; i < BASE_COUNT(cases); i++) {
         const struct base_type *type = type_of(cases[i].type);
         base_buf_reset(&bytes);
-        ck_ok(cli_csv_value(&forms, type, base_slice_str(cases[i].field), &bytes, &err), err);
+        ck_ok(cli_csv_parse_value(&forms, type, base_slice_str(cases[i].field), &bytes, &err), err);
         ck_assert_str_eq(show(&format, type, base_buf_view(&bytes), NULL), cases[i].field);
     }
 }

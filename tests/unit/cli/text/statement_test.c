@@ -14,7 +14,7 @@ static void splits(const char *text, const char *want)
     base_buf_init(&got, 65536);
     while ((step = cli_statement_next(&rest, &statement)) == CLI_STATEMENT_READY)
         ck_assert_int_eq(base_buf_printf(&got, "%.*s|", BASE_SLICE_ARG(statement)), BASE_OK);
-    if (step == CLI_STATEMENT_OPEN)
+    if (step == CLI_STATEMENT_INCOMPLETE)
         ck_assert_int_eq(base_buf_printf(&got, "~%.*s", BASE_SLICE_ARG(rest)), BASE_OK);
     ck_assert_int_eq(base_buf_put_u8(&got, 0), BASE_OK);
     ck_assert_msg(strcmp((const char *)got.data, want) == 0,

@@ -504,12 +504,12 @@ START_TEST(columns_are_added_dropped_and_renamed)
     /* The re-added column has its original id. */
     ck_assert_uint_eq(base_table_column(table("t"), S("x"))->id, x);
     ck_assert_uint_eq(table("t")->dropped_count, 3);
-    ck_assert(table("t")->gone[0].id == x && table("t")->gone[0].is_back);
-    ck_assert(table("t")->gone[0].ts_max == 123 && !table("t")->gone[1].is_back);
+    ck_assert(table("t")->drop_filters[0].id == x && table("t")->drop_filters[0].is_readded);
+    ck_assert(table("t")->drop_filters[0].ts_max == 123 && !table("t")->drop_filters[1].is_readded);
     now_us = 456;
     must("ALTER TABLE t DROP x");
     must("ALTER TABLE t ADD x int");
-    ck_assert(table("t")->gone[0].ts_max == 456 && table("t")->dropped_count == 3);
+    ck_assert(table("t")->drop_filters[0].ts_max == 456 && table("t")->dropped_count == 3);
     must("ALTER TABLE t RENAME k TO key AND c TO \"C\"");
     check_columns("t", "p key int, c C int, r v text, r x int");
     must("ALTER TABLE IF EXISTS nope ADD x int");

@@ -21,7 +21,7 @@ static const char *session = "";
 
 static int describe_rc(const char *text)
 {
-    static const struct cql_describe_facts facts = {
+    static const struct cql_describe_cluster_info facts = {
         .cluster_name = "Test Cluster", .snitch = "org.apache.cassandra.locator.SimpleSnitch"};
     struct cql_context at = context();
     struct cql_statement *statement;
@@ -31,7 +31,7 @@ static int describe_rc(const char *text)
     got.count = 0;
     ck_ok(cql_parse(&arena, S(text), &statement, &err), err);
     cql_result_init(&result, 1 << 26);
-    int rc = cql_describe_run(&arena, statement, &at, &facts, &result, &err);
+    int rc = cql_execute_describe(&arena, statement, &at, &facts, &result, &err);
     const uint8_t *c = result.rows.data;
     if (rc == BASE_OK) {
         ck_assert_int_eq(result.kind, CQL_RESULT_ROWS);

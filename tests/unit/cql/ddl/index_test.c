@@ -54,7 +54,7 @@ static void tables(void)
 
 static const struct base_index *find(const char *name)
 {
-    return base_keyspace_index(base_schema_keyspace(schema, S("lab")), S(name), NULL);
+    return base_keyspace_find_index(base_schema_keyspace(schema, S("lab")), S(name), NULL);
 }
 
 START_TEST(every_kind_of_column)

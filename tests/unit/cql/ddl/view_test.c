@@ -226,12 +226,12 @@ END_TEST
 
 /* Conditions as a corrupt schema or a faulty peer could hold them. Column ids: k 1, c 2, d 3. */
 static const struct base_view_condition malformed[] = {
-    {.column = 1, .more_columns = 1, .test = BASE_VIEW_IN},
-    {.column = 3, .more_columns = 1, .test = BASE_VIEW_IN},
-    {.column = 2, .more_columns = UINT32_MAX, .test = BASE_VIEW_IN},
-    {.column = 2, .more_columns = 1, .test = BASE_VIEW_NOT_NULL},
-    {.column = 2, .more_columns = 1, .test = BASE_VIEW_LT, .value = BASE_SLICE_LIT("\4wxyz")},
-    {.column = 2, .more_columns = 1, .test = BASE_VIEW_IN, .value = BASE_SLICE_LIT("\1x\1x")},
+    {.column = 1, .extra_column_count = 1, .test = BASE_VIEW_IN},
+    {.column = 3, .extra_column_count = 1, .test = BASE_VIEW_IN},
+    {.column = 2, .extra_column_count = UINT32_MAX, .test = BASE_VIEW_IN},
+    {.column = 2, .extra_column_count = 1, .test = BASE_VIEW_NOT_NULL},
+    {.column = 2, .extra_column_count = 1, .test = BASE_VIEW_LT, .value = BASE_SLICE_LIT("\4wxyz")},
+    {.column = 2, .extra_column_count = 1, .test = BASE_VIEW_IN, .value = BASE_SLICE_LIT("\1x\1x")},
     {.column = 2, .test = BASE_VIEW_CONTAINS, .value = BASE_SLICE_LIT("wxyz")},
     {.column = 1, .test = BASE_VIEW_CONTAINS_KEY, .value = BASE_SLICE_LIT("wxyz")},
     {.column = 1, .test = BASE_VIEW_CONTAINS, .value = BASE_SLICE_LIT("x")},

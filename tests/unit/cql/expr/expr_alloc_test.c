@@ -48,7 +48,7 @@ static char *attempt(struct cqli_prepare p, const struct cql_statement *statemen
     *rc = type ? cqli_expr_prepare(&p, term, S("v"), type, &expr)
                : cqli_expr_prepare_selector(&p, term, &expr);
     if (*rc == BASE_OK)
-        *rc = cqli_expr_name(&p, term, &name);
+        *rc = cqli_selector_column_name(&p, term, &name);
     if (*rc == BASE_OK)
         *rc = cqli_expr_eval(expr, &eval, &value);
     if (*rc == BASE_OK)

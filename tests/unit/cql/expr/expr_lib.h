@@ -219,7 +219,7 @@ static inline int prepare_selector(const char *text, struct cqli_expr **out, con
     int rc = cqli_expr_prepare_selector(&p, statement->select.selectors->term, out);
     ck_assert(rc == BASE_OK || err.text[0]);
     if (rc == BASE_OK) {
-        ck_ok(cqli_expr_name(&p, statement->select.selectors->term, &called), err);
+        ck_ok(cqli_selector_column_name(&p, statement->select.selectors->term, &called), err);
         *name = base_arena_strdup(&arena, called);
     }
     return rc;

@@ -272,9 +272,9 @@ START_TEST(markers)
     is_value("int", ":five", "5");
     spec_is(0, "five", "int");
     ck_assert_int_eq(prepare_value(type_of("int"), S("?"), &expr), BASE_OK);
-    ck_assert_int_eq(cqli_expr_bind(expr), 0);
+    ck_assert_int_eq(cqli_expr_bind_number(expr), 0);
     ck_assert_int_eq(prepare_value(type_of("int"), S("5"), &expr), BASE_OK);
-    ck_assert_int_eq(cqli_expr_bind(expr), -1);
+    ck_assert_int_eq(cqli_expr_bind_number(expr), -1);
     is_value("list<int>", "[1, ?]", "[1, 5]");
     spec_is(0, "value(v)", "int");
     is_value("map<int, text>", "{?: 'x'}", "{5: 'x'}");
@@ -452,7 +452,7 @@ START_TEST(columns_that_are_read)
     const char *name;
     char read[200] = "";
     ck_assert_int_eq(prepare_selector("[v, c, m['x'], u.zip]", &expr, &name), BASE_OK);
-    cqli_expr_columns(expr, note_column, read);
+    cqli_expr_for_each_column(expr, note_column, read);
     ck_assert_str_eq(read, "v c m u ");
     ck_assert(!cqli_expr_has_aggregate(expr));
 }

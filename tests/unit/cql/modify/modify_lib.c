@@ -87,13 +87,13 @@ static void apply(struct world *w, struct base_slice mutations, size_t count)
         if (!base_deletion_is_none(m.deletion))
             cover(w, &m, none, none, m.deletion, true);
         for (struct base_range_deletion range; m.range_count-- > 0;) {
-            ck_assert(base_mutation_range(&m.ranges, &range));
+            ck_assert(base_mutation_next_range(&m.ranges, &range));
             cover(w, &m, range.lo, range.hi, range.deletion, false);
         }
         if (m.static_row.len)
             merge(w, m.table_id, m.pkey, none, m.static_row);
         while (m.row_count-- > 0) {
-            ck_assert(base_mutation_row(&m.rows, &ckey, &row));
+            ck_assert(base_mutation_next_row(&m.rows, &ckey, &row));
             merge(w, m.table_id, m.pkey, ckey, row);
         }
     }
@@ -215,7 +215,7 @@ static bool evaluate_conditions(struct world *w, struct cql_write *write)
     ck_ok(base_conditions_evaluate(write->spec.condition, write->table, rows, n, &hold,
                                    &write->current, &write->err),
           write->err);
-    ck_assert(hold || base_conditions_current_check(base_buf_view(&write->current)));
+    ck_assert(hold || base_conditions_check_current_rows(base_buf_view(&write->current)));
     while (n > 0)
         drop(rows[--n].row);
     return hold;
@@ -481,7 +481,7 @@ static void put_mutation(const struct base_table *table, struct base_mutation *m
         OK(base_buf_printf(out, " }"));
     }
     for (struct base_range_deletion range; m->range_count-- > 0;) {
-        ck_assert(base_mutation_range(&m->ranges, &range));
+        ck_assert(base_mutation_next_range(&m->ranges, &range));
         OK(base_buf_printf(out, " range("));
         put_ckey(table, range.lo, out);
         OK(base_buf_printf(out, " .. "));
@@ -490,7 +490,7 @@ static void put_mutation(const struct base_table *table, struct base_mutation *m
         put_deletion(range.deletion, out);
     }
     while (m->row_count-- > 0) {
-        ck_assert(base_mutation_row(&m->rows, &ckey, &row));
+        ck_assert(base_mutation_next_row(&m->rows, &ckey, &row));
         OK(base_buf_printf(out, " ("));
         put_ckey(table, ckey, out);
         OK(base_buf_printf(out, "){"));

@@ -20,7 +20,7 @@ static void syntax(const char *text, const char *part)
 {
     struct cql_statement *statement;
     int rc = cql_parse(&arena, S(text), &statement, &err);
-    ck_assert_msg(rc == BASE_E_SYNTAX, "%s\ngave %s: %s", text, base_err_words(rc), err.text);
+    ck_assert_msg(rc == BASE_E_SYNTAX, "%s\ngave %s: %s", text, base_err_describe(rc), err.text);
     ck_assert_msg(strstr(err.text, part), "%s\ngave: %s\nwithout: %s", text, err.text, part);
     ck_assert_ptr_null(statement);
 }

@@ -73,7 +73,7 @@ static inline void must(const char *text)
 static inline void refuses(const char *text, int code, const char *part)
 {
     int rc = run(text);
-    ck_assert_msg(rc == code, "%s\ngave %d %s: %s", text, rc, base_err_words(rc), err.text);
+    ck_assert_msg(rc == code, "%s\ngave %d %s: %s", text, rc, base_err_describe(rc), err.text);
     ck_assert_msg(strstr(err.text, part), "%s\ngave: %s\nwithout: %s", text, err.text, part);
 }
 

@@ -116,9 +116,11 @@ static inline void sx_term(struct sexpr *s, const struct cql_term *t)
         sx_items(s, t);
         break;
     case CQL_TERM_CAST:
-    case CQL_TERM_HINT:
+    case CQL_TERM_TYPE_HINT:
     case CQL_TERM_FIELD:
-        sx_open(s, t->kind == CQL_TERM_CAST ? "cast" : t->kind == CQL_TERM_HINT ? "hint" : "field");
+        sx_open(s, t->kind == CQL_TERM_CAST        ? "cast"
+                   : t->kind == CQL_TERM_TYPE_HINT ? "hint"
+                                                   : "field");
         sx_word(s, t->text);
         sx_items(s, t);
         break;
@@ -283,7 +285,7 @@ static inline void sx_modify(struct sexpr *s, const struct cql_statement *st)
     sx_flag(s, m->if_not_exists, "if-not-exists");
     sx_flag(s, m->if_exists, "if-exists");
     sx_relations(s, "if", m->conditions);
-    for (const struct cql_test *test = m->tests; test; test = test->next) {
+    for (const struct cql_txn_condition *test = m->tests; test; test = test->next) {
         sx_open(s, test->right ? "compare" : test->negated ? "null" : "not-null");
         sx_term(s, test->left);
         if (test->right)
@@ -367,15 +369,15 @@ static inline void sx_statement(struct sexpr *s, const struct cql_statement *st)
         [CQL_CREATE_VIEW] = "create-view",
         [CQL_ALTER_VIEW] = "alter-view",
         [CQL_DROP_VIEW] = "drop-view",
-        [CQL_REFUSED] = "refused",
+        [CQL_UNSUPPORTED] = "refused",
         [CQL_TRANSACTION] = "transaction",
     };
     static const char *const batches[] = {"logged", "unlogged", "counter"};
     ck_assert(st->kind < BASE_COUNT(heads) && heads[st->kind]);
     sx_open(s, heads[st->kind]);
-    if (st->kind == CQL_REFUSED) {
+    if (st->kind == CQL_UNSUPPORTED) {
         sx_word(s, base_slice_str(st->refused));
-        ck_assert(st->refused_why && *st->refused_why);
+        ck_assert(st->unsupported_reason && *st->unsupported_reason);
         sx_put(s, ")");
         return;
     }
@@ -435,7 +437,7 @@ static inline void fails(const char *text, int code, const char *part)
 {
     struct cql_statement *statement;
     int rc = cql_parse(&arena, S(text), &statement, &err);
-    ck_assert_msg(rc == code, "%s\ngave %s: %s", text, base_err_words(rc), err.text);
+    ck_assert_msg(rc == code, "%s\ngave %s: %s", text, base_err_describe(rc), err.text);
     ck_assert_msg(strstr(err.text, part), "%s\ngave: %s\nwithout: %s", text, err.text, part);
     ck_assert_ptr_null(statement);
 }

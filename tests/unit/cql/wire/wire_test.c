@@ -434,13 +434,13 @@ START_TEST(internal_errors_map_to_protocol_codes)
     base_err_set(&failed, BASE_E_FUNCTION, "the operation failed");
     snprintf(failed.function, sizeof failed.function, "_divide decimal int");
     cql_error_make(BASE_E_FUNCTION, &failed, NULL, &e);
-    cql_error_name_function(&failed, types, &e);
+    cql_error_set_function(&failed, types, &e);
     ck_assert(e.code == CQL_ERROR_FUNCTION_FAILURE && e.arg_type_count == 2 &&
               base_slice_equal(e.keyspace, S("system")) && base_slice_equal(e.name, S("_divide")) &&
               base_slice_equal(e.arg_types[0], S("decimal")) &&
               base_slice_equal(e.arg_types[1], S("int")));
     cql_error_make(BASE_E_INVALID, &failed, NULL, &e);
-    cql_error_name_function(&failed, types, &e);
+    cql_error_set_function(&failed, types, &e);
     ck_assert(!e.keyspace.len && !e.name.len && !e.arg_type_count);
     cql_error_make(BASE_E_TIMEOUT, NULL, &write, &e);
     ck_assert(e.code == CQL_ERROR_WRITE_TIMEOUT && e.message.len > 0 && e.outcome.required == 2);

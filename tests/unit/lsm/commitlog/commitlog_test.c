@@ -466,7 +466,8 @@ START_TEST(test_unknown_record_kinds)
     static const struct {
         uint32_t kind;
         const char *refused;
-    } cases[] = {{LSM_RECORD_NEEDS - 1, NULL}, {LSM_RECORD_NEEDS, "requires wishes; upgrade"}};
+    } cases[] = {{LSM_RECORD_REQUIRES_FEATURE - 1, NULL},
+                 {LSM_RECORD_REQUIRES_FEATURE, "requires wishes; upgrade"}};
     for (size_t i = 0; i < BASE_COUNT(cases); i++) {
         struct base_err err;
         struct sim_fs *fs = fs_new(12);
@@ -507,17 +508,18 @@ START_TEST(test_record)
     struct lsm_record record;
     memcpy(bytes + LSMI_RECORD_HEADER, "payload", 7);
     lsmi_record_seal(bytes, 7, LSM_RECORD_GROUP, 3, 99, 1234, 512);
-    ck_assert_uint_eq(lsmi_record_open(base_slice(bytes, sizeof bytes), 1234, 512, &record), 40);
+    ck_assert_uint_eq(lsmi_record_decode(base_slice(bytes, sizeof bytes), 1234, 512, &record), 40);
     ck_assert(base_slice_equal(record.payload, BASE_SLICE_LIT("payload")));
     ck_assert(record.kind == LSM_RECORD_GROUP && record.count == 3 && record.synced == 99);
     /* The seed of another file is rejected. */
-    ck_assert_uint_eq(lsmi_record_open(base_slice(bytes, sizeof bytes), 1235, 512, &record), 0);
+    ck_assert_uint_eq(lsmi_record_decode(base_slice(bytes, sizeof bytes), 1235, 512, &record), 0);
     /* Another offset is rejected. */
-    ck_assert_uint_eq(lsmi_record_open(base_slice(bytes, sizeof bytes), 1234, 520, &record), 0);
-    ck_assert_uint_eq(lsmi_record_open(base_slice(bytes, 39), 1234, 512, &record), 0);
+    ck_assert_uint_eq(lsmi_record_decode(base_slice(bytes, sizeof bytes), 1234, 520, &record), 0);
+    ck_assert_uint_eq(lsmi_record_decode(base_slice(bytes, 39), 1234, 512, &record), 0);
     for (size_t bit = 0; bit < 8 * (LSMI_RECORD_HEADER + 7); bit++) {
         bytes[bit / 8] ^= (uint8_t)(1u << bit % 8);
-        ck_assert_uint_eq(lsmi_record_open(base_slice(bytes, sizeof bytes), 1234, 512, &record), 0);
+        ck_assert_uint_eq(lsmi_record_decode(base_slice(bytes, sizeof bytes), 1234, 512, &record),
+                          0);
         bytes[bit / 8] ^= (uint8_t)(1u << bit % 8);
     }
 }

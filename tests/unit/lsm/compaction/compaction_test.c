@@ -90,8 +90,9 @@ static struct lsm_sstable *compact(struct world *w, const struct lsmi_compaction
     ck_ok(lsmi_compaction_open(config, &c, &err), err);
     while (!done) {
         ck_ok(lsmi_compaction_step(c, step, &done, &info, &err), err);
-        ck_assert(lsmi_compaction_fraction(c) >= fraction && lsmi_compaction_fraction(c) <= 1);
-        fraction = lsmi_compaction_fraction(c);
+        ck_assert(lsmi_compaction_get_progress(c) >= fraction &&
+                  lsmi_compaction_get_progress(c) <= 1);
+        fraction = lsmi_compaction_get_progress(c);
     }
     lsmi_compaction_close(c);
     ck_assert_int_eq(exists(w, config->out.path), info.partition_count > 0);
@@ -294,11 +295,11 @@ START_TEST(dropped_columns_are_purged)
     struct lsmi_compaction_config config = config_of(&w);
     struct lsm_sstable *plain = compact(&w, &config, 1 << 20);
     int64_t dropped_us = 500000;
-    struct base_gone_column gone[] = {{.id = DROPPED_COLUMN, .ts_max = dropped_us},
-                                      {.id = 77, .ts_max = 9999999}};
+    struct base_drop_filter drop_filters[] = {{.id = DROPPED_COLUMN, .ts_max = dropped_us},
+                                              {.id = 77, .ts_max = 9999999}};
     config.out.path = "pruned.sst";
-    config.gone = gone;
-    config.gone_count = 2;
+    config.drop_filters = drop_filters;
+    config.drop_filter_count = 2;
     struct lsm_sstable *pruned = compact(&w, &config, 1 << 20);
     struct base_buf expected, got, all;
     dump_cells(plain, dropped_us, &expected);
@@ -318,7 +319,7 @@ START_TEST(nothing_left_leaves_no_file)
     struct world w;
     world_init(&w, 50);
     struct lsmi_compaction_config config = config_of(&w);
-    config.tokens = &(struct lsm_tokens){0, 1}; /* No partition has this token. */
+    config.tokens = &(struct lsm_token_range){0, 1}; /* No partition has this token. */
     config.token_count = 1;
     ck_assert_ptr_null(compact(&w, &config, 1000));
     world_fini(&w);

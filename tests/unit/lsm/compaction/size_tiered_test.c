@@ -11,10 +11,10 @@
 static struct lsm_compaction options_of(double min, double max, uint64_t min_size)
 {
     struct lsm_compaction compaction;
-    lsm_compaction_from(&(struct base_options){0}, &compaction);
-    *lsm_compaction_option(&compaction, "min_threshold") = min;
-    *lsm_compaction_option(&compaction, "max_threshold") = max;
-    *lsm_compaction_option(&compaction, "min_sstable_size") = (double)min_size;
+    lsm_compaction_parse_options(&(struct base_options){0}, &compaction);
+    *lsm_compaction_find_option(&compaction, "min_threshold") = min;
+    *lsm_compaction_find_option(&compaction, "max_threshold") = max;
+    *lsm_compaction_find_option(&compaction, "min_sstable_size") = (double)min_size;
     return compaction;
 }
 
@@ -45,14 +45,14 @@ START_TEST(options_come_from_the_table)
         {BASE_SLICE_LIT("min_threshold"), BASE_SLICE_LIT("6")},
         {BASE_SLICE_LIT("sstable_size_in_mb"), BASE_SLICE_LIT("160")}};
     struct lsm_compaction by;
-    lsm_compaction_from(&(struct base_options){items, BASE_COUNT(items)}, &by);
+    lsm_compaction_parse_options(&(struct base_options){items, BASE_COUNT(items)}, &by);
     ck_assert_str_eq(by.strategy->name, "SizeTieredCompactionStrategy");
-    ck_assert_double_eq(*lsm_compaction_option(&by, "bucket_high"), 1.75);
-    ck_assert_double_eq(*lsm_compaction_option(&by, "min_threshold"), 6);
-    ck_assert_double_eq(*lsm_compaction_option(&by, "max_threshold"), 32);
-    ck_assert_double_eq(*lsm_compaction_option(&by, "bucket_low"), 0.5);
-    ck_assert_double_eq(*lsm_compaction_option(&by, "min_sstable_size"), 52428800);
-    ck_assert_ptr_null(lsm_compaction_option(&by, "sstable_size_in_mb"));
+    ck_assert_double_eq(*lsm_compaction_find_option(&by, "bucket_high"), 1.75);
+    ck_assert_double_eq(*lsm_compaction_find_option(&by, "min_threshold"), 6);
+    ck_assert_double_eq(*lsm_compaction_find_option(&by, "max_threshold"), 32);
+    ck_assert_double_eq(*lsm_compaction_find_option(&by, "bucket_low"), 0.5);
+    ck_assert_double_eq(*lsm_compaction_find_option(&by, "min_sstable_size"), 52428800);
+    ck_assert_ptr_null(lsm_compaction_find_option(&by, "sstable_size_in_mb"));
 }
 END_TEST
 

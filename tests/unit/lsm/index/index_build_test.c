@@ -336,7 +336,7 @@ START_TEST(test_counts)
         (struct base_filter){.column = B, .op = BASE_FILTER_EQ, .operand = BASE_SLICE_LIT("a")};
     cmd.filters = filters;
     cmd.filter_count = 3;
-    ck_ok(lsm_index_counts(w.place, &cmd, counts, &w.s.err), w.s.err);
+    ck_ok(lsm_index_estimate_rows(w.place, &cmd, counts, &w.s.err), w.s.err);
     ck_assert_uint_eq(counts[0], 3);
     ck_assert_msg(counts[1] > 1500 && counts[1] < 6000, "%llu", (unsigned long long)counts[1]);
     ck_assert_uint_eq(counts[2], UINT64_MAX);

@@ -146,7 +146,7 @@ static void check_value(struct world *w, uint64_t value, struct base_source **sr
     atomic_fetch_add(&w->found, total);
     rows.source = NULL; /* keep the source open for reuse */
     base_rows_close(&rows);
-    lsm_read_park(*src);
+    lsm_read_release_pins(*src);
     base_buf_fini(&still_key);
 }
 

@@ -43,7 +43,7 @@ static void btree_round(struct rng *rng, size_t n, int order, size_t shared)
         memset(item->key, 7, shared);
         if (order)
             base_put_be64(item->key + 8, order == 1 ? i : n - i), memset(item->key, 7, 8);
-        struct lsmi_btree_spot spot;
+        struct lsmi_btree_insertion_point spot;
         struct base_slice key = lsmi_btree_key(&item->head);
         struct lsmi_btree_item *found = lsmi_btree_locate(&tree, key, &spot);
         ck_assert_ptr_eq(found, lsmi_btree_find(&tree, key));
@@ -59,12 +59,12 @@ static void btree_round(struct rng *rng, size_t n, int order, size_t shared)
     struct lsmi_btree_cursor at;
     lsmi_btree_seek(&tree, (struct base_slice){0}, &at);
     for (size_t i = 0; i < count; i++, lsmi_btree_next(&at))
-        ck_assert_ptr_eq(lsmi_btree_at(&at), all[i]);
-    ck_assert_ptr_null(lsmi_btree_at(&at));
+        ck_assert_ptr_eq(lsmi_btree_get_current(&at), all[i]);
+    ck_assert_ptr_null(lsmi_btree_get_current(&at));
     lsmi_btree_seek_end(&tree, &at);
     for (size_t i = count; i-- > 0;) {
         ck_assert(lsmi_btree_prev(&at));
-        ck_assert_ptr_eq(lsmi_btree_at(&at), all[i]);
+        ck_assert_ptr_eq(lsmi_btree_get_current(&at), all[i]);
     }
     ck_assert(!lsmi_btree_prev(&at));
     for (size_t i = 0; i < 200 && count; i++) { /* seek present keys and their absent successors */
@@ -74,11 +74,11 @@ static void btree_round(struct rng *rng, size_t n, int order, size_t shared)
         memcpy(key, there.data, there.len);
         key[there.len] = 0;
         ck_assert(lsmi_btree_seek(&tree, there, &at));
-        ck_assert_ptr_eq(lsmi_btree_at(&at), all[k]);
+        ck_assert_ptr_eq(lsmi_btree_get_current(&at), all[k]);
         struct lsmi_btree_item *next = k + 1 < count ? all[k + 1] : NULL;
         if (!next || !base_slice_equal(lsmi_btree_key(next), base_slice(key, there.len + 1))) {
             ck_assert(!lsmi_btree_seek(&tree, base_slice(key, there.len + 1), &at));
-            ck_assert_ptr_eq(lsmi_btree_at(&at), next);
+            ck_assert_ptr_eq(lsmi_btree_get_current(&at), next);
         }
     }
     free(all);
@@ -322,7 +322,7 @@ START_TEST(test_rollback)
     int64_t ts = 1;
     for (int step = 0; step < 3000; step++) {
         if (depth < DEPTH && rng_chance(&rng, 20)) {
-            marks[depth] = lsm_overlay_mark(overlay);
+            marks[depth] = lsm_overlay_get_savepoint(overlay);
             texts[depth++] = dump_all(overlay, step % 2);
         } else if (depth && rng_chance(&rng, 15)) {
             size_t to = rng_below(&rng, depth);

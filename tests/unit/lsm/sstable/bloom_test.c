@@ -22,12 +22,12 @@ static double measure(double fp_chance, size_t keys, int64_t mask, int64_t base)
         ck_assert_int_eq(lsmi_bloom_builder_add(&b, ((int64_t)rng_u64(&rng) & mask) | base),
                          BASE_OK);
     ck_assert_int_eq(lsmi_bloom_builder_finish(&b, &section), BASE_OK);
-    ck_assert(lsmi_bloom_view(section, &bloom));
+    ck_assert(lsmi_bloom_parse(section, &bloom));
     for (size_t i = 0; i < keys; i++)
-        ck_assert(lsmi_bloom_test(&bloom, ((int64_t)rng_u64(&again) & mask) | base));
+        ck_assert(lsmi_bloom_may_contain(&bloom, ((int64_t)rng_u64(&again) & mask) | base));
     size_t yes = 0, absent_keys = 400000;
     for (size_t i = 0; i < absent_keys; i++)
-        yes += lsmi_bloom_test(&bloom, ((int64_t)rng_u64(&rng) & mask) | base);
+        yes += lsmi_bloom_may_contain(&bloom, ((int64_t)rng_u64(&rng) & mask) | base);
     double bits = (double)section.len * 8 / (double)keys;
     lsmi_bloom_builder_fini(&b);
     if (getenv("BLOOM_PRINT"))
@@ -77,16 +77,16 @@ START_TEST(impossible_sections_are_refused)
 {
     uint8_t bytes[LSMI_BLOOM_HEADER + LSMI_BLOOM_LINE] = {7};
     struct lsmi_bloom bloom;
-    ck_assert(lsmi_bloom_view(base_slice(bytes, sizeof bytes), &bloom));
-    ck_assert(!lsmi_bloom_view(base_slice(bytes, sizeof bytes - 1), &bloom));
-    ck_assert(!lsmi_bloom_view(base_slice(bytes, LSMI_BLOOM_HEADER), &bloom));
+    ck_assert(lsmi_bloom_parse(base_slice(bytes, sizeof bytes), &bloom));
+    ck_assert(!lsmi_bloom_parse(base_slice(bytes, sizeof bytes - 1), &bloom));
+    ck_assert(!lsmi_bloom_parse(base_slice(bytes, LSMI_BLOOM_HEADER), &bloom));
     bytes[0] = 31;
-    ck_assert(!lsmi_bloom_view(base_slice(bytes, sizeof bytes), &bloom));
+    ck_assert(!lsmi_bloom_parse(base_slice(bytes, sizeof bytes), &bloom));
     bytes[0] = 0;
-    ck_assert(!lsmi_bloom_view(base_slice(bytes, sizeof bytes), &bloom));
+    ck_assert(!lsmi_bloom_parse(base_slice(bytes, sizeof bytes), &bloom));
     bytes[0] = 7;
     bytes[3] = 1;
-    ck_assert(!lsmi_bloom_view(base_slice(bytes, sizeof bytes), &bloom));
+    ck_assert(!lsmi_bloom_parse(base_slice(bytes, sizeof bytes), &bloom));
 }
 END_TEST
 

@@ -26,12 +26,12 @@ static int by_token(const void *a, const void *b)
 }
 
 /* Generates token ranges whose bounds are at or next to partition tokens. Returns their number. */
-static size_t random_spans(struct rng *rng, const struct model *m, struct lsm_tokens *spans)
+static size_t random_spans(struct rng *rng, const struct model *m, struct lsm_token_range *spans)
 {
     int64_t bounds[2 * SPANS_MAX];
     size_t wanted = 1 + rng_below(rng, SPANS_MAX), count = 0;
     if (m->count == 0 || rng_one_in(rng, 4)) {
-        spans[0] = (struct lsm_tokens){INT64_MIN, INT64_MAX};
+        spans[0] = (struct lsm_token_range){INT64_MIN, INT64_MAX};
         return 1;
     }
     for (size_t i = 0; i < 2 * wanted; i++)
@@ -40,7 +40,7 @@ static size_t random_spans(struct rng *rng, const struct model *m, struct lsm_to
     qsort(bounds, 2 * wanted, sizeof *bounds, by_token);
     for (size_t i = 0; i < wanted; i++)
         if (bounds[2 * i] < bounds[2 * i + 1])
-            spans[count++] = (struct lsm_tokens){bounds[2 * i], bounds[2 * i + 1]};
+            spans[count++] = (struct lsm_token_range){bounds[2 * i], bounds[2 * i + 1]};
     return count;
 }
 
@@ -50,18 +50,18 @@ struct carried {
 
 /* Transfers the ranges from one file to another in pieces, as streaming does. Flips a bit of the
  * byte at stream offset `damage`, if there is one. */
-static int carry(struct rng *rng, struct lsm_sstable *from, const struct lsm_tokens *spans,
+static int carry(struct rng *rng, struct lsm_sstable *from, const struct lsm_token_range *spans,
                  size_t count, struct lsmi_sst_writer *to, uint64_t damage, struct carried *carried,
                  struct base_err *err)
 {
     struct base_buf key, piece, again;
     struct lsmi_run_position place = {.key = &key};
-    struct lsmi_runs_in in;
+    struct lsmi_run_importer in;
     int rc = BASE_OK;
     base_buf_init(&key, 1 << 20);
     base_buf_init(&piece, SIZE_MAX / 2);
     base_buf_init(&again, SIZE_MAX / 2);
-    lsmi_runs_in_init(&in, spans, count);
+    lsmi_run_importer_init(&in, spans, count);
     size_t size = (size_t)1 << rng_below(rng, 18);
     while (rc == BASE_OK && place.span < count) {
         struct base_buf key_before;
@@ -71,9 +71,9 @@ static int carry(struct rng *rng, struct lsm_sstable *from, const struct lsm_tok
         before.key = &key_before;
         base_buf_reset(&piece);
         base_buf_reset(&again);
-        ck_assert_msg(!lsmi_runs_read(from, 7, spans, count, size, &place, &piece, err), "%s",
+        ck_assert_msg(!lsmi_runs_export(from, 7, spans, count, size, &place, &piece, err), "%s",
                       base_err_text(err));
-        ck_assert_msg(!lsmi_runs_read(from, 7, spans, count, size, &before, &again, err), "%s",
+        ck_assert_msg(!lsmi_runs_export(from, 7, spans, count, size, &before, &again, err), "%s",
                       base_err_text(err));
         ck_assert(base_slice_equal(base_buf_view(&piece), base_buf_view(&again)));
         base_buf_fini(&key_before);
@@ -84,12 +84,12 @@ static int carry(struct rng *rng, struct lsm_sstable *from, const struct lsm_tok
         struct base_reader reader = base_reader(base_buf_view(&piece));
         while (rc == BASE_OK && base_reader_left(&reader)) {
             struct lsmi_run run;
-            rc = lsmi_run_get(&reader, &run, err);
+            rc = lsmi_run_decode(&reader, &run, err);
             if (rc == BASE_OK)
                 rc = lsmi_run_import(&in, &run, to, err);
         }
     }
-    lsmi_runs_in_fini(&in);
+    lsmi_run_importer_fini(&in);
     base_buf_fini(&key);
     base_buf_fini(&piece);
     base_buf_fini(&again);
@@ -97,7 +97,7 @@ static int carry(struct rng *rng, struct lsm_sstable *from, const struct lsm_tok
 }
 
 /* Checks that the received SSTable passes verification and matches the model. */
-static void check(struct sim_fs *fs, const struct model *m, const struct lsm_tokens *spans,
+static void check(struct sim_fs *fs, const struct model *m, const struct lsm_token_range *spans,
                   size_t count)
 {
     struct base_err err;
@@ -137,7 +137,7 @@ static void round_trip(uint64_t seed, const struct model_shape *shape, bool dama
     struct lsm_sstable *from;
     struct lsmi_sst_writer *to;
     struct lsm_sstable_info info;
-    struct lsm_tokens spans[SPANS_MAX];
+    struct lsm_token_range spans[SPANS_MAX];
     struct carried carried = {0};
     model_make(&m, &rng, shape);
     struct lsmi_sst_params params = test_params(sim_fs_port(fs), "from.sst");
@@ -149,7 +149,7 @@ static void round_trip(uint64_t seed, const struct model_shape *shape, bool dama
     params.path = "to.sst";
     params.id++;
     ck_ok(lsmi_sst_writer_open(&params, &to, &err), err);
-    if (lsmi_runs_size(from, spans, count) == 0) { /* the ranges must then be empty */
+    if (lsmi_runs_estimate_size(from, spans, count) == 0) { /* the ranges must then be empty */
         struct base_read none = BASE_READ_INIT;
         struct base_buf text;
         base_buf_init(&text, SIZE_MAX / 2);

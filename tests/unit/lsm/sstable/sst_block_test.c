@@ -18,7 +18,7 @@ static struct lsmi_block *parse(struct base_slice bytes)
     if (bytes.len && bytes.data[0] == LSMI_BLOCK_INDEX) {
         b = lsmi_block_new((uint32_t)bytes.len);
         memcpy(b->bytes, bytes.data, bytes.len);
-        if (lsmi_block_parse(b))
+        if (lsmi_block_parse_index(b))
             return b;
         lsmi_block_unpin(b);
         return NULL;
@@ -42,14 +42,14 @@ static void use_data(const struct lsmi_block *b, uint8_t *ckey)
         bool equal;
         lsmi_block_get_partition(b, i, &p);
         ck_assert(p.row_begin <= p.row_end && p.row_end <= b->rows.count);
-        ck_assert_int_eq(lsmi_block_pkey(b, i, &pkey), BASE_OK);
+        ck_assert_int_eq(lsmi_block_copy_pkey(b, i, &pkey), BASE_OK);
         ck_assert_uint_le(lsmi_block_find_partition(b, base_buf_view(&pkey), &equal),
                           b->keys.count);
         memcpy(ckey, p.ckey_prefix.data, p.ckey_prefix.len);
         uint64_t sum = 0;
         for (uint32_t row = p.row_begin; row < p.row_end; row++) {
             struct base_item item;
-            lsmi_block_item(b, row, ckey, p.ckey_prefix.len, &item);
+            lsmi_block_get_item(b, row, ckey, p.ckey_prefix.len, &item);
             ck_assert(item.ckey.len > 0 && item.ckey.len <= BASE_CKEY_LEN_MAX);
             ck_assert_int_eq(item.kind == BASE_ITEM_MARKER, lsmi_block_is_marker(b, row));
             for (size_t j = 0; j < item.row.len; j++)
@@ -73,7 +73,7 @@ static void use_index(const struct lsmi_block *b)
         uint32_t len;
         lsmi_index_child(b, i, &offset, &len);
         ck_assert_uint_gt(len, 0);
-        ck_assert_int_eq(lsmi_block_pkey(b, i, &key), BASE_OK);
+        ck_assert_int_eq(lsmi_block_copy_pkey(b, i, &key), BASE_OK);
         ck_assert_uint_lt(lsmi_index_find(b, base_buf_view(&key)), b->keys.count);
         (void)lsmi_index_compare(b, b->keys.count - 1 - i, base_buf_view(&key));
     }
@@ -230,7 +230,7 @@ static size_t pack_keys(struct rng *rng, size_t n, uint8_t change, bool terms, s
     ck_assert_uint_eq(block->keys.count, n);
     for (size_t i = 0; i < n; i++) {
         bool equal;
-        ck_assert_int_eq(lsmi_block_pkey(block, (uint32_t)i, &pkey), BASE_OK);
+        ck_assert_int_eq(lsmi_block_copy_pkey(block, (uint32_t)i, &pkey), BASE_OK);
         ck_assert(base_slice_equal(base_buf_view(&pkey), all[i].pkey));
         ck_assert_uint_eq(lsmi_block_find_partition(block, all[i].pkey, &equal), i);
         ck_assert(equal);

@@ -364,9 +364,9 @@ static void rewrite_end(struct sim_fs *fs, uint32_t version, const char *needs)
     uint64_t at = footer.metadata_offset;
     base_buf_init(&bytes, 1 << 20);
     ck_assert_int_eq(lsmi_metadata_encode(&m, &bytes), BASE_OK);
-    ck_assert_int_eq(
-        lsmi_frame_seal(&bytes, 0, BASE_COMPRESS_NONE, (uint32_t)bytes.len, footer.salt, at),
-        BASE_OK);
+    ck_assert_int_eq(lsmi_frame_append_trailer(&bytes, 0, BASE_COMPRESS_NONE, (uint32_t)bytes.len,
+                                               footer.salt, at),
+                     BASE_OK);
     footer.metadata_len = bytes.len;
     lsmi_footer_encode(&footer, at + bytes.len, tail);
     base_put_le32(tail + 80, version);

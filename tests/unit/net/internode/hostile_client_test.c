@@ -78,13 +78,13 @@ START_TEST(a_good_body)
     ck_assert_uint_eq(post_body(), 200);
     ck_assert_uint_eq(b.requests, 3);
     struct base_reader in = base_reader(base_buf_view(&response_body));
-    ck_ok(neti_chunk_get(&in, session, 1, 1, 0, 1 << 20, &chunk, &err), err);
+    ck_ok(neti_chunk_decode(&in, session, 1, 1, 0, 1 << 20, &chunk, &err), err);
     ck_assert_uint_eq(chunk.flags, NETI_CHUNK_END);
     ck_assert_uint_eq(chunk.payload.len, 3 * NETI_FRAME_HEADER);
     in = base_reader(base_buf_view(&response_body));
     /* The response is not valid for any other POST. */
-    ck_fails(neti_chunk_get(&in, session, 1, 2, 0, 1 << 20, &chunk, &err), BASE_E_CORRUPT, err);
-    ck_fails(neti_chunk_get(&in, session, 0, 1, 0, 1 << 20, &chunk, &err), BASE_E_CORRUPT, err);
+    ck_fails(neti_chunk_decode(&in, session, 1, 2, 0, 1 << 20, &chunk, &err), BASE_E_CORRUPT, err);
+    ck_fails(neti_chunk_decode(&in, session, 0, 1, 0, 1 << 20, &chunk, &err), BASE_E_CORRUPT, err);
     raw_body(&body, &client, session, 1, 2, 0, 0, 0); /* without messages */
     ck_assert_uint_eq(post_body(), 200);
     ck_assert_uint_eq(b.requests, 3);
@@ -102,7 +102,7 @@ START_TEST(replayed_bodies_are_rejected)
     ck_assert_uint_eq(post_body(), 403);
     raw_body(&body, &client, session, 0, 5, 12, 1, 1000); /* each lane has its own sequence */
     ck_assert_uint_eq(post_body(), 200);
-    raw_body(&body, &client, session, 1, 5 + NETI_WINDOW, 13, 1, 1000);
+    raw_body(&body, &client, session, 1, 5 + NETI_REPLAY_WINDOW_SIZE, 13, 1, 1000);
     ck_assert_uint_eq(post_body(), 200);
     raw_body(&body, &client, session, 1, 5, 14, 1, 1000); /* older than the replay window */
     ck_assert_uint_eq(post_body(), 403);
@@ -446,24 +446,24 @@ END_TEST
 
 START_TEST(replay_window_accepts_each_number_once)
 {
-    static struct neti_window window;
-    ck_assert(neti_window_take(&window, 1));
-    ck_assert(!neti_window_take(&window, 1));
+    static struct neti_replay_window window;
+    ck_assert(neti_replay_window_accept(&window, 1));
+    ck_assert(!neti_replay_window_accept(&window, 1));
     /* the window moves past all old entries */
-    ck_assert(neti_window_take(&window, 3 * NETI_WINDOW + 5));
-    ck_assert(!neti_window_take(&window, 2 * NETI_WINDOW + 5));
-    ck_assert(neti_window_take(&window, 2 * NETI_WINDOW + 6));
-    for (uint64_t s = 2 * NETI_WINDOW + 7; s < 3 * NETI_WINDOW + 5; s++)
-        ck_assert(neti_window_take(&window, s));
-    for (uint64_t s = 2 * NETI_WINDOW; s <= 3 * NETI_WINDOW + 5; s++)
-        ck_assert(!neti_window_take(&window, s));
+    ck_assert(neti_replay_window_accept(&window, 3 * NETI_REPLAY_WINDOW_SIZE + 5));
+    ck_assert(!neti_replay_window_accept(&window, 2 * NETI_REPLAY_WINDOW_SIZE + 5));
+    ck_assert(neti_replay_window_accept(&window, 2 * NETI_REPLAY_WINDOW_SIZE + 6));
+    for (uint64_t s = 2 * NETI_REPLAY_WINDOW_SIZE + 7; s < 3 * NETI_REPLAY_WINDOW_SIZE + 5; s++)
+        ck_assert(neti_replay_window_accept(&window, s));
+    for (uint64_t s = 2 * NETI_REPLAY_WINDOW_SIZE; s <= 3 * NETI_REPLAY_WINDOW_SIZE + 5; s++)
+        ck_assert(!neti_replay_window_accept(&window, s));
     /* the skipped numbers are still unused */
-    ck_assert(neti_window_take(&window, 3 * NETI_WINDOW + 70));
-    for (uint64_t s = 3 * NETI_WINDOW + 69; s > 3 * NETI_WINDOW + 5; s--)
-        ck_assert(neti_window_take(&window, s));
-    ck_assert(!neti_window_take(&window, 3 * NETI_WINDOW + 5));
-    ck_assert(neti_window_take(&window, UINT64_MAX));
-    ck_assert(!neti_window_take(&window, UINT64_MAX));
+    ck_assert(neti_replay_window_accept(&window, 3 * NETI_REPLAY_WINDOW_SIZE + 70));
+    for (uint64_t s = 3 * NETI_REPLAY_WINDOW_SIZE + 69; s > 3 * NETI_REPLAY_WINDOW_SIZE + 5; s--)
+        ck_assert(neti_replay_window_accept(&window, s));
+    ck_assert(!neti_replay_window_accept(&window, 3 * NETI_REPLAY_WINDOW_SIZE + 5));
+    ck_assert(neti_replay_window_accept(&window, UINT64_MAX));
+    ck_assert(!neti_replay_window_accept(&window, UINT64_MAX));
 }
 END_TEST
 

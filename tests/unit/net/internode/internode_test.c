@@ -544,7 +544,7 @@ START_TEST(rejection_log_is_rate_limited)
         lines++;
     ck_assert_uint_ge(lines, 1);
     ck_assert_uint_le(lines, 2);
-    ck_assert_uint_eq(b.internode->complaints + lines, 20);
+    ck_assert_uint_eq(b.internode->suppressed_warnings + lines, 20);
 }
 END_TEST
 

@@ -426,7 +426,7 @@ START_TEST(default_password_does_not_return)
     loop_run(&su, "ALTER KEYSPACE system_auth WITH replication = {'class': 'SimpleStrategy', "
                   "'replication_factor': 3}");
     while (base_uuid_equal(last, none)) {
-        OK(nodei_on_loop(daemons[0].node, find_last_replica, &last, &fixture.err));
+        OK(nodei_run_on_loop(daemons[0].node, find_last_replica, &last, &fixture.err));
         usleep(1000);
     }
     for (int i = 0; i < 3; i++)
@@ -479,7 +479,7 @@ START_TEST(shutdown_completes_pending_logins)
     for (size_t i = 0; i < BASE_COUNT(many.logins); i++)
         many.logins[i] = (struct nodei_login){
             .user = "cassandra", .password = "x", .done = one_done, .ctx = &many};
-    OK(nodei_on_loop(daemons[0].node, start_many, &many, &fixture.err));
+    OK(nodei_run_on_loop(daemons[0].node, start_many, &many, &fixture.err));
     daemon_close(0);
     ck_assert_int_eq(many.done, (int)BASE_COUNT(many.logins));
 }

@@ -34,7 +34,7 @@ static void init_client(void *ctx, struct repl *repl)
 void loop_client_init(struct loop_client *c, int daemon)
 {
     c->daemon = daemon;
-    OK(nodei_on_loop(daemons[daemon].node, init_client, c, &fixture.err));
+    OK(nodei_run_on_loop(daemons[daemon].node, init_client, c, &fixture.err));
 }
 
 static void exec_done(struct cql_exec *exec)
@@ -98,7 +98,7 @@ int loop_try(struct loop_client *c, const char *text)
     base_arena_init(&run.exec_arena);
     cql_result_init(&run.exec.result, 64 << 20);
     fixture.err = (struct base_err){0};
-    OK(nodei_on_loop(daemons[c->daemon].node, start, &run, &fixture.err));
+    OK(nodei_run_on_loop(daemons[c->daemon].node, start, &run, &fixture.err));
     UNTIL(run.done, "%s: no answer", text);
     base_buf_fini(&rows);
     base_buf_init(&rows, 64 << 20);
@@ -153,14 +153,14 @@ int loop_login(int daemon, const char *user, const char *password, bool from_loo
     strcpy(call.login.address, from_loopback ? "127.0.0.1" : "192.0.2.1");
     snprintf(call.login.user, sizeof call.login.user, "%s", user);
     snprintf(call.login.password, sizeof call.login.password, "%s", password);
-    OK(nodei_on_loop(call.node, login_start, &call, &fixture.err));
+    OK(nodei_run_on_loop(call.node, login_start, &call, &fixture.err));
     UNTIL(call.done, "login of %s: no answer", user);
     for (size_t i = 0; i < sizeof call.login.password; i++)
         ck_assert_int_eq(call.login.password[i], 0);
     if (out)
         *out = call.login.principal;
     else
-        OK(nodei_on_loop(call.node, release_principal, call.login.principal, &fixture.err));
+        OK(nodei_run_on_loop(call.node, release_principal, call.login.principal, &fixture.err));
     fixture.err = call.login.err;
     return call.login.rc;
 }

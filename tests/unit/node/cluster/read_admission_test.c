@@ -49,7 +49,7 @@ static void tear_down(struct fixture *f)
     net_loop_free(f->loop);
 }
 
-static void go(struct nodei_read_ticket *place)
+static void on_resume(struct nodei_read_ticket *place)
 {
     struct read *r = BASE_CONTAINER(place, struct read, place);
     r->called++;
@@ -59,7 +59,8 @@ static void go(struct nodei_read_ticket *place)
 
 static struct read read_of(struct fixture *f, struct nodei_reader *reader, int *order)
 {
-    return (struct read){.place = {.reader = reader, .go = go}, .f = f, .order = order};
+    return (struct read){
+        .place = {.reader = reader, .on_resume = on_resume}, .f = f, .order = order};
 }
 
 START_TEST(client_is_limited_to_its_share)
@@ -68,23 +69,24 @@ START_TEST(client_is_limited_to_its_share)
     struct nodei_reader a = {0}, b = {0};
     set_up(&f, 8 * MIB);
     struct read a1 = read_of(&f, &a, NULL), a2 = read_of(&f, &a, NULL), b1 = read_of(&f, &b, NULL);
-    ck_assert(nodei_read_enter(&f.admission, &a1.place, MIB));
-    ck_assert(!nodei_read_enter(&f.admission, &a2.place, MIB)); /* a client's share is one eighth */
-    ck_assert(nodei_read_enter(&f.admission, &b1.place, MIB));
+    ck_assert(nodei_read_try_reserve(&f.admission, &a1.place, MIB));
+    ck_assert(
+        !nodei_read_try_reserve(&f.admission, &a2.place, MIB)); /* a client's share is one eighth */
+    ck_assert(nodei_read_try_reserve(&f.admission, &b1.place, MIB));
     turn(&f);
     ck_assert_int_eq(a2.called, 0);
-    nodei_read_hold(&f.admission, &a1.place, 1000); /* the page was smaller than expected */
-    nodei_read_hold(&f.admission, &b1.place, 3 * MIB);
+    nodei_read_set_reserved(&f.admission, &a1.place, 1000); /* the page was smaller than expected */
+    nodei_read_set_reserved(&f.admission, &b1.place, 3 * MIB);
     ck_assert_uint_eq(f.admission.held, 3 * MIB + 1000);
     turn(&f);
     ck_assert_int_eq(a2.called, 0);
-    nodei_read_leave(&f.admission, &a1.place);
+    nodei_read_release(&f.admission, &a1.place);
     turn(&f);
     ck_assert_int_eq(a2.called, 1);
     /* admitted now, regardless of the budget */
-    ck_assert(nodei_read_enter(&f.admission, &a2.place, MIB));
-    nodei_read_leave(&f.admission, &a2.place);
-    nodei_read_leave(&f.admission, &b1.place);
+    ck_assert(nodei_read_try_reserve(&f.admission, &a2.place, MIB));
+    nodei_read_release(&f.admission, &a2.place);
+    nodei_read_release(&f.admission, &b1.place);
     ck_assert_uint_eq(f.admission.held, 0);
     tear_down(&f);
 }
@@ -100,14 +102,14 @@ START_TEST(clients_alternate_and_small_reads_bypass)
     struct read a1 = read_of(&f, &a, &order), a2 = read_of(&f, &a, &order),
                 b1 = read_of(&f, &b, &order);
     /* exceeds the budget, but is the only read */
-    ck_assert(nodei_read_enter(&f.admission, &all.place, 9 * MIB));
-    ck_assert(nodei_read_enter(&f.admission, &small.place, 1000));
-    nodei_read_leave(&f.admission, &small.place);
-    ck_assert(!nodei_read_enter(&f.admission, &a1.place, MIB / 4));
-    ck_assert(!nodei_read_enter(&f.admission, &a2.place, MIB / 4));
-    ck_assert(!nodei_read_enter(&f.admission, &b1.place, MIB / 4));
+    ck_assert(nodei_read_try_reserve(&f.admission, &all.place, 9 * MIB));
+    ck_assert(nodei_read_try_reserve(&f.admission, &small.place, 1000));
+    nodei_read_release(&f.admission, &small.place);
+    ck_assert(!nodei_read_try_reserve(&f.admission, &a1.place, MIB / 4));
+    ck_assert(!nodei_read_try_reserve(&f.admission, &a2.place, MIB / 4));
+    ck_assert(!nodei_read_try_reserve(&f.admission, &b1.place, MIB / 4));
     ck_assert_uint_eq(f.admission.waiting_count, 3);
-    nodei_read_leave(&f.admission, &all.place);
+    nodei_read_release(&f.admission, &all.place);
     turn(&f);
     ck_assert_int_eq(a1.nth, 1);
     ck_assert_int_eq(b1.nth, 2);
@@ -130,9 +132,9 @@ START_TEST(client_with_unread_responses_waits)
     set_up(&f, 8 * MIB);
     struct read a1 = read_of(&f, &a, NULL), a2 = read_of(&f, &a, NULL);
     reads_answers = false;
-    ck_assert(!nodei_read_enter(&f.admission, &a1.place, 100));
-    ck_assert(!nodei_read_enter(&f.admission, &a2.place, 100));
-    nodei_read_leave(&f.admission, &a2.place); /* its client disconnected */
+    ck_assert(!nodei_read_try_reserve(&f.admission, &a1.place, 100));
+    ck_assert(!nodei_read_try_reserve(&f.admission, &a2.place, 100));
+    nodei_read_release(&f.admission, &a2.place); /* its client disconnected */
     nodei_read_schedule_resume(&f.admission);
     turn(&f);
     ck_assert_int_eq(a1.called, 0);
@@ -152,15 +154,16 @@ START_TEST(long_work_takes_turns)
     int steps = 0;
     set_up(&f, 8 * MIB);
     struct read a1 = read_of(&f, &a, NULL), later = read_of(&f, &a, NULL);
-    ck_assert(nodei_read_enter(&f.admission, &a1.place, MIB));
+    ck_assert(nodei_read_try_reserve(&f.admission, &a1.place, MIB));
     /* the next read of the same statement */
-    ck_assert(!nodei_read_enter(&f.admission, &later.place, MIB));
-    while (nodei_read_step(&f.admission, &a1.place)) /* the loop's cached time does not advance */
+    ck_assert(!nodei_read_try_reserve(&f.admission, &later.place, MIB));
+    while (nodei_read_try_next_row(&f.admission,
+                                   &a1.place)) /* the loop's cached time does not advance */
         ck_assert_int_lt(steps++, 1 << 30);
     turn(&f);
     ck_assert_int_eq(a1.called, 1); /* although `later` was queued first */
     ck_assert_int_eq(later.called, 0);
-    nodei_read_leave(&f.admission, &a1.place);
+    nodei_read_release(&f.admission, &a1.place);
     turn(&f);
     ck_assert_int_eq(later.called, 1);
     tear_down(&f);

@@ -195,7 +195,7 @@ START_TEST(yaml_groups)
                        "max_hint_window: 3h\n") == 0,
                   "%s", err.text);
     ck_assert_str_eq(settings.seeds, "127.0.0.1:7000,127.0.0.2");
-    ck_assert_uint_eq(settings.listens, 1);
+    ck_assert_uint_eq(settings.is_cluster_member, 1);
     ck_assert_uint_eq(settings.snitch, 1);
     ck_assert_uint_eq(settings.internode_encryption, 1);
     ck_assert_uint_eq(settings.internode_client_auth, 1);
@@ -320,7 +320,7 @@ START_TEST(listen_is_address_and_port)
     ck_assert_int_eq(nodei_settings_set(&settings, "listen", "127.0.0.2:7100", &err), 0);
     ck_assert_str_eq(settings.listen_address, "127.0.0.2");
     ck_assert_uint_eq(settings.storage_port, 7100);
-    ck_assert_uint_eq(settings.listens, 1);
+    ck_assert_uint_eq(settings.is_cluster_member, 1);
     ck_assert_int_eq(nodei_settings_set(&settings, "listen", "[::1]", &err), 0);
     ck_assert_str_eq(settings.listen_address, "::1");
     ck_assert_int_eq(nodei_settings_set(&settings, "listen", "127.0.0.1:seven", &err),

@@ -21,7 +21,7 @@ static int memory, sockets[2];
 static pid_t start(int (*other)(struct nodei_channel *channel))
 {
     struct nodei_channel answers;
-    ck_assert_int_eq(nodei_channel_make(&answers, &memory, &err), 0);
+    ck_assert_int_eq(nodei_channel_create_server(&answers, &memory, &err), 0);
     ck_assert_int_eq(socketpair(AF_UNIX, SOCK_STREAM, 0, sockets), 0);
     pid_t child = fork();
     if (child == 0) {
@@ -31,7 +31,7 @@ static pid_t start(int (*other)(struct nodei_channel *channel))
     }
     close(sockets[1]);
     nodei_channel_fini(&answers);
-    ck_assert_int_eq(nodei_channel_join(&ours, memory, &err), 0);
+    ck_assert_int_eq(nodei_channel_open_client(&ours, memory, &err), 0);
     ours.socket = sockets[0];
     return child;
 }
@@ -133,7 +133,7 @@ START_TEST(nobody_sleeps_through_a_hang_up)
         struct nodei_channel answers;
         pthread_t thread;
         void *rc;
-        ck_assert_int_eq(nodei_channel_make(&answers, &memory, &err), 0);
+        ck_assert_int_eq(nodei_channel_create_server(&answers, &memory, &err), 0);
         answers.spins = 4; /* makes it sleep almost immediately */
         ck_assert_int_eq(pthread_create(&thread, NULL, answer_until_the_end, &answers), 0);
         for (volatile unsigned j = 0; j < i * 7 % 40000; j++)

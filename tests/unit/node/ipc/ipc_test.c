@@ -26,7 +26,7 @@ static int open_here(void)
 {
     fixture_open();
     fixture_find_table();
-    return node_session_node(fixture.session)->elsewhere != NULL;
+    return node_session_node(fixture.session)->remote_owner != NULL;
 }
 
 static int count_slices(bool reversed)
@@ -319,7 +319,7 @@ START_TEST(attached_process_takes_over)
     end_other(); /* killed */
     ck_assert_int_eq(fixture_get(fixture.session, "other", 1), 11);
     OK(fixture_write(fixture.session, "s1", 20, 20));
-    ck_assert_ptr_null(fixture.node->elsewhere);
+    ck_assert_ptr_null(fixture.node->remote_owner);
     fixture_close();
 }
 END_TEST
@@ -346,7 +346,7 @@ START_TEST(attached_process_follows_new_owner)
     ck_assert_int_eq(ask('c'), 10);
     fixture_close();
     fixture_open(); /* before the other process notices */
-    ck_assert_ptr_null(fixture.node->elsewhere);
+    ck_assert_ptr_null(fixture.node->remote_owner);
     OK(fixture_try_cql("ALTER TABLE lab.readings ADD wind int"));
     ck_assert_int_eq(ask('s'), 1);
     OK(fixture_try_cql("ALTER TABLE lab.readings DROP wind"));
@@ -371,7 +371,7 @@ START_TEST(an_owner_that_went_while_we_were_idle_is_no_error)
     start_other();
     ck_assert_int_eq(ask('c'), 11);
     OK(fixture_try_cql("ALTER TABLE lab.readings ADD wind int"));
-    ck_assert_ptr_nonnull(fixture.node->elsewhere);
+    ck_assert_ptr_nonnull(fixture.node->remote_owner);
     fixture_close();
 }
 END_TEST
@@ -421,7 +421,7 @@ START_TEST(ownership_is_yielded_and_regained)
     ck_assert_int_eq(ask('y'), BASE_E_BUSY); /* a read is in progress */
     node_read_close(fixture.read);
     ck_assert_int_eq(ask('y'), 0);
-    while (!atomic_load(&fixture.node->elsewhere))
+    while (!atomic_load(&fixture.node->remote_owner))
         usleep(1000);
     ck_assert_int_eq(ask('w'), 0); /* the other process is the owner */
     ck_assert_int_eq(fixture_get(fixture.session, "other", 1), 11);
@@ -429,7 +429,7 @@ START_TEST(ownership_is_yielded_and_regained)
     ck_assert_int_eq(fixture_get(fixture.session, "other", 1), 11);
     OK(fixture_write(fixture.session, "s1", 5, 55));
     ck_assert_int_eq(fixture_get(fixture.session, "s1", 5), 55);
-    ck_assert_ptr_null(fixture.node->elsewhere);
+    ck_assert_ptr_null(fixture.node->remote_owner);
     fixture_close();
 }
 END_TEST

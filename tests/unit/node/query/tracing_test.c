@@ -42,7 +42,7 @@ static void end(void *ctx, struct repl *repl)
 
 static void on_loop(void (*fn)(void *ctx, struct repl *repl), const char *text)
 {
-    OK(nodei_on_loop(daemons[0].node, fn, (void *)(uintptr_t)text, &fixture.err));
+    OK(nodei_run_on_loop(daemons[0].node, fn, (void *)(uintptr_t)text, &fixture.err));
 }
 
 /* Waits for the current trace's row in system_traces.sessions and returns it. */
@@ -152,11 +152,11 @@ START_TEST(without_the_tables)
     daemon_close(0);
     daemon_open(1, "seeds", with_port("127.0.0.2:@"), "start_native_transport", "false", NULL);
     loop_client_init(&c, 1);
-    OK(nodei_on_loop(daemons[1].node, begin, (void *)(uintptr_t) "x", &fixture.err));
+    OK(nodei_run_on_loop(daemons[1].node, begin, (void *)(uintptr_t) "x", &fixture.err));
     nodei_trace_event(&c.client, "y");
-    OK(nodei_on_loop(daemons[1].node, end, NULL, &fixture.err));
-    ck_assert_uint_eq(nodei_system_keyspaces_get_state(daemons[1].node->cluster)->traces_writing,
-                      0);
+    OK(nodei_run_on_loop(daemons[1].node, end, NULL, &fixture.err));
+    ck_assert_uint_eq(
+        nodei_system_keyspaces_get_state(daemons[1].node->cluster)->trace_writes_in_flight, 0);
 }
 END_TEST
 

@@ -25,7 +25,7 @@ static void announce(void *ctx, struct repl *repl)
 static void announce_port(int i, uint16_t port)
 {
     announced = daemons[i].node;
-    OK(nodei_on_loop(announced, announce, &port, &fixture.err));
+    OK(nodei_run_on_loop(announced, announce, &port, &fixture.err));
 }
 
 static void three(void)

@@ -51,21 +51,21 @@ static void put_column(const struct base_column *column, const struct base_row *
     struct base_cells cells = base_cells_begin(row);
     struct base_cell cell;
     struct base_buf whole;
-    struct base_implode implode;
+    struct base_cell_assembler implode;
     bool multi = base_type_is_multicell(column->type), is_null = true;
     base_buf_init(&whole, 1 << 20);
     if (multi)
-        OK(base_implode_begin(&implode, column->type, &whole, &fixture.err));
+        OK(base_cell_assembler_begin(&implode, column->type, &whole, &fixture.err));
     while (base_cells_next(&cells, &cell) > 0) {
         if (cell.column != column->id)
             continue;
         if (multi)
-            OK(base_implode_add(&implode, &cell, &fixture.err));
+            OK(base_cell_assembler_add(&implode, &cell, &fixture.err));
         else
             put_value(column, cell.value);
     }
     if (multi)
-        OK(base_implode_end(&implode, &is_null, &fixture.err));
+        OK(base_cell_assembler_end(&implode, &is_null, &fixture.err));
     if (!is_null)
         put_value(column, base_buf_view(&whole));
     base_buf_fini(&whole);
@@ -134,7 +134,7 @@ const char *system_rows_on_loop(struct node *node, const char *keyspace, const c
                                 const char *key)
 {
     struct call call = {.node = node, .keyspace = keyspace, .table = table, .key = key};
-    OK(nodei_on_loop(node, visit, &call, &fixture.err));
+    OK(nodei_run_on_loop(node, visit, &call, &fixture.err));
     return call.rows;
 }
 

@@ -49,14 +49,14 @@ static void dead(size_t n)
  * BASE_E_INVALID. */
 static void needs(int level, bool is_write, int required)
 {
-    struct repli_need need;
+    struct repli_requirement need;
     struct base_err err;
     if (required < 0) {
-        ck_fails(repli_need_of(&repl, placement, level, is_write, &need, &err), BASE_E_INVALID,
-                 err);
+        ck_fails(repli_get_requirement(&repl, placement, level, is_write, &need, &err),
+                 BASE_E_INVALID, err);
         return;
     }
-    ck_ok(repli_need_of(&repl, placement, level, is_write, &need, &err), err);
+    ck_ok(repli_get_requirement(&repl, placement, level, is_write, &need, &err), err);
     ck_assert_msg((int)need.required == required, "%s: %u, expected %d",
                   base_consistency_name(level), need.required, required);
     ck_assert_int_eq(need.consistency, level);
@@ -66,10 +66,10 @@ static void needs(int level, bool is_write, int required)
  * required and live replicas. */
 static void check(int level, bool is_write, bool ok, unsigned required, unsigned alive)
 {
-    struct repli_need need;
+    struct repli_requirement need;
     struct repl_outcome outcome = {0};
     struct base_err err;
-    ck_ok(repli_need_of(&repl, placement, level, is_write, &need, &err), err);
+    ck_ok(repli_get_requirement(&repl, placement, level, is_write, &need, &err), err);
     int rc = repli_check_alive(&repl, &need, placement, ring_placement_find(placement, 0), is_write,
                                &outcome);
     ck_assert_msg(rc == (ok ? BASE_OK : BASE_E_UNAVAILABLE), "%s: %s", base_consistency_name(level),
@@ -175,10 +175,10 @@ START_TEST(text)
     begin(1, 3, WORDS("class", "SimpleStrategy", "replication_factor", "3"));
     dead(2);
     dead(3);
-    struct repli_need need;
+    struct repli_requirement need;
     struct repl_outcome outcome = {0};
     struct base_err err;
-    ck_ok(repli_need_of(&repl, placement, BASE_CL_QUORUM, true, &need, &err), err);
+    ck_ok(repli_get_requirement(&repl, placement, BASE_CL_QUORUM, true, &need, &err), err);
     ck_assert_int_eq(repli_check_alive(&repl, &need, placement, ring_placement_find(placement, 0),
                                        true, &outcome),
                      BASE_E_UNAVAILABLE);
@@ -271,29 +271,31 @@ START_TEST(pending_range_needs_current_and_pending_owners)
         {BASE_CL_ALL, 4, 1, 3},          {BASE_CL_LOCAL_ONE, 1, 1, 1}, {BASE_CL_ANY, 1, 1, 1},
         {BASE_CL_LOCAL_QUORUM, 2, 1, 2},
     };
-    struct repli_need need;
+    struct repli_requirement need;
     struct base_err err;
     for (size_t i = 0; i < BASE_COUNT(expected); i++) {
-        ck_ok(repli_need_of(&repl, placement, expected[i].level, true, &need, &err), err);
+        ck_ok(repli_get_requirement(&repl, placement, expected[i].level, true, &need, &err), err);
         const struct ring_set *sets[] = {&move.from, &move.to};
         for (size_t k = 0; k < 2; k++)
-            ck_assert_uint_eq(repli_required(&repl, &need, placement, &range, sets[k], NULL),
+            ck_assert_uint_eq(repli_count_required(&repl, &need, placement, &range, sets[k], NULL),
                               expected[i].each);
-        ck_assert_uint_eq(repli_required(&repl, &need, placement, &growing, &grows.from, NULL),
-                          expected[i].of_one);
-        ck_assert_uint_eq(repli_required(&repl, &need, placement, &growing, &grows.to, NULL),
+        ck_assert_uint_eq(
+            repli_count_required(&repl, &need, placement, &growing, &grows.from, NULL),
+            expected[i].of_one);
+        ck_assert_uint_eq(repli_count_required(&repl, &need, placement, &growing, &grows.to, NULL),
                           expected[i].of_three);
     }
-    ck_ok(repli_need_of(&repl, placement, BASE_CL_EACH_QUORUM, true, &need, &err), err);
+    ck_ok(repli_get_requirement(&repl, placement, BASE_CL_EACH_QUORUM, true, &need, &err), err);
     for (size_t i = 0; i < placement->dc_count; i++)
-        ck_assert_uint_eq(
-            repli_required(&repl, &need, placement, &range, &move.from, &placement->dcs[i].dc), 2);
-    ck_assert_uint_eq(repli_read_required(&repl, &need, placement, &range), 4);
+        ck_assert_uint_eq(repli_count_required(&repl, &need, placement, &range, &move.from,
+                                               &placement->dcs[i].dc),
+                          2);
+    ck_assert_uint_eq(repli_count_required_for_read(&repl, &need, placement, &range), 4);
     /* Two pending owners are down: three are required and two are alive. */
     dead(3);
     dead(6);
     struct repl_outcome outcome = {0};
-    ck_ok(repli_need_of(&repl, placement, BASE_CL_QUORUM, true, &need, &err), err);
+    ck_ok(repli_get_requirement(&repl, placement, BASE_CL_QUORUM, true, &need, &err), err);
     ck_assert_int_eq(repli_check_alive(&repl, &need, placement, &range, true, &outcome),
                      BASE_E_UNAVAILABLE);
     ck_assert(outcome.required == 3 && outcome.alive == 2);

@@ -201,20 +201,20 @@ START_TEST(ranges_come_back)
     cluster_run(&w, 10 * CLUSTER_S);
     count_all(1);
     for (size_t i = 0; i < 3; i++)
-        hosts[i] = repl_counter_host(w.nodes[i].repl);
+        hosts[i] = repl_get_counter_id(w.nodes[i].repl);
     w.nodes[3].outside = false;
     wt_start(3);
     ck_assert(cluster_run_until(&w, cluster_all_members_serve, NULL, 300 * CLUSTER_S));
     cluster_run(&w, 60 * CLUSTER_S); /* until all ranges have moved */
     count_all(10);
     for (size_t i = 0; i < 3; i++) /* losing ranges does not change the counter id */
-        ck_assert(base_uuid_equal(hosts[i], repl_counter_host(w.nodes[i].repl)));
+        ck_assert(base_uuid_equal(hosts[i], repl_get_counter_id(w.nodes[i].repl)));
     wt_leave(3);
     cluster_node_stop(&w.nodes[3]);
     w.nodes[3].outside = true;
     count_all(100);
     for (size_t i = 0; i < 3; i++)
-        changed += !base_uuid_equal(hosts[i], repl_counter_host(w.nodes[i].repl));
+        changed += !base_uuid_equal(hosts[i], repl_get_counter_id(w.nodes[i].repl));
     ck_assert_uint_gt(changed, 0);
     for (int k = 0; k < KEYS; k++)
         ck_assert_str_eq(wt_look((size_t)k % 3, k, BASE_CL_ONE), "111");

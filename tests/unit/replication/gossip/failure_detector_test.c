@@ -29,15 +29,15 @@ START_TEST(first_heartbeat_uses_initial_estimate)
 {
     struct repli_phi phi;
     repli_phi_init(&phi, GUESS);
-    repli_phi_arrived(&phi, 10 * S);
+    repli_phi_record_heartbeat(&phi, 10 * S);
     near(repli_phi_mean_ns(&phi), (double)GUESS);
     ck_assert_double_eq(repli_phi_value(&phi, 10 * S), 0);
     near(repli_phi_value(&phi, 30 * S), 20 / 2.0 / LN10);
-    repli_phi_arrived(&phi, 11 * S);
+    repli_phi_record_heartbeat(&phi, 11 * S);
     near(repli_phi_mean_ns(&phi), 1.5e9);
     repli_phi_reset(&phi);
     ck_assert_double_eq(repli_phi_value(&phi, 100 * S), 0);
-    repli_phi_arrived(&phi, 50 * S);
+    repli_phi_record_heartbeat(&phi, 50 * S);
     near(repli_phi_mean_ns(&phi), (double)GUESS);
     repli_phi_fini(&phi);
 }
@@ -50,7 +50,7 @@ START_TEST(a_heartbeat_a_second)
     uint64_t now = S;
     repli_phi_init(&phi, GUESS);
     for (int i = 0; i < 1001; i++, now += S)
-        repli_phi_arrived(&phi, now);
+        repli_phi_record_heartbeat(&phi, now);
     now -= S;
     near(repli_phi_mean_ns(&phi), 1e9); /* the initial estimate has left the window */
     near(repli_phi_value(&phi, now + 10 * S), 10 / LN10);
@@ -70,10 +70,10 @@ START_TEST(pauses_do_not_count)
     uint64_t now = S;
     repli_phi_init(&phi, GUESS);
     for (int i = 0; i < 200; i++) {
-        repli_phi_arrived(&phi, now);
+        repli_phi_record_heartbeat(&phi, now);
         now += i % 2 ? S : 60 * S;
     }
-    repli_phi_arrived(&phi, now);
+    repli_phi_record_heartbeat(&phi, now);
     ck_assert(repli_phi_mean_ns(&phi) < 1.02e9);
     ck_assert(repli_phi_value(&phi, now + 20 * S) > 8);
     repli_phi_fini(&phi);
@@ -88,12 +88,12 @@ START_TEST(mean_covers_sliding_window)
     static uint64_t all[5000];
     uint64_t now = S;
     repli_phi_init(&phi, GUESS);
-    repli_phi_arrived(&phi, now);
+    repli_phi_record_heartbeat(&phi, now);
     all[0] = GUESS;
     for (size_t n = 1; n < BASE_COUNT(all); n++) {
         all[n] = 1000 + rng_below(&rng, GUESS - 1000);
         now += all[n];
-        repli_phi_arrived(&phi, now);
+        repli_phi_record_heartbeat(&phi, now);
         size_t from = n + 1 > REPLI_PHI_WINDOW ? n + 1 - REPLI_PHI_WINDOW : 0;
         double sum = 0;
         for (size_t i = from; i <= n; i++)
@@ -116,7 +116,7 @@ START_TEST(burst_does_not_lower_mean)
     uint64_t now = 10 * S;
     repli_phi_init(&phi, GUESS);
     for (int i = 0; i < 100; i++, now += 1000000)
-        repli_phi_arrived(&phi, now);
+        repli_phi_record_heartbeat(&phi, now);
     near(repli_phi_mean_ns(&phi), 1e9);
     ck_assert(repli_phi_value(&phi, now + 18 * S) < 8);
     repli_phi_fini(&phi);

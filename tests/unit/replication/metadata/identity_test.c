@@ -136,7 +136,7 @@ START_TEST(a_node_takes_a_dead_members_address)
     move_to(1, 3);
     start_range(1, 2);
     expect_connected(2);
-    ck_assert(ring_address_is_unknown(find_member(0, 2)->address));
+    ck_assert(ring_address_is_placeholder(find_member(0, 2)->address));
     ck_assert(!repl_is_alive(NODE(0)->repl, NODE(2)->host_id));
     start_range(2, 3);
     expect_connected(3);
@@ -461,9 +461,9 @@ START_TEST(the_history_is_bounded)
         ring_state_release(ring);
     }
     uint64_t oldest = 11;
-    ck_assert_uint_eq(ring_entry_hash(ring, oldest), ring_hash_entry(base_slice(&oldest, 8)));
-    ck_assert_uint_eq(ring_entry_hash(ring, oldest - 1), 0);
-    ck_assert_uint_eq(ring_entry_hash(ring, ring->epoch + 1), 0);
+    ck_assert_uint_eq(ring_history_get_hash(ring, oldest), ring_hash_entry(base_slice(&oldest, 8)));
+    ck_assert_uint_eq(ring_history_get_hash(ring, oldest - 1), 0);
+    ck_assert_uint_eq(ring_history_get_hash(ring, ring->epoch + 1), 0);
     ring_state_release(ring);
 }
 END_TEST

@@ -106,7 +106,7 @@ static void change_done(struct repl_change *change)
     c->done = true;
     c->ended_ns = lw.w.now_ns;
     if (change->outcome.rc != BASE_OK && !change->outcome.err.text[0])
-        cluster_fail(&lw.w, "%s: %s, and no text", c->name, base_err_words(change->outcome.rc));
+        cluster_fail(&lw.w, "%s: %s, and no text", c->name, base_err_describe(change->outcome.rc));
 }
 
 struct log_change *log_change(size_t node, const struct base_change *spec)

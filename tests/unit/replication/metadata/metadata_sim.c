@@ -176,7 +176,8 @@ static void check_changes(void)
             cluster_fail(&lw.w, "%s was acknowledged but is missing", c->name);
         if (rc != BASE_OK && rc != BASE_E_UNKNOWN && there)
             cluster_fail(&lw.w, "%s of node %zu of %zu was refused (%s: %s) and is there", c->name,
-                         c->node, lw.w.node_count, base_err_words(rc), c->change.outcome.err.text);
+                         c->node, lw.w.node_count, base_err_describe(rc),
+                         c->change.outcome.err.text);
         if (c->ended_ns - c->asked_ns > (TIMEOUT_S + 60) * CLUSTER_S)
             cluster_fail(&lw.w, "%s waited too long", c->name);
         total.ok += rc == BASE_OK;

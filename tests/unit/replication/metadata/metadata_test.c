@@ -32,7 +32,7 @@ static void begin(unsigned nodes)
 static void expect(const struct log_change *c, int rc)
 {
     ck_assert_msg(c->change.outcome.rc == rc, "%s: %s: %s", c->name,
-                  base_err_words(c->change.outcome.rc), c->change.outcome.err.text);
+                  base_err_describe(c->change.outcome.rc), c->change.outcome.err.text);
 }
 
 START_TEST(a_change_reaches_all)
@@ -68,7 +68,7 @@ START_TEST(two_that_create_the_same_get_one_and_one_error)
         for (int i = 0; i < 3; i++) {
             int rc = all[i]->change.outcome.rc;
             ck_assert_msg(rc == BASE_OK || rc == BASE_E_STALE || rc == BASE_E_EXISTS, "%s",
-                          base_err_words(rc));
+                          base_err_describe(rc));
             won += rc == BASE_OK;
             /* Even after STALE the winning entry is applied, so the client can analyse again. */
             ck_assert(log_has_keyspace(all[i]->node, "zoo"));
@@ -292,7 +292,7 @@ START_TEST(pieces_are_checked)
 {
     struct rng rng = rng_seeded(5);
     struct repli_checkpoint served;
-    struct repli_incoming incoming;
+    struct repli_incoming_checkpoint incoming;
     struct base_schema *schema;
     struct ring_state *ring;
     struct base_err err;
@@ -303,7 +303,7 @@ START_TEST(pieces_are_checked)
     struct repl *repl = lw.w.nodes[0].repl;
     base_buf_init(&body, 1 << 20);
     for (int round = 0; round < 3000; round++) {
-        enum repli_piece piece = REPLI_PIECE_MORE;
+        enum repli_piece_result piece = REPLI_PIECE_MORE;
         bool bent = false;
         repli_checkpoint_open(&served);
         repli_incoming_init(&incoming);
@@ -321,12 +321,12 @@ START_TEST(pieces_are_checked)
             else if (bent)
                 body.data[rng_below(&rng, body.len)] ^= (uint8_t)(1 + rng_below(&rng, 255));
             struct base_reader in = base_reader(base_buf_view(&body));
-            piece = repli_incoming_take(&incoming, &in);
+            piece = repli_incoming_add_piece(&incoming, &in);
             ck_assert_uint_le(incoming.bytes.len, served.bytes.len);
         }
         if (bent)
-            ck_assert_int_ne(piece, REPLI_PIECE_WHOLE);
-        if (piece == REPLI_PIECE_WHOLE) {
+            ck_assert_int_ne(piece, REPLI_PIECE_COMPLETE);
+        if (piece == REPLI_PIECE_COMPLETE) {
             ck_ok(repli_incoming_decode(&incoming, any, &schema, &ring, &err), err);
             ck_assert_uint_eq(schema->epoch, log_epoch(0));
             base_schema_release(schema);

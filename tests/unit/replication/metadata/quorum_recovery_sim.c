@@ -218,7 +218,7 @@ static void check_changes(const struct run *r, size_t node)
             continue; /* a survivor may have completed it: see allow_fork() */
         if (c->change.outcome.rc != BASE_OK && c->change.outcome.rc != BASE_E_UNKNOWN && there)
             cluster_fail(&lw.w, "%s was refused (%s) and is there", c->name,
-                         base_err_words(c->change.outcome.rc));
+                         base_err_describe(c->change.outcome.rc));
     }
 }
 

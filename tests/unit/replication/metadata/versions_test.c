@@ -58,8 +58,8 @@ START_TEST(rolling_upgrade_enables_features_last)
         repl = lw.w.nodes[i].repl;
         if (i == 2)
             break;
-        ck_assert(!repl_has(repl, REPL_FEATURE_TEST_ONLY));
-        ck_fails(repl_need(repl, REPL_FEATURE_TEST_ONLY, &err), BASE_E_INVALID, err);
+        ck_assert(!repl_has_feature(repl, REPL_FEATURE_TEST_ONLY));
+        ck_fails(repl_require_feature(repl, REPL_FEATURE_TEST_ONLY, &err), BASE_E_INVALID, err);
         ck_assert_msg(strstr(err.text, lw.w.nodes[2].address), "%s", err.text);
         ck_assert_msg(!strstr(err.text, lw.w.nodes[0].address), "%s", err.text);
         c = make_made_up(i, "early");
@@ -69,7 +69,7 @@ START_TEST(rolling_upgrade_enables_features_last)
     }
     for (size_t i = 0; i < 3; i++) {
         ck_assert_uint_eq(repl_version(lw.w.nodes[i].repl), next.greatest);
-        ck_assert(repl_has(lw.w.nodes[i].repl, REPL_FEATURE_TEST_ONLY));
+        ck_assert(repl_has_feature(lw.w.nodes[i].repl, REPL_FEATURE_TEST_ONLY));
     }
     c = make_made_up(0, "ripe");
     ck_assert_int_eq(c->change.outcome.rc, BASE_OK);
@@ -87,15 +87,16 @@ static int make_transactional(size_t node)
     return c->change.outcome.rc;
 }
 
-/* Creates a view of lab.t whose WHERE clause restricts c, and `more_columns` after it, by IN (). */
-static int make_view(size_t node, const char *name, uint32_t more_columns)
+/* Creates a view of lab.t whose WHERE clause restricts c, and `extra_column_count` after it, by IN (). */
+static int make_view(size_t node, const char *name, uint32_t extra_column_count)
 {
     const struct base_schema *schema = repl_schema(lw.w.nodes[node].repl);
     const struct base_table *base =
         base_schema_table(schema, BASE_SLICE_LIT("lab"), BASE_SLICE_LIT("t"));
     struct base_table *table = make_table(&lw.arena, "lab", name, "p k int; c c int; c d int");
-    const struct base_view_condition condition = {
-        .column = base->columns[1].id, .more_columns = more_columns, .test = BASE_VIEW_IN};
+    const struct base_view_condition condition = {.column = base->columns[1].id,
+                                                  .extra_column_count = extra_column_count,
+                                                  .test = BASE_VIEW_IN};
     const struct base_view view = {
         .table_id = base->id, .conditions = &condition, .condition_count = 1};
     table->view = &view;

@@ -496,7 +496,7 @@ void rw_truncate(struct rw_world *w, size_t node, int64_t time_us)
     ck_ok(base_schema_apply(w->schema, &change, &schema, &err), err);
     ck_ok(ring_state_advance(w->ring, w->ring->epoch + 1, NULL, NULL, &ring, &err), err);
     repli_event_begin(repl);
-    repli_publish(repl, schema, ring);
+    repli_publish_snapshots(repl, schema, ring);
     repli_event_end(repl);
 }
 
@@ -619,7 +619,7 @@ void rw_read(struct rw_world *w, size_t node, const struct base_read *cmd, int c
         ck_assert(end.more == c.read.more || !c.read.more);
         out->empty_pages += end.rows == 0 && c.read.more;
         ck_assert_int_eq(
-            base_page_source(base_buf_view(&pages[n]), cmd->reversed, NULL, &sources[n], NULL),
+            base_page_open_source(base_buf_view(&pages[n]), cmd->reversed, NULL, &sources[n], NULL),
             BASE_OK);
         n++;
         if (!c.read.more)
@@ -650,7 +650,7 @@ void rw_expect_text(struct rw_result *result, const char *text)
 
 void rw_expect_failure(struct rw_result *result, int rc, const char *part)
 {
-    ck_assert_msg(result->outcome.rc == rc, "%s: %s", base_err_words(result->outcome.rc),
+    ck_assert_msg(result->outcome.rc == rc, "%s: %s", base_err_describe(result->outcome.rc),
                   result->outcome.err.text);
     ck_assert_msg(strstr(result->outcome.err.text, part), "%s", result->outcome.err.text);
     rw_result_fini(result);

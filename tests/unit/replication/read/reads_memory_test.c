@@ -72,7 +72,7 @@ static bool read_with_failure(uint64_t k, bool range, const char *expected)
     else /* NOMEM on either side, or a request left without a reply */
         ck_assert_msg(injected && (r.outcome.rc == BASE_E_NOMEM || r.outcome.rc == BASE_E_TIMEOUT),
                       "allocation %llu: %s: %s", (unsigned long long)k,
-                      base_err_words(r.outcome.rc), r.outcome.err.text);
+                      base_err_describe(r.outcome.rc), r.outcome.err.text);
     rw_result_fini(&r);
     for (size_t i = 0; i < world.count; i++)
         ck_assert_msg(repl_is_idle(world.nodes[i].repl), "allocation %llu: node %zu",

@@ -231,7 +231,8 @@ static void print_page(const struct base_buf *page, bool reversed)
     struct base_item item;
     struct base_buf text;
     base_buf_init(&text, 1 << 16);
-    ck_assert_int_eq(base_page_source(base_buf_view(page), reversed, NULL, &source, NULL), BASE_OK);
+    ck_assert_int_eq(base_page_open_source(base_buf_view(page), reversed, NULL, &source, NULL),
+                     BASE_OK);
     while (source->ops->partition(source, &part, NULL) == BASE_OK && part.pkey.len) {
         base_buf_reset(&text);
         row_print(part.static_row, &text);

@@ -400,7 +400,7 @@ START_TEST(a_replica_checks_what_it_is_asked)
             world.nodes[node_index].repl, base_buf_view(&body), false, NULL, NULL, &r);
         ck_assert_int_eq(answer, REPL_DONE);
         ck_assert_int_eq(r->rc, BASE_E_STALE);
-        repli_replica_read_put(world.nodes[node_index].repl, r);
+        repli_replica_read_release(world.nodes[node_index].repl, r);
         for (size_t len = 0; len < body.len; len++) { /* every truncation */
             struct base_command decoded;
             ck_assert_int_eq(
@@ -682,7 +682,7 @@ START_TEST(speculation_follows_the_option)
         {"MIN(99p", UINT64_MAX},
     };
     for (size_t i = 0; i < BASE_COUNT(cases); i++)
-        ck_assert_msg(repli_speculate_after(repl, base_slice_str(cases[i].text), second) ==
+        ck_assert_msg(repli_get_speculation_delay_ns(repl, base_slice_str(cases[i].text), second) ==
                           cases[i].after_ns,
                       "%s", cases[i].text);
     rw_fini(&world);

@@ -341,7 +341,7 @@ START_TEST(blocked_copies_do_not_starve_the_others)
     is_wide = false;
     put_rows(0, "v", BASE_CL_ALL);
     const int before = count_rows(0);
-    ck_ok(lsm_fence_raise(w.nodes[1].store, wt_table->id, INT64_MIN + 1, INT64_MAX / 2, &err), err);
+    ck_ok(lsm_fence_add(w.nodes[1].store, wt_table->id, INT64_MIN + 1, INT64_MAX / 2, &err), err);
     wt_begin_leave(1);
     cluster_run(&w, 60 * CLUSTER_S);
     ck_assert_int_gt(count_rows(0), before + ROWS / 20);
@@ -372,7 +372,7 @@ START_TEST(source_loses_more_during_the_refetch)
     }
     ck_assert(cluster_run_until(&w, has_fetched, NULL, 60 * CLUSTER_S));
     ck_assert_uint_eq(lsm_fences_list(w.nodes[1].store, &fence, 1), 1);
-    ck_ok(lsm_fence_raise(w.nodes[1].store, wt_table->id, fence.first, fence.last, &err), err);
+    ck_ok(lsm_fence_add(w.nodes[1].store, wt_table->id, fence.first, fence.last, &err), err);
     ck_assert(!heals());
     ck_assert_uint_eq(wt_stats(0)->fences_healed, 0);
     wt_end();
@@ -568,7 +568,7 @@ static void begin_insert(struct wt_write *write, size_t coordinator, int k, cons
     struct base_reader in = base_reader(base_buf_view(&write->mutations));
     struct base_mutation m;
     struct base_slice ckey, row;
-    ck_assert(base_mutation_decode(&in, &m) && base_mutation_row(&m.rows, &ckey, &row));
+    ck_assert(base_mutation_decode(&in, &m) && base_mutation_next_row(&m.rows, &ckey, &row));
     ck_assert_int_eq(base_buf_put_varint(&write->condition, 1), BASE_OK);
     ck_assert_int_eq(base_condition_put_row(&write->condition, BASE_CONDITION_NOT_EXISTS, ckey),
                      BASE_OK);

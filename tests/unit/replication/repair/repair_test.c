@@ -318,7 +318,7 @@ static void leave_out(struct base_uuid host_id)
         return;
     base_buf_init(&bytes, 4096);
     ck_assert_int_eq(
-        ring_change_encode(&(struct ring_change){.kind = RING_CHANGE_LEAVE_OUT, .host_id = host_id},
+        ring_change_encode(&(struct ring_change){.kind = RING_CHANGE_EXCLUDE, .host_id = host_id},
                            &bytes),
         BASE_OK);
     wt_change(

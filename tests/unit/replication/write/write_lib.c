@@ -341,7 +341,7 @@ static void look_done(struct repl_read *read)
     struct base_err err;
     if (l->rc != BASE_OK)
         return;
-    ck_ok(base_page_source(read->page, false, NULL, &page, &err), err);
+    ck_ok(base_page_open_source(read->page, false, NULL, &page, &err), err);
     struct base_partition partition;
     struct base_item item = {0};
     ck_ok(page->ops->partition(page, &partition, &err), err);
@@ -492,7 +492,7 @@ void wt_init_if_not_exists(struct wt_write *t, size_t node, int k, const char *v
     struct base_reader in = base_reader(base_buf_view(&t->mutations));
     struct base_mutation m;
     struct base_slice ckey, row;
-    ck_assert(base_mutation_decode(&in, &m) && base_mutation_row(&m.rows, &ckey, &row));
+    ck_assert(base_mutation_decode(&in, &m) && base_mutation_next_row(&m.rows, &ckey, &row));
     ck_assert_int_eq(base_buf_put_varint(&t->condition, 1), BASE_OK);
     ck_assert_int_eq(base_condition_put_row(&t->condition, BASE_CONDITION_NOT_EXISTS, ckey),
                      BASE_OK);

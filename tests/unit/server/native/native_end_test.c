@@ -112,7 +112,7 @@ START_TEST(last_response_is_sent_before_close)
 {
     daemons_one();
     client_open(&c, 0, 5);
-    OK(nodei_on_loop(daemons[0].node, answer_and_close, NULL, &fixture.err));
+    OK(nodei_run_on_loop(daemons[0].node, answer_and_close, NULL, &fixture.err));
     client_receive(&c);
     ck_assert(c.message.opcode == CQL_OPCODE_READY && c.message.stream == 7);
     client_expect_end(&c);
@@ -146,7 +146,7 @@ static void start_waiting(void *ctx, struct repl *repl)
 START_TEST(shutdown_completes_pending_schema_change)
 {
     daemons_one();
-    OK(nodei_on_loop(daemons[0].node, start_waiting, NULL, &fixture.err));
+    OK(nodei_run_on_loop(daemons[0].node, start_waiting, NULL, &fixture.err));
     ck_assert(!has_ended);
     daemon_close(0);
     ck_assert(has_ended);

@@ -182,7 +182,7 @@ static void announce_on_loop(void *ctx, struct repl *repl)
 static void announce(int i, uint16_t port)
 {
     struct announced a = {daemons[i].node, port};
-    OK(nodei_on_loop(a.node, announce_on_loop, &a, &fixture.err));
+    OK(nodei_run_on_loop(a.node, announce_on_loop, &a, &fixture.err));
 }
 
 START_TEST(events_of_members)

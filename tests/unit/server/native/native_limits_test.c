@@ -35,7 +35,7 @@ static void look(void *ctx, struct repl *repl)
 static struct held held(void)
 {
     struct held h;
-    OK(nodei_on_loop(daemons[0].node, look, &h, &fixture.err));
+    OK(nodei_run_on_loop(daemons[0].node, look, &h, &fixture.err));
     return h;
 }
 
@@ -293,7 +293,7 @@ START_TEST(a_trickling_reader)
     uint8_t byte;
     daemons_one();
     wide_partition(1, 60000);
-    OK(nodei_on_loop(daemons[0].node, set_wait_limit, &wait_limit_ns, &fixture.err));
+    OK(nodei_run_on_loop(daemons[0].node, set_wait_limit, &wait_limit_ns, &fixture.err));
     open_from(&c, "127.0.0.1");
     read_little(&c);
     struct base_buf body = query_body("SELECT v FROM lab.t WHERE k = 1", 5000);
@@ -317,7 +317,7 @@ static void push_events(void *ctx, struct repl *repl)
     static const uint8_t event[1000];
     (void)repl;
     for (int i = 0; i < 64 && native->conns; i++)
-        serveri_conn_push(native->conns, base_slice(event, sizeof event));
+        serveri_conn_push_event(native->conns, base_slice(event, sizeof event));
     *(bool *)ctx = !native->conns || native->conns->closing;
 }
 
@@ -329,7 +329,7 @@ START_TEST(events_that_are_not_read)
     open_from(&c, "127.0.0.1");
     read_little(&c);
     for (int i = 0; i < 2000 && !ended; i++)
-        OK(nodei_on_loop(daemons[0].node, push_events, &ended, &fixture.err));
+        OK(nodei_run_on_loop(daemons[0].node, push_events, &ended, &fixture.err));
     ck_assert(ended);
     ck_assert_uint_le(held().answers, 4 * MIB);
     client_close(&c);
@@ -343,7 +343,7 @@ static void look_at_batch(void *ctx, struct repl *repl)
 {
     bool *seen = ctx;
     (void)repl;
-    *seen = *seen || daemons[0].node->cluster->long_work.pending > 0;
+    *seen = *seen || daemons[0].node->cluster->offload.pending > 0;
 }
 
 static void put_batch(struct base_buf *body, size_t count, int32_t k)
@@ -378,7 +378,7 @@ START_TEST(a_long_batch)
         client_send(&c, CQL_OPCODE_BATCH, 1, 0, base_buf_view(&body));
         struct pollfd answer = {.fd = c.fd, .events = POLLIN};
         while (!seen && poll(&answer, 1, 0) == 0)
-            OK(nodei_on_loop(daemons[0].node, look_at_batch, &seen, &fixture.err));
+            OK(nodei_run_on_loop(daemons[0].node, look_at_batch, &seen, &fixture.err));
         if (tries % 2) /* otherwise disconnect before the batch is bound */
             client_receive(&c);
         client_close(&c);
@@ -451,7 +451,7 @@ START_TEST(a_long_transaction)
     client_open(&c, 0, 4);
     client_query(&c,
                  "CREATE TABLE lab.x (k int PRIMARY KEY, v int) WITH transactional_mode = 'full'");
-    OK(nodei_on_loop(daemons[0].node, watch_transactions, NULL, &fixture.err));
+    OK(nodei_run_on_loop(daemons[0].node, watch_transactions, NULL, &fixture.err));
     snprintf(text, sizeof text,
              "BEGIN TRANSACTION UPDATE lab.x SET v = 2 WHERE k = 1; %*s COMMIT TRANSACTION",
              (int)SERVERI_LONG_REQUEST, "");
@@ -515,7 +515,7 @@ START_TEST(logins_are_wiped)
         }
         client_receive(&c);
         client_expect_error(&c, CQL_ERROR_CREDENTIALS, "incorrect");
-        OK(nodei_on_loop(daemons[0].node, look_for_password, &found, &fixture.err));
+        OK(nodei_run_on_loop(daemons[0].node, look_for_password, &found, &fixture.err));
         ck_assert_msg(!found, "version %u, %s", modes[i / 2].version, modes[i / 2].compression);
         base_buf_fini(&body);
         client_close(&c);
@@ -534,7 +534,7 @@ static void count_conns(void *ctx, struct repl *repl)
 static size_t conn_count(void)
 {
     size_t count;
-    OK(nodei_on_loop(daemons[0].node, count_conns, &count, &fixture.err));
+    OK(nodei_run_on_loop(daemons[0].node, count_conns, &count, &fixture.err));
     return count;
 }
 
