@@ -28,7 +28,7 @@ void *base_arena_alloc_slow(struct base_arena *arena, size_t size, size_t align)
 static inline void *base_arena_alloc_aligned(struct base_arena *arena, size_t size, size_t align)
 {
     uintptr_t at = ((uintptr_t)arena->p + (align - 1)) & ~(uintptr_t)(align - 1);
-    if (BASE_LIKELY(arena->p && at + size <= (uintptr_t)arena->end)) {
+    if (BASE_LIKELY(arena->p && size <= PTRDIFF_MAX && at + size <= (uintptr_t)arena->end)) {
         arena->p = (uint8_t *)(at + size);
         return (void *)at;
     }

@@ -241,9 +241,9 @@ static void log_write_delete(struct log_write *w, uint64_t epoch)
 
 /* Adds deletions for the entries beyond the retention limits, at most DELETIONS_MAX of them. Unreadable
  * entries are deleted too. */
-static void cut(struct cat_catalog *cat, struct log_write *w,
-                const struct cat_log_retention *retention, size_t state_bytes, uint64_t last,
-                struct retained *retained)
+static void truncate_log(struct cat_catalog *cat, struct log_write *w,
+                         const struct cat_log_retention *retention, size_t state_bytes,
+                         uint64_t last, struct retained *retained)
 {
     struct base_buf entry;
     if (retention->entries == 0 || state_bytes > retention->state_bytes_max)
@@ -280,7 +280,7 @@ int cat_log_append(struct cat_catalog *cat, uint64_t epoch, struct base_slice ch
     if (rc == BASE_OK) {
         uint8_t key[LOG_KEY_LEN];
         retained.bytes += change.len;
-        cut(cat, &w, retention, w.schema.len + ring.len, epoch, &retained);
+        truncate_log(cat, &w, retention, w.schema.len + ring.len, epoch, &retained);
         w.pairs[w.count++] =
             (struct cat_pair){.key = log_key(key, epoch), .value = change, .must_be_new = true};
         w.pairs[w.count++] = (struct cat_pair){

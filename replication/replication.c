@@ -361,9 +361,9 @@ static int open_subsystems(struct repl *repl, const struct repl_initial *initial
 {
     int rc = BASE_OK;
     repl->initial = initial;
-    REPLI_EACH_SUBSYSTEM(repl, subsystem, open)
-    if (rc == BASE_OK)
-        rc = subsystem->open(repl, err);
+    REPLI_EACH_SUBSYSTEM (repl, subsystem, open)
+        if (rc == BASE_OK)
+            rc = subsystem->open(repl, err);
     repl->initial = NULL;
     return rc;
 }
@@ -412,8 +412,8 @@ void repl_start(struct repl *repl)
     BASE_ASSERT(!repl->started);
     repl->started = true;
     repli_fences_refresh(repl);
-    REPLI_EACH_SUBSYSTEM(repl, subsystem, start)
-    subsystem->start(repl);
+    REPLI_EACH_SUBSYSTEM (repl, subsystem, start)
+        subsystem->start(repl);
     repli_event_end(repl);
 }
 
@@ -452,8 +452,8 @@ void repl_drain(struct repl *repl)
 {
     repli_event_begin(repl);
     repl->draining = true;
-    REPLI_EACH_SUBSYSTEM(repl, subsystem, drain)
-    subsystem->drain(repl);
+    REPLI_EACH_SUBSYSTEM (repl, subsystem, drain)
+        subsystem->drain(repl);
     if (repl->ports.changed) /* the stage has changed */
         repl->ports.changed(repl->ports.ctx);
     repli_event_end(repl);
@@ -461,9 +461,9 @@ void repl_drain(struct repl *repl)
 
 bool repl_is_idle(const struct repl *repl)
 {
-    REPLI_EACH_SUBSYSTEM(repl, subsystem, is_idle)
-    if (!subsystem->is_idle(repl))
-        return false;
+    REPLI_EACH_SUBSYSTEM (repl, subsystem, is_idle)
+        if (!subsystem->is_idle(repl))
+            return false;
     return repl->client_requests == 0 && repl->stats.requests_in_flight == 0 &&
            repl->store_ops == 0 && repl->meta_ops == 0 && !repl->deferred;
 }

@@ -25,3 +25,5 @@ include tests/examples/Makefile.inc
 include tests/fuzz/Makefile.inc
 include tests/lint/Makefile.inc
 EXTRA_DIST += tests/slow
+# Test cases compile three times faster without optimization. The code that they test is optimized as usual.
+tests/unit/%_test.o: CFLAGS += -O0

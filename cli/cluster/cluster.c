@@ -607,7 +607,6 @@ static void print_status_json(const struct cli_cluster *cluster)
 }
 
 /* Implements `run`: creates the cluster, waits until the command should exit, and destroys it. */
-
 static int run_temporary_cluster(const struct job *job)
 {
     struct cli_cluster *cluster = job->cluster;
@@ -626,8 +625,8 @@ static int run_temporary_cluster(const struct job *job)
         if (!cli_cluster_exists(cluster)) /* destroyed by another command */
             return BASE_OK;
         rc = cli_cluster_lock(cluster, job->err);
-        if (rc == BASE_OK && cli_cluster_load(cluster, &load_err) != BASE_OK)
-            return BASE_OK;
+        if (rc != BASE_OK || cli_cluster_load(cluster, &load_err) != BASE_OK)
+            return rc;
     }
     if (cluster->node_count == 0) /* nothing was created */
         return rc;

@@ -54,8 +54,8 @@ static int checksum_row(struct comparison *c, const struct base_table *table,
 
 /* Counts a differing row and adds it to the pass's checksum, which shows whether two passes found
  * the same differences. */
-static int count(struct comparison *c, const struct base_table *table, struct base_slice ckey,
-                 struct base_slice row)
+static int count_difference(struct comparison *c, const struct base_table *table,
+                            struct base_slice ckey, struct base_slice row)
 {
     uint64_t sum;
     int rc = checksum_row(c, table, ckey, row, &sum);
@@ -113,8 +113,8 @@ static int raise_if_repeated(struct comparison *c, struct base_slice ckey, struc
 
 /* Makes the target's row `target_row` equal to the source's `row`. An empty `ckey` denotes the static
  * row. With CLI_COPY_CHECK it only counts a difference. */
-static int put(struct comparison *c, struct base_slice ckey, struct base_slice row,
-               struct base_slice target_row)
+static int append_difference(struct comparison *c, struct base_slice ckey, struct base_slice row,
+                             struct base_slice target_row)
 {
     struct cli_copy_worker *w = c->w;
     struct cli_table_copy *copy = w->copy;
@@ -135,7 +135,8 @@ static int put(struct comparison *c, struct base_slice ckey, struct base_slice r
     if (rc != BASE_OK || !put)
         return rc;
     copy->changed++;
-    rc = row.len ? count(c, copy->source, ckey, row) : count(c, copy->target, ckey, target_row);
+    rc = row.len ? count_difference(c, copy->source, ckey, row)
+                 : count_difference(c, copy->target, ckey, target_row);
     if (rc == BASE_OK)
         rc = cli_written_record(copy->written, copy->target, c->pkey, ckey, w->row.written_us,
                                 c->err);
@@ -221,7 +222,7 @@ static int delete_row(struct comparison *c, const struct base_live_row *live)
     if (rc != BASE_OK || !put)
         return rc;
     copy->deleted++;
-    rc = count(c, copy->target, live->ckey, live->row);
+    rc = count_difference(c, copy->target, live->ckey, live->row);
     if (rc != BASE_OK || was_written_by_copy)
         return rc == BASE_OK ? cli_copy_count_mutation(w, c->err) : rc;
     if (!c->is_target_only)
@@ -254,7 +255,8 @@ static int enter_partition(struct comparison *c, const struct base_live_row *fro
     c->is_partition_deleted = false;
     const struct base_slice source_row = is_at_source ? from->static_row : none;
     const struct base_slice target_row = is_at_target ? to->static_row : none;
-    return source_row.len || target_row.len ? put(c, none, source_row, target_row) : BASE_OK;
+    return source_row.len || target_row.len ? append_difference(c, none, source_row, target_row)
+                                            : BASE_OK;
 }
 
 /* Reads both sides in step, and handles each row that either of them has. */
@@ -270,7 +272,8 @@ static int compare_all(struct comparison *c)
         if (rc == BASE_OK && order <= 0)
             rc = end_deletion_run(c);
         if (rc == BASE_OK && order <= 0 && from->ckey.len)
-            rc = put(c, from->ckey, from->row, order == 0 ? to->row : (struct base_slice){0});
+            rc = append_difference(c, from->ckey, from->row,
+                                   order == 0 ? to->row : (struct base_slice){0});
         else if (rc == BASE_OK && order > 0 && to->ckey.len && c->w->copy->deletes)
             rc = delete_row(c, to);
         c->w->copy->rows += order <= 0;

@@ -175,7 +175,7 @@ void cli_shell_show_trace(struct cli_shell *shell, struct base_uuid id, bool wai
     int rc = load_session(shell, &arena, id, &s, &err);
     for (int waited = 0, pause = 2; rc == BASE_OK && wait && !s.complete && waited < WAIT_MS_MAX &&
                                     !cli_shell_is_interrupted(shell);
-         pause *= 2) {
+         pause = pause * 2 < WAIT_MS_MAX - waited ? pause * 2 : WAIT_MS_MAX - waited) {
         usleep((unsigned)pause * 1000);
         waited += pause;
         base_arena_reset(&arena);
@@ -183,7 +183,7 @@ void cli_shell_show_trace(struct cli_shell *shell, struct base_uuid id, bool wai
     }
     if (rc == BASE_OK && !s.found)
         cli_shell_fail(shell, "Session %s wasn't found.", text);
-    else if (rc == BASE_OK && wait && !s.complete)
+    else if (rc == BASE_OK && wait && !s.complete && !cli_shell_is_interrupted(shell))
         fprintf(
             shell->out,
             "Statement trace did not complete within %d seconds; trace data may be incomplete.\n",

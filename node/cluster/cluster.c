@@ -233,8 +233,8 @@ static int get_connect_error(void *ctx, struct base_slice address, struct base_e
 
 static void notify_services(struct nodei_cluster *cluster)
 {
-    NODEI_EACH_SERVICE(cluster, service, on_state_change)
-    service->on_state_change(cluster);
+    NODEI_EACH_SERVICE (cluster, service, on_state_change)
+        service->on_state_change(cluster);
 }
 
 void nodei_cluster_refuse(struct nodei_cluster *cluster, const char *text)
@@ -260,9 +260,9 @@ static void publish_stage(struct nodei_cluster *cluster)
         snprintf(cluster->refusal, sizeof cluster->refusal, "%s", repl_stage_text(cluster->repl));
     pthread_cond_broadcast(&cluster->changed);
     pthread_mutex_unlock(&cluster->mutex);
-    NODEI_EACH_SERVICE(cluster, service, on_member)
-    if (stage == REPL_MEMBER)
-        service->on_member(cluster);
+    NODEI_EACH_SERVICE (cluster, service, on_member)
+        if (stage == REPL_MEMBER)
+            service->on_member(cluster);
     if (stage == REPL_MEMBER && !cluster->node->coordinator_only)
         net_loop_arm(cluster->loop, &cluster->load_timer, 0); /* it may have streamed in data */
     if (cluster->on_stage)
@@ -284,15 +284,15 @@ static void on_changed(void *ctx)
 static void on_repaired(void *ctx, const struct repl_repair_report *report)
 {
     struct nodei_cluster *cluster = ctx;
-    NODEI_EACH_SERVICE(cluster, service, repaired)
-    service->repaired(cluster, report);
+    NODEI_EACH_SERVICE (cluster, service, repaired)
+        service->repaired(cluster, report);
 }
 
 static void on_view_built(void *ctx, struct base_uuid view_id, bool built)
 {
     struct nodei_cluster *cluster = ctx;
-    NODEI_EACH_SERVICE(cluster, service, view_built)
-    service->view_built(cluster, view_id, built);
+    NODEI_EACH_SERVICE (cluster, service, view_built)
+        service->view_built(cluster, view_id, built);
 }
 
 static void report_degraded(void *ctx, struct base_degraded *report)
@@ -478,9 +478,9 @@ static void handle_http(void *ctx, struct net_http_request *request)
     struct nodei_cluster *cluster = ctx;
     if (net_internode_handle(cluster->internode, request))
         return;
-    NODEI_EACH_SERVICE(cluster, service, handle)
-    if (service->handle(cluster, request))
-        return;
+    NODEI_EACH_SERVICE (cluster, service, handle)
+        if (service->handle(cluster, request))
+            return;
     net_http_respond(request, 404, "text/plain", BASE_SLICE_LIT("this node has no HTTP API\n"));
 }
 
@@ -711,9 +711,9 @@ static int open_member(struct nodei_cluster *cluster, struct base_err *err)
     struct node *node = cluster->node;
     int rc = net_token_open(node->dir, node->random, cluster->token, err);
     node_executor_start_threads(node->executor);
-    NODEI_EACH_SERVICE(cluster, service, check)
-    if (rc == BASE_OK)
-        rc = service->check(cluster, err);
+    NODEI_EACH_SERVICE (cluster, service, check)
+        if (rc == BASE_OK)
+            rc = service->check(cluster, err);
     if (rc == BASE_OK)
         rc = nodei_certificates_open(cluster, err);
     if (rc == BASE_OK)
@@ -723,9 +723,9 @@ static int open_member(struct nodei_cluster *cluster, struct base_err *err)
     nodei_offload_init(&cluster->offload, cluster->loop);
     nodei_read_admission_init(&cluster->read_admission, cluster->loop, node->clock,
                               (size_t)node->settings.native_read_data_max);
-    NODEI_EACH_SERVICE(cluster, service, open)
-    if (rc == BASE_OK)
-        rc = service->open(cluster, err);
+    NODEI_EACH_SERVICE (cluster, service, open)
+        if (rc == BASE_OK)
+            rc = service->open(cluster, err);
     if (rc == BASE_OK)
         announce_token(cluster);
     return rc;
@@ -747,8 +747,8 @@ static void record_counter_id(struct nodei_cluster *cluster)
  * thread if the loop never started (invariant 1). */
 static void close_components(struct nodei_cluster *cluster)
 {
-    NODEI_EACH_SERVICE(cluster, service, close)
-    service->close(cluster);
+    NODEI_EACH_SERVICE (cluster, service, close)
+        service->close(cluster);
     if (!cluster->node->coordinator_only)
         lsm_fences_watch(cluster->node->store, NULL, NULL);
     if (cluster->repl && atomic_load(&cluster->fences_posted))
@@ -757,8 +757,8 @@ static void close_components(struct nodei_cluster *cluster)
     record_counter_id(cluster);
     repl_close(cluster->repl);
     cluster->repl = NULL;
-    NODEI_EACH_SERVICE(cluster, service, closed)
-    service->closed(cluster);
+    NODEI_EACH_SERVICE (cluster, service, closed)
+        service->closed(cluster);
     nodei_secrets_close(cluster);
     nodei_certificates_close(cluster);
     nodei_seeds_close(cluster);
@@ -824,8 +824,8 @@ static void on_close_poll(struct net_timer *timer)
     bool idle = repl_is_idle(cluster->repl) || now >= cluster->close_deadline_ns;
     bool has_open_requests = cluster->server && net_http_server_drain(cluster->server);
     bool done = !has_open_requests || (idle && ++cluster->drain_polls > DRAIN_POLLS_MAX);
-    NODEI_EACH_SERVICE(cluster, service, is_done)
-    done = service->is_done(cluster, now >= cluster->close_deadline_ns) && done;
+    NODEI_EACH_SERVICE (cluster, service, is_done)
+        done = service->is_done(cluster, now >= cluster->close_deadline_ns) && done;
     if (cluster->work.pending > 0 || cluster->offload.pending > 0 || cluster->changes_waiting > 0 ||
         !idle || !done) {
         net_loop_arm(cluster->loop, timer, CLOSE_POLL_NS);
@@ -839,8 +839,8 @@ static void begin_close(struct net_task *task)
 {
     struct loop_call *call = BASE_CONTAINER(task, struct loop_call, task);
     struct nodei_cluster *cluster = call->cluster;
-    NODEI_EACH_SERVICE(cluster, service, stop)
-    service->stop(cluster);
+    NODEI_EACH_SERVICE (cluster, service, stop)
+        service->stop(cluster);
     /* Refuse peer requests explicitly from now on, so that the coordinator knows that nothing was
      * applied and can try another replica. An unanswered request would have an unknown outcome,
      * which fails a counter update. */
@@ -869,8 +869,8 @@ void nodei_cluster_close(struct node *node)
     }
     nodei_stages_close(&cluster->work);
     nodei_client_addresses_close(cluster);
-    NODEI_EACH_SERVICE(cluster, service, free)
-    service->free(cluster);
+    NODEI_EACH_SERVICE (cluster, service, free)
+        service->free(cluster);
     nodei_read_admission_fini(&cluster->read_admission);
     nodei_offload_fini(&cluster->offload);
     while (cluster->spare_inbound) {

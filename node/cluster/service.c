@@ -26,9 +26,9 @@ void nodei_services_add(struct nodei_cluster *cluster, const struct nodei_servic
 int nodei_services_init(struct nodei_cluster *cluster, struct base_err *err)
 {
     int rc = BASE_OK;
-    NODEI_EACH_SERVICE(cluster, service, init)
-    if (rc == BASE_OK)
-        rc = service->init(cluster, err);
+    NODEI_EACH_SERVICE (cluster, service, init)
+        if (rc == BASE_OK)
+            rc = service->init(cluster, err);
     return rc;
 }
 

@@ -104,8 +104,9 @@ const struct nodei_option nodei_options[] = {
      "accepted, for rotation."},
     {"commitlog_salvage", NULL, NODEI_KIND_WORD, FIELD(commitlog_salvage), 0, 1, "false",
      bool_words,
-     "Lets a standalone store open with a corrupt commit log, which fences all tables. A member of "
-     "a larger cluster always does."},
+     "Allows a store without other replicas to open with a corrupt commit log. Its tables are then "
+     "unreadable until `ringlet scrub` accepts the loss. A node that has peers always opens, and "
+     "fetches the data from them."},
     {"commitlog_segment_size", NULL, NODEI_KIND_SIZE, FIELD(commitlog_segment_size), 1 * MIB,
      1 * GIB, "32MiB", NULL, "Size of each commit log segment."},
     {"commitlog_sync", NULL, NODEI_KIND_WORD, FIELD(commitlog_sync), 0, 1, "periodic", sync_words,
@@ -210,7 +211,8 @@ const struct nodei_option nodei_options[] = {
     {"native_transport_max_request_data_in_flight", NULL, NODEI_KIND_SIZE,
      FIELD(native_transport_max_request_data), 1 * MIB, 1 * TIB, "128MiB", NULL,
      "Maximum size of the incoming messages and running requests of CQL clients. At the limit, the "
-     "node stops reading from clients, or returns Overloaded to those that asked for it."},
+     "node stops reading from clients, or returns Overloaded to clients that set "
+     "THROW_ON_OVERLOAD."},
     {"native_transport_max_request_data_in_flight_per_ip", NULL, NODEI_KIND_SIZE,
      FIELD(native_request_data_per_address_max), 0, 1 * TIB, "0MiB", NULL,
      "Limit on in-flight request data from one client address. `0MiB` means half of the total "
@@ -218,7 +220,7 @@ const struct nodei_option nodei_options[] = {
     {"native_transport_max_response_data_in_flight", NULL, NODEI_KIND_SIZE,
      FIELD(native_response_data_max), 1 * MIB, 1 * TIB, "256MiB", NULL,
      "Maximum size of the responses being built or not yet read by clients. At the limit, pages "
-     "end early, unpaged results are rejected and reading stops."},
+     "end early, unpaged results are rejected and the node stops reading requests."},
     {"native_transport_max_response_data_in_flight_per_ip", NULL, NODEI_KIND_SIZE,
      FIELD(native_response_data_per_address_max), 0, 1 * TIB, "0MiB", NULL,
      "Limit on in-flight response data for one client address. `0MiB` means half of the total "

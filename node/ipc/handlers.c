@@ -329,11 +329,12 @@ int nodei_handle_locally(struct node *node, const struct base_slice *parts, size
     struct base_buf request;
     base_buf_init(&request, SIZE_MAX / 2);
     int rc = nodei_handler_init(&handler, node, err);
+    const bool has_message = rc != BASE_OK;
     for (size_t i = 0; rc == BASE_OK && i < count; i++)
         rc = base_buf_put_slice(&request, parts[i]);
     if (rc == BASE_OK)
         rc = nodei_handle_request(&handler, base_buf_view(&request), response);
     nodei_handler_fini(&handler);
     base_buf_fini(&request);
-    return rc == BASE_OK ? rc : base_err_set(err, rc, "%s", base_err_describe(rc));
+    return rc == BASE_OK || has_message ? rc : base_err_set(err, rc, "%s", base_err_describe(rc));
 }

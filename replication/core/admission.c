@@ -13,8 +13,8 @@ void repli_admit_unconditionally(struct repl *repl, size_t bytes)
 
 bool repli_admit(struct repl *repl, size_t bytes)
 {
-    REPLI_EACH_SUBSYSTEM(repl, subsystem, on_request)
-    subsystem->on_request(repl);
+    REPLI_EACH_SUBSYSTEM (repl, subsystem, on_request)
+        subsystem->on_request(repl);
     if (repl->stats.requests_in_flight_bytes + bytes > repl->config.requests_max_bytes &&
         repl->stats.requests_in_flight > 0) {
         repl->stats.overloaded++;

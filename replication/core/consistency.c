@@ -102,8 +102,8 @@ struct repl_read_requirement repl_read_requirement(const struct repl *repl,
 
 /* Counts the members of `set`. If `dc` is not NULL, only those in that data centre count. If
  * `alive` is set, only live ones count. */
-static unsigned count(const struct repl *repl, const struct ring_placement *placement,
-                      const struct ring_set *set, const struct base_slice *dc, bool alive)
+static unsigned count_replicas(const struct repl *repl, const struct ring_placement *placement,
+                               const struct ring_set *set, const struct base_slice *dc, bool alive)
 {
     unsigned n = 0;
     for (uint16_t i = 0; i < set->count; i++) {
@@ -122,7 +122,8 @@ static const struct base_slice *get_required_dc(const struct repl *repl,
                                                 const struct ring_set *set)
 {
     const struct base_slice *own = need->local_only ? &repl->config.dc : NULL;
-    return own && range->move && set != &range->read && !count(repl, placement, set, own, false)
+    return own && range->move && set != &range->read &&
+                   !count_replicas(repl, placement, set, own, false)
                ? NULL
                : own;
 }
@@ -143,8 +144,8 @@ unsigned repli_count_required(const struct repl *repl, const struct repli_requir
 {
     if (!range->move)
         return dc ? quorum_of(ring_placement_rf(placement, *dc)) : need->required;
-    unsigned n = count(repl, placement, set,
-                       dc ? dc : get_required_dc(repl, need, placement, range, set), false);
+    unsigned n = count_replicas(
+        repl, placement, set, dc ? dc : get_required_dc(repl, need, placement, range, set), false);
     switch ((enum base_consistency)need->consistency) {
     case BASE_CL_TWO:
     case BASE_CL_THREE:
@@ -189,14 +190,14 @@ static int check_set_alive(const struct repl *repl, const struct repli_requireme
     outcome->required = need->each_dc
                             ? need->required
                             : repli_count_required(repl, need, placement, range, set, NULL);
-    outcome->alive =
-        count(repl, placement, set, get_required_dc(repl, need, placement, range, set), true);
+    outcome->alive = count_replicas(repl, placement, set,
+                                    get_required_dc(repl, need, placement, range, set), true);
     if (need->consistency == BASE_CL_ANY)
         return BASE_OK; /* a hint is sufficient */
     for (size_t i = 0; need->each_dc && i < placement->dc_count; i++) {
         struct base_slice dc = placement->dcs[i].dc;
         unsigned required = repli_count_required(repl, need, placement, range, set, &dc),
-                 alive = count(repl, placement, set, &dc, true);
+                 alive = count_replicas(repl, placement, set, &dc, true);
         if (alive >= required)
             continue;
         outcome->required = required;

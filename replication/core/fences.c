@@ -34,8 +34,8 @@ void repli_fences_notify(struct repl *repl)
 {
     if (repl->closing)
         return;
-    REPLI_EACH_SUBSYSTEM(repl, subsystem, on_fences)
-    subsystem->on_fences(repl);
+    REPLI_EACH_SUBSYSTEM (repl, subsystem, on_fences)
+        subsystem->on_fences(repl);
     for (size_t i = 0; i < repl->fence_count; i++)
         repl->fences[i].is_new = false;
 }

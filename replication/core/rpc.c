@@ -42,8 +42,8 @@ void repli_call_end_undelivered(struct repl *repl, struct repli_call *call)
 {
     struct base_uuid to = call->to;
     repli_call_end(repl, call, BASE_E_UNAVAILABLE, NULL);
-    REPLI_EACH_SUBSYSTEM(repl, subsystem, on_undelivered)
-    subsystem->on_undelivered(repl, to);
+    REPLI_EACH_SUBSYSTEM (repl, subsystem, on_undelivered)
+        subsystem->on_undelivered(repl, to);
 }
 
 /* Ends a call whose deadline has passed, or whose request could not be sent. */

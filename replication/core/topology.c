@@ -121,8 +121,8 @@ void repli_publish_snapshots(struct repl *repl, struct base_schema *schema, stru
     repli_routes_prune(repl);
     base_schema_release(old_schema);
     ring_state_release(old_ring);
-    REPLI_EACH_SUBSYSTEM(repl, subsystem, on_epoch)
-    subsystem->on_epoch(repl);
+    REPLI_EACH_SUBSYSTEM (repl, subsystem, on_epoch)
+        subsystem->on_epoch(repl);
     if (repl->ports.changed)
         repl->ports.changed(repl->ports.ctx);
 }
@@ -130,9 +130,9 @@ void repli_publish_snapshots(struct repl *repl, struct base_schema *schema, stru
 void repli_liveness_changed(struct repl *repl, size_t member, bool alive)
 {
     BASE_ASSERT(member < repl->ring->member_count);
-    REPLI_EACH_SUBSYSTEM(repl, subsystem, on_alive)
-    if (alive)
-        subsystem->on_alive(repl, repl->ring->members[member].host_id);
+    REPLI_EACH_SUBSYSTEM (repl, subsystem, on_alive)
+        if (alive)
+            subsystem->on_alive(repl, repl->ring->members[member].host_id);
     if (repl->ports.changed)
         repl->ports.changed(repl->ports.ctx);
 }
@@ -155,8 +155,8 @@ void repl_get_degraded(struct repl *repl, struct base_degraded *report)
     repli_event_begin(repl);
     if (repl->ports.report_degraded)
         repl->ports.report_degraded(repl->ports.ctx, report);
-    REPLI_EACH_SUBSYSTEM(repl, subsystem, report_degraded)
-    subsystem->report_degraded(repl, report);
+    REPLI_EACH_SUBSYSTEM (repl, subsystem, report_degraded)
+        subsystem->report_degraded(repl, report);
     repli_event_end(repl);
 }
 
@@ -167,6 +167,6 @@ const struct repl_stats *repl_get_stats(const struct repl *repl)
 
 void repli_note_peer_epoch(struct repl *repl, struct base_uuid peer_id, uint64_t epoch)
 {
-    REPLI_EACH_SUBSYSTEM(repl, subsystem, peer_epoch)
-    subsystem->peer_epoch(repl, peer_id, epoch);
+    REPLI_EACH_SUBSYSTEM (repl, subsystem, peer_epoch)
+        subsystem->peer_epoch(repl, peer_id, epoch);
 }

@@ -52,7 +52,7 @@ static size_t quorum_size(const struct repli_proposer *p)
     return p->needs_all ? p->voter_count : majority_of(p->voter_count);
 }
 
-static size_t count(const struct repli_proposer *p, enum repli_voter_state state)
+static size_t count_voters(const struct repli_proposer *p, enum repli_voter_state state)
 {
     size_t n = 0;
     for (size_t i = 0; i < p->voter_count; i++)
@@ -90,8 +90,8 @@ static void record_responses(struct repl *repl)
     struct repli_proposer *p = proposer_of(repl);
     size_t len = 0;
     enum repli_voter_state missing =
-        count(p, REPLI_VOTER_SILENT) ? REPLI_VOTER_SILENT : REPLI_VOTER_PENDING;
-    p->responded = count(p, REPLI_VOTER_YES) + count(p, REPLI_VOTER_NO);
+        count_voters(p, REPLI_VOTER_SILENT) ? REPLI_VOTER_SILENT : REPLI_VOTER_PENDING;
+    p->responded = count_voters(p, REPLI_VOTER_YES) + count_voters(p, REPLI_VOTER_NO);
     p->silent_addresses[0] = 0;
     for (size_t i = 0; i < p->voter_count; i++) {
         int member = ring_member_find(repl->ring, p->voters[i].host_id);
@@ -376,10 +376,10 @@ static void count_votes(struct repl *repl)
 {
     struct repli_proposer *p = proposer_of(repl);
     BASE_ASSERT(p->first && (p->round == REPLI_ROUND_PREPARE || p->round == REPLI_ROUND_ACCEPT));
-    size_t majority = quorum_size(p), yes = count(p, REPLI_VOTER_YES);
+    size_t majority = quorum_size(p), yes = count_voters(p, REPLI_VOTER_YES);
     if (yes >= majority)
         advance_phase(repl);
-    else if (yes + count(p, REPLI_VOTER_PENDING) < majority)
+    else if (yes + count_voters(p, REPLI_VOTER_PENDING) < majority)
         retry_round(repl);
 }
 

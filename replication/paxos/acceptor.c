@@ -106,8 +106,8 @@ static void request_free(struct repl *repl, struct repli_paxos_request *request)
 
 /* Sends `body`, or the error `rc` with `text`, to the peer or the local caller. Frees the
  * request. */
-static void response(struct repl *repl, struct repli_paxos_request *request, int rc,
-                     struct base_slice body, const char *text)
+static void send_response(struct repl *repl, struct repli_paxos_request *request, int rc,
+                          struct base_slice body, const char *text)
 {
     if (request->in && repli_is_expired(repl, request->in)) {
         repl->stats.messages_expired++;
@@ -134,7 +134,7 @@ static void send_promise(struct repl *repl, struct repli_paxos_request *request)
     struct base_buf body;
     base_buf_init(&body, SIZE_MAX / 2);
     int rc = repli_promise_put(&body, &request->promise);
-    response(repl, request, rc, base_buf_view(&body), base_err_describe(rc));
+    send_response(repl, request, rc, base_buf_view(&body), base_err_describe(rc));
     base_buf_fini(&body);
 }
 
@@ -304,7 +304,7 @@ static void continue_prepare(struct repl *repl, struct repli_paxos_request *requ
         err = request->store_op.err;
     }
     if (rc != BASE_OK) {
-        response(repl, request, rc, (struct base_slice){0}, err.text);
+        send_response(repl, request, rc, (struct base_slice){0}, err.text);
         return;
     }
     request->promise.page = base_buf_view(&request->page);
@@ -342,7 +342,7 @@ static void respond_with_rows(struct repl *repl, struct repli_paxos_request *req
     if (rc == BASE_OK)
         continue_prepare(repl, request);
     else
-        response(repl, request, rc, (struct base_slice){0}, "out of memory");
+        send_response(repl, request, rc, (struct base_slice){0}, "out of memory");
 }
 
 static bool is_abandoned(const struct repli_instance *i, uint64_t ballot)
@@ -386,7 +386,7 @@ static void try_promise(struct repl *repl, struct repli_paxos_request *request);
 
 /* Completes the write of a reservation and frees it. The PREPAREs that waited for it are tried
  * again, or failed if the write failed. */
-static void reserved(struct repl *repl, struct reserving *r)
+static void finish_reservation(struct repl *repl, struct reserving *r)
 {
     struct repli_paxos *subsystem = repl->paxos;
     struct repli_paxos_request *waiting_prepares = subsystem->awaiting_reservation;
@@ -402,8 +402,8 @@ static void reserved(struct repl *repl, struct reserving *r)
         if (rc == BASE_OK && !repl->closing) {
             try_promise(repl, waiting_prepares);
         } else {
-            response(repl, waiting_prepares, rc == BASE_OK ? BASE_E_CLOSED : rc,
-                     (struct base_slice){0}, r->store_op.err.text);
+            send_response(repl, waiting_prepares, rc == BASE_OK ? BASE_E_CLOSED : rc,
+                          (struct base_slice){0}, r->store_op.err.text);
         }
     }
     base_buf_fini(&r->group);
@@ -413,7 +413,7 @@ static void reserved(struct repl *repl, struct reserving *r)
 static void on_reservation_written(struct repl_store_op *op)
 {
     struct reserving *r = BASE_CONTAINER(op, struct reserving, store_op);
-    reserved(r->repl, r);
+    finish_reservation(r->repl, r);
 }
 
 /* Starts a write that raises the reservation beyond `ballot`, unless one is in flight. */
@@ -439,7 +439,7 @@ static void reserve_ballots(struct repl *repl, uint64_t ballot)
     r->store_op.timeout_ns = repl->config.write_timeout_ns;
     subsystem->reserving = true;
     if (r->store_op.rc != BASE_OK || repli_store_submit(repl, &r->store_op) == REPL_DONE)
-        reserved(repl, r);
+        finish_reservation(repl, r);
 }
 
 /* Returns whether the local rows are inconclusive, because a value that may have been chosen is not
@@ -493,11 +493,11 @@ static void try_promise(struct repl *repl, struct repli_paxos_request *request)
     const uint64_t promised_ballot =
         i->promised > subsystem->floor ? i->promised : subsystem->floor;
     if (!(request->in ? !repli_is_expired(repl, request->in) : request->done != NULL)) {
-        response(repl, request, BASE_E_TIMEOUT, (struct base_slice){0},
-                 "");                                /* expired or cancelled */
+        send_response(repl, request, BASE_E_TIMEOUT, (struct base_slice){0},
+                      "");                           /* expired or cancelled */
     } else if (request->epoch < repl->ring->fence) { /* owners changed meanwhile */
-        response(repl, request, BASE_E_STALE, (struct base_slice){0},
-                 "range ownership changed after the request was planned");
+        send_response(repl, request, BASE_E_STALE, (struct base_slice){0},
+                      "range ownership changed after the request was planned");
     } else if (request->ballot <= promised_ballot || is_abandoned(i, request->ballot)) {
         reject_ballot(repl, request, promised_ballot);
     } else if (is_blocked_by_undecided(repl, i, request) ||
@@ -600,7 +600,7 @@ void repli_instance_on_recovery_done(struct repl *repl, const struct base_uuid *
 
 /* Handles an ACCEPT: rejects a superseded ballot, or stores the value and responds once it is
  * synced. */
-static void accept(struct repl *repl, struct repli_paxos_request *request)
+static void handle_accept(struct repl *repl, struct repli_paxos_request *request)
 {
     struct repli_instance *i = request->instance;
     /* DONE has overtaken this ACCEPT. Accepting the value would block reads again. */
@@ -631,8 +631,8 @@ static void accept(struct repl *repl, struct repli_paxos_request *request)
 static void continue_request(struct repl *repl, struct repli_paxos_request *request)
 {
     if (request->store_op.rc != BASE_OK) {
-        response(repl, request, request->store_op.rc, (struct base_slice){0},
-                 request->store_op.err.text);
+        send_response(repl, request, request->store_op.rc, (struct base_slice){0},
+                      request->store_op.err.text);
     } else if (request->accept) {
         request->promise = (struct repli_promise){.agreed = true, .newest_us = BASE_TS_NONE};
         send_promise(repl, request);
@@ -767,9 +767,9 @@ static void start_request(struct repl *repl, struct repli_paxos_request *request
         rc =
             base_err_set(&err, BASE_E_BUSY, "this node has lost Paxos state and does not vote yet");
     if (rc != BASE_OK)
-        response(repl, request, rc, (struct base_slice){0}, err.text);
+        send_response(repl, request, rc, (struct base_slice){0}, err.text);
     else if (request->accept)
-        accept(repl, request);
+        handle_accept(repl, request);
     else
         handle_prepare(repl, request);
 }

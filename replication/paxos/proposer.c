@@ -558,7 +558,7 @@ static void write_at_level(struct repl *repl, struct repli_proposal *p)
 /* Continues after a majority has accepted. Commits the value, and then responds to the client or,
  * if the value was another proposer's, starts the next round. `level_met` is true if the
  * acceptances also satisfy the client's consistency level. */
-static void accepted(struct repl *repl, struct repli_proposal *p, bool level_met)
+static void finish_accept(struct repl *repl, struct repli_proposal *p, bool level_met)
 {
     write_chosen(repl, p);
     if (p->write && p->own && level_met && !repli_round_level_needs_all(repl, &p->round)) {
@@ -644,7 +644,7 @@ static void check_votes(struct repl *repl, struct repli_proposal *p)
     if (met) {
         const bool level_met = !p->own || repli_round_is_met(repl, r, &r->level, repli_vote_agreed);
         if (level_met || !repli_round_is_met(repl, r, &r->level, repli_vote_may_agree))
-            accepted(repl, p, level_met);
+            finish_accept(repl, p, level_met);
     } else if (!repli_round_is_met(repl, r, &r->serial, repli_vote_may_agree)) {
         on_rejected(repl, p);
     }

@@ -251,7 +251,7 @@ static bool raise_fence(struct repl *repl, struct load *load)
 /* Continues after the read or after a fence was stored. Fences the user's ranges whose only
  * accepted value may be lost, restores the acceptor's state and resumes the waiting reads. On
  * failure it schedules another load. */
-static void loaded(struct repl *repl, struct load *load)
+static void finish_load(struct repl *repl, struct load *load)
 {
     struct repli_paxos *subsystem = repl->paxos;
     repli_fences_refresh(repl); /* The acceptor must not vote before it knows of a loss. */
@@ -286,7 +286,7 @@ static void loaded(struct repl *repl, struct load *load)
 static void on_load_op_done(struct repl_store_op *store_op)
 {
     struct load *load = BASE_CONTAINER(store_op, struct load, store_op);
-    loaded(load->repl, load);
+    finish_load(load->repl, load);
 }
 
 void repli_paxos_load(struct repl *repl)
@@ -309,5 +309,5 @@ void repli_paxos_load(struct repl *repl)
     load->store_op.salvage = repl->is_abstaining;
     load->store_op.done = on_load_op_done;
     if (repli_store_submit(repl, &load->store_op) == REPL_DONE)
-        loaded(repl, load);
+        finish_load(repl, load);
 }

@@ -660,7 +660,7 @@ static bool is_resolution_conclusive(struct repl *repl, struct transaction *t)
 
 /* Completes an abort. Retries the client's transaction if it certainly did not commit, and
  * otherwise reports an unknown outcome. */
-static void aborted(struct repl *repl, struct transaction *t)
+static void finish_abort(struct repl *repl, struct transaction *t)
 {
     notify_acceptors(repl, t, true);
     if (!t->client) {
@@ -728,7 +728,7 @@ static void abort_remaining_parts(struct repl *repl, struct transaction *t)
     else if (count)
         accept_all(repl, t, PHASE_ABORT_REST);
     else
-        aborted(repl, t);
+        finish_abort(repl, t);
 }
 
 /* State transitions. */
@@ -756,7 +756,7 @@ static void on_all_agreed(struct repl *repl, struct transaction *t)
         abort_remaining_parts(repl, t);
         break;
     case PHASE_ABORT_REST:
-        aborted(repl, t);
+        finish_abort(repl, t);
         break;
     case PHASE_WAITING:
         break;

@@ -318,8 +318,8 @@ static bool await_liveness(struct read_state *s)
     if (!s->unavailable_ns || now - s->unavailable_ns >= LIVENESS_WAIT_NS ||
         now + 2 * RETRY_NS >= s->deadline_ns)
         return false;
-    REPLI_EACH_SUBSYSTEM(s->repl, subsystem, await_liveness)
-    pending |= subsystem->await_liveness(s->repl, s->unavailable_ns);
+    REPLI_EACH_SUBSYSTEM (s->repl, subsystem, await_liveness)
+        pending |= subsystem->await_liveness(s->repl, s->unavailable_ns);
     return pending;
 }
 

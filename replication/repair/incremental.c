@@ -101,8 +101,8 @@ static void step_begin(struct repli_incremental *session, enum repli_incremental
 
 /* Participants. */
 
-int repli_incremental_member(struct repli_incremental *session, struct base_uuid host_id,
-                             size_t *at)
+int repli_incremental_add_member(struct repli_incremental *session, struct base_uuid host_id,
+                                 size_t *at)
 {
     for (*at = 0; *at < session->member_count; ++*at)
         if (base_uuid_equal(session->members[*at]->host_id, host_id))
@@ -118,7 +118,7 @@ int repli_incremental_member(struct repli_incremental *session, struct base_uuid
     return BASE_OK;
 }
 
-int repli_incremental_table(struct repli_incremental *session, struct base_uuid id)
+int repli_incremental_add_table(struct repli_incremental *session, struct base_uuid id)
 {
     int rc = base_array_reserve((void **)&session->tables, &session->table_cap,
                                 session->table_count + 1, sizeof *session->tables);

@@ -113,7 +113,7 @@ static int add_range_members(struct repli_repair_job *job, const struct ring_ran
     size_t *members = base_arena_alloc(&job->arena, range->read.count * sizeof *members);
     int rc = members ? BASE_OK : BASE_E_NOMEM;
     for (uint16_t i = 0; i < range->read.count && rc == BASE_OK; i++)
-        rc = repli_incremental_member(
+        rc = repli_incremental_add_member(
             &job->session, job->repl->ring->members[range->read.members[i]].host_id, &members[i]);
     job_range->members = members;
     job_range->member_count = range->read.count;
@@ -151,7 +151,7 @@ static int add_keyspace(struct repli_repair_job *job, const struct base_keyspace
     for (size_t i = 0; i < job_keyspace.table_count && rc == BASE_OK; i++) {
         tables[i] = repair->table_count ? repair->tables[i] : keyspace->tables[i]->id;
         if (job_keyspace.is_durable)
-            rc = repli_incremental_table(&job->session, tables[i]);
+            rc = repli_incremental_add_table(&job->session, tables[i]);
     }
     job_keyspace.tables = tables;
     if (rc == BASE_OK)
@@ -535,13 +535,13 @@ void repl_repair_start(struct repl *repl, struct repl_repair *repair)
     else if (!(job = calloc(1, sizeof *job)))
         refuse(repair, BASE_E_NOMEM, "repair: out of memory");
     if (job) {
-        struct repli_repairs *job_range = repl->repairs;
+        struct repli_repairs *repairs = repl->repairs;
         int64_t now_s = repli_now_s(repl);
         *job = (struct repli_repair_job){
             .repl = repl,
             .repair = repair,
-            .next = job_range->jobs,
-            .number = ++job_range->next_number,
+            .next = repairs->jobs,
+            .number = ++repairs->next_number,
             .fence = repl->ring->fence,
             .session = {.repl = repl,
                         .at_s = now_s,
@@ -550,16 +550,16 @@ void repl_repair_start(struct repl *repl, struct repl_repair *repair)
             .reported_ns = repli_now(repl),
         };
         base_arena_init(&job->arena);
-        job_range->jobs = job;
+        repairs->jobs = job;
         repair->state = job;
         repair->number = job->number;
         int rc = plan_job(job);
         if (rc != BASE_OK) {
             note_failure(repair, rc, "repair: out of memory");
-            job->job_range_count = 0;
+            job->repairs_count = 0;
         }
-        repair->ranges = job->job_range_count;
-        if (job->job_range_count)
+        repair->ranges = job->repairs_count;
+        if (job->repairs_count)
             repli_incremental_begin(&job->session);
         else
             schedule_callback(job, 0, start_next_range);

@@ -56,9 +56,10 @@ struct repli_incremental {
 };
 /* Sets *at to the member's index in the session, adding the member if necessary. Returns OK or
  * NOMEM. */
-BASE_MUST int repli_incremental_member(struct repli_incremental *session, struct base_uuid host_id,
-                                       size_t *at);
-BASE_MUST int repli_incremental_table(struct repli_incremental *session, struct base_uuid id);
+BASE_MUST int repli_incremental_add_member(struct repli_incremental *session,
+                                           struct base_uuid host_id, size_t *at);
+/* Adds a table to the session. Returns OK or NOMEM. */
+BASE_MUST int repli_incremental_add_table(struct repli_incremental *session, struct base_uuid id);
 /* Returns whether comparing the whole table is preferable to comparing only its unrepaired data.
  * Valid after BEGIN. */
 bool repli_incremental_needs_full_comparison(const struct repli_incremental *session,

@@ -734,9 +734,9 @@ static void replan_outdated_ops(struct repl *repl, struct repli_timer *timer)
             repli_timer_arm_after(repl, timer, REPLI_CATCH_UP_POLL_NS);
         const bool is_due = op->is_delayed ? allows_writes : repl_epoch(repl) > op->epoch;
         if (op->write && op->outdated && !is_due && repli_is_coordinator_only(repl)) {
-            REPLI_EACH_SUBSYSTEM(repl, subsystem, await_liveness)
-            (void)subsystem->await_liveness(repl,
-                                            repli_now(repl)); /* the reply carries the epoch */
+            REPLI_EACH_SUBSYSTEM (repl, subsystem, await_liveness)
+                (void)subsystem->await_liveness(repl,
+                                                repli_now(repl)); /* the reply carries the epoch */
             repli_timer_arm_after(repl, timer, EPOCH_POLL_NS);
         }
         if (!op->write || !op->outdated || !is_due) {

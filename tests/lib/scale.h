@@ -4,8 +4,8 @@
  *
  *   RINGLET_TEST_SEED=N           uses seed N, or consecutive seeds that start at N
  *   RINGLET_TEST_ROUNDS=N         runs N rounds or seeds
- *   RINGLET_TEST_SCALE=sanitized  reduces the workload to an eighth; runtests sets this under
- *                                 sanitizers, which run 5 to 15 times slower */
+ *   RINGLET_TEST_SCALE=short      reduces the workload to an eighth; `./runtests` sets this, and so
+ *                                 do the sanitizer runs, which are 5 to 15 times slower */
 #ifndef TESTS_SCALE_H
 #define TESTS_SCALE_H
 
@@ -14,12 +14,12 @@
 #include <stdlib.h>
 #include <string.h>
 
-enum { TEST_SCALE_SANITIZED = 8 };
+enum { TEST_SCALE_SHORT = 8 };
 
 static inline uint64_t scale_divisor(void)
 {
     const char *scale = getenv("RINGLET_TEST_SCALE");
-    return scale && strcmp(scale, "sanitized") == 0 ? TEST_SCALE_SANITIZED : 1;
+    return scale && strcmp(scale, "short") == 0 ? TEST_SCALE_SHORT : 1;
 }
 /* Returns the scaled number of rounds for a default of `n`. The result is at least 1. */
 static inline uint64_t scale_rounds(uint64_t n)
