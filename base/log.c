@@ -1,7 +1,7 @@
 /* Per-logger levels and message formatting.
  *
- * `explicit_levels` holds the explicitly set levels, and `levels` the effective ones. A logger without
- * a level inherits its parent's (BASE_LOGGERS). Threads that set levels concurrently
+ * `explicit_levels` holds the explicitly set levels, and `levels` the effective ones. A logger
+ * without a level inherits its parent's (BASE_LOGGERS). Threads that set levels concurrently
  * each recompute `levels`, and repeat that until they see no further change. */
 #include "base/log.h"
 

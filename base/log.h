@@ -79,11 +79,11 @@ void base_log_init(struct base_log *log, enum base_log_level level,
                    void (*write)(struct base_log *log, enum base_log_level level,
                                  const char *text));
 
-/* Sets the level of a logger, like nodetool setlogginglevel. `logger_id` is a name such as "ROOT", "lsm"
- * or "lsm.compaction", just a subdirectory ("compaction"), or a logger's former name. `level` is
- * ALL, TRACE, DEBUG, INFO, WARN, ERROR or OFF, in any case. An empty level makes the logger inherit
- * from its parent, and resets ROOT to INFO. Fails with NOTFOUND or INVALID, listing the valid
- * names. */
+/* Sets the level of a logger, like nodetool setlogginglevel. `logger_id` is a name such as "ROOT",
+ * "lsm" or "lsm.compaction", just a subdirectory ("compaction"), or a logger's former name. `level`
+ * is ALL, TRACE, DEBUG, INFO, WARN, ERROR or OFF, in any case. An empty level makes the logger
+ * inherit from its parent, and resets ROOT to INFO. Fails with NOTFOUND or INVALID, listing the
+ * valid names. */
 BASE_MUST int base_log_set(struct base_log *log, struct base_slice logger_id,
                            struct base_slice level, struct base_err *err);
 /* Applies a comma-separated list of logger=level settings, which may be empty. */

@@ -34,7 +34,8 @@ struct base_message {
     struct base_uuid sender;
     uint32_t generation; /* number of times that the sender has started */
     uint64_t epoch;      /* the last metadata log entry that the sender has applied */
-    /* The hash of that entry (ring_history_get_hash), which identifies the sender's log; 0: not known. */
+    /* The hash of that entry (ring_history_get_hash), which identifies the sender's log; 0: not
+     * known. */
     uint32_t entry_hash;
     /* Time remaining at sending, after which the sender stops waiting. 0 in a reply. */
     uint32_t timeout_ms;

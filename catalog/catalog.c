@@ -239,8 +239,8 @@ static void log_write_delete(struct log_write *w, uint64_t epoch)
     w->pairs[w->count++] = (struct cat_pair){.key = log_key(w->keys[w->cut++], epoch)};
 }
 
-/* Adds deletions for the entries beyond the retention limits, at most DELETIONS_MAX of them. Unreadable
- * entries are deleted too. */
+/* Adds deletions for the entries beyond the retention limits, at most DELETIONS_MAX of them.
+ * Unreadable entries are deleted too. */
 static void truncate_log(struct cat_catalog *cat, struct log_write *w,
                          const struct cat_log_retention *retention, size_t state_bytes,
                          uint64_t last, struct retained *retained)

@@ -9,9 +9,9 @@
  *  3. A reader slot belongs to its transaction, not to its thread (MDB_NOTLS). The host process
  *     owns the threads. There may be many, and they may exit after this library is unloaded, when a
  *     destructor for thread-local storage could no longer run.
- *  4. Transactions hold `map_lock` for reading, and resizing the map holds it for writing, because LMDB
- *     requires that the process has no open transaction then. No transaction outlives the call that
- *     began it.
+ *  4. Transactions hold `map_lock` for reading, and resizing the map holds it for writing, because
+ *     LMDB requires that the process has no open transaction then. No transaction outlives the call
+ *     that began it.
  *  5. The map is read-only (no MDB_WRITEMAP), so a stray pointer in the host cannot corrupt it.
  *
  * LMDB trusts its pages, so a corrupt file could crash the host. The file is therefore validated

@@ -3,9 +3,9 @@
  * version that both sides support.
  *
  * There are two interfaces. Blocking calls such as driver_query() run one request at a time, as the
- * shell does. driver_write(), driver_read() and driver_next_message() keep many requests in flight without
- * blocking, driven by socket readiness, as stress does. Only one thread may use a connection at a
- * time. */
+ * shell does. driver_write(), driver_read() and driver_next_message() keep many requests in flight
+ * without blocking, driven by socket readiness, as stress does. Only one thread may use a
+ * connection at a time. */
 #ifndef DRIVER_CLIENT_H
 #define DRIVER_CLIENT_H
 

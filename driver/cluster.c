@@ -274,8 +274,8 @@ static bool is_usable_remote_host(const struct driver_cluster *cluster, size_t a
     return before < cluster->remote_max;
 }
 
-/* Returns a live, untried host in the local data center if `local_dc` is set and otherwise in a remote
- * one, or DRIVER_NO_HOST. */
+/* Returns a live, untried host in the local data center if `local_dc` is set and otherwise in a
+ * remote one, or DRIVER_NO_HOST. */
 static size_t next_round_robin(const struct driver_cluster *cluster,
                                const struct driver_query_plan *route, bool local_dc)
 {

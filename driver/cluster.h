@@ -68,9 +68,9 @@ void driver_cluster_fini(struct driver_cluster *cluster);
  * failure. */
 BASE_MUST int driver_cluster_add_host(struct driver_cluster *cluster, const char *name,
                                       uint16_t port, struct base_err *err);
-/* Installs the metadata reported by the host with index `contacted`, which is metadata->ring.nodes[0].
- * Takes ownership of `metadata`, even on failure. Returns NOMEM, LIMIT, or CONFIG if no node is in
- * the configured data center. */
+/* Installs the metadata reported by the host with index `contacted`, which is
+ * metadata->ring.nodes[0]. Takes ownership of `metadata`, even on failure. Returns NOMEM, LIMIT, or
+ * CONFIG if no node is in the configured data center. */
 BASE_MUST int driver_cluster_set_metadata(struct driver_cluster *cluster, size_t contacted,
                                           struct driver_metadata *metadata, struct base_err *err);
 

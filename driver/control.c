@@ -1,6 +1,7 @@
 /* The control connection (control.h).
  *
- * 1. Control requests use stream ids above those of blocking calls. Each has a bit in `pending_requests`.
+ * 1. Control requests use stream ids above those of blocking calls. Each has a bit in
+ *    `pending_requests`.
  * 2. Metadata refreshes are debounced. A burst of events, such as nodes starting or a schema being
  *    created, causes one refresh a second later, by which time gossip has also reached the other
  *    nodes. */

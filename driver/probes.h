@@ -8,8 +8,8 @@
 
 enum { DRIVER_PROBES_MAX = 16 };
 
-/* The probes in flight, one per address. In each, `until_ms` is the deadline, and `is_options_sent` is
- * set once the connection is established and the response to OPTIONS is awaited. */
+/* The probes in flight, one per address. In each, `until_ms` is the deadline, and `is_options_sent`
+ * is set once the connection is established and the response to OPTIONS is awaited. */
 struct driver_probes {
     struct driver_probe {
         int fd;

@@ -3,9 +3,9 @@
  * also discards token ranges, and quarantines SSTables ("sets them aside") by hard-linking them
  * into LSM_SET_ASIDE_DIR.
  *
- * Invariant: a node calls lsm_table_set_owned_ranges before it accepts rows for a newly acquired range. The
- * owned ranges that a compaction reads after choosing its inputs therefore cover all owned rows in
- * those inputs. */
+ * Invariant: a node calls lsm_table_set_owned_ranges before it accepts rows for a newly acquired
+ * range. The owned ranges that a compaction reads after choosing its inputs therefore cover all
+ * owned rows in those inputs. */
 #include "lsm/store_private.h"
 
 #include <stdio.h>

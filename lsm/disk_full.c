@@ -3,8 +3,8 @@
  *
  * The disk counts as full if a write was recently rejected for lack of space and none has succeeded
  * since, or if a flush, compaction or index build is waiting to retry after NOSPACE. A rejection
- * expires after REJECTION_EXPIRY_NS because clients may have stopped writing, and only the next write
- * can show whether the disk is still full. */
+ * expires after REJECTION_EXPIRY_NS because clients may have stopped writing, and only the next
+ * write can show whether the disk is still full. */
 #include "base/health/degraded.h"
 #include "base/log.h"
 #include "lsm/commitlog/commitlog.h"

@@ -250,8 +250,9 @@ int lsmi_fence_sstable(struct lsm_table *table, struct lsm_sstable *sst, int64_t
     return rc;
 }
 
-/* Handles a corruption report from lsmi_sst_report_corruption: fences the tokens and adds the fence's message
- * to `err`. If there is no memory for the fence, the next read reports the block again. */
+/* Handles a corruption report from lsmi_sst_report_corruption: fences the tokens and adds the
+ * fence's message to `err`. If there is no memory for the fence, the next read reports the block
+ * again. */
 static void handle_corruption_report(void *owner, struct lsm_sstable *sst, int64_t first,
                                      int64_t last, struct base_err *err)
 {

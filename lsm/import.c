@@ -19,8 +19,8 @@ struct lsmi_import {
     struct lsmi_sst_writer *writer; /* NULL between files */
     uint64_t id, file;              /* the current file's local id and its number at the sender */
     struct lsmi_run_importer in;    /* validates the blocks of the current file */
-    /* `failed`: an error occurred, so the import can only be closed. `may_be_committed`: the manifest may
-     * reference the files, so they must not be removed. */
+    /* `failed`: an error occurred, so the import can only be closed. `may_be_committed`: the
+     * manifest may reference the files, so they must not be removed. */
     bool failed, may_be_committed;
     struct lsm_sstable **sstables; /* the finished files */
     size_t count, cap;

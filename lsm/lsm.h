@@ -138,8 +138,8 @@ BASE_MUST int lsm_replay(struct lsm_store *store, struct base_err *err);
 BASE_MUST int lsm_catch_up(struct lsm_store *store, struct base_err *err);
 /* Stops the background jobs and closes the store. First flushes the tables that have unlogged
  * writes, or all tables if the next replay would read more than `flush_over_bytes`. Returns BUSY
- * and leaves the store open if a source from lsm_read still pins data (see lsm_read_release_pins). After
- * any other error the store is closed; IO means that the latest writes may not be durable. */
+ * and leaves the store open if a source from lsm_read still pins data (see lsm_read_release_pins).
+ * After any other error the store is closed; IO means that the latest writes may not be durable. */
 BASE_MUST int lsm_close(struct lsm_store *store, uint64_t flush_over_bytes, struct base_err *err);
 /* Performs the flush of lsm_close while the store is still in use, so that a following close is
  * quick. */
@@ -263,8 +263,8 @@ void lsm_repair_begin(struct lsm_store *store, const struct base_uuid *tables, s
 BASE_MUST int lsm_repair_end(struct lsm_store *store, struct base_repair_watermark mark,
                              int64_t at_s, int64_t since_s, const struct base_repaired *repaired,
                              size_t count, struct base_err *err);
-/* Sets the token ranges (as for lsm_table_set_owned_ranges) for which this node serves reads. All other ranges
- * lose their repaired state, and do not regain it if they return to this node. */
+/* Sets the token ranges (as for lsm_table_set_owned_ranges) for which this node serves reads. All
+ * other ranges lose their repaired state, and do not regain it if they return to this node. */
 void lsm_table_restrict_repaired(struct lsm_table *table, const struct lsm_token_range *tokens,
                                  size_t count);
 /* Schedules a major compaction of every table that has rows outside its owned ranges. */
@@ -276,10 +276,11 @@ BASE_MUST int lsm_cleanup(struct lsm_store *store, struct lsm_table *table,
 
 /* Removes the table's rows and tombstones in these token ranges (sorted, disjoint), durably and
  * without leaving tombstones. If there are any, it flushes the table and waits for a major
- * compaction. The caller must keep writes to these ranges away, and must not call lsm_table_set_owned_ranges
- * meanwhile. If corrupt SSTables are in the way, each corrupt file of the table is linked into
- * LSM_SET_ASIDE_DIR and replaced by a copy of its readable blocks; the lost key ranges stay
- * recorded as fences (lsm/fence.h). After a failure some of the rows may remain. */
+ * compaction. The caller must keep writes to these ranges away, and must not call
+ * lsm_table_set_owned_ranges meanwhile. If corrupt SSTables are in the way, each corrupt file of
+ * the table is linked into LSM_SET_ASIDE_DIR and replaced by a copy of its readable blocks; the
+ * lost key ranges stay recorded as fences (lsm/fence.h). After a failure some of the rows may
+ * remain. */
 BASE_MUST int lsm_table_discard(struct lsm_table *table, const struct lsm_token_range *tokens,
                                 size_t count, struct base_err *err);
 /* Quarantine. If the table has data in these token ranges, lsm_table_set_aside flushes it and makes

@@ -6,8 +6,8 @@
  *  1. An edit is synced before the next one is written, so only the last edit can be torn.
  *  2. After a committed edit is synced, a mark record (itself not synced) states the synced offset,
  *     so corruption of a synced edit is detected even in the last one. The snapshot with which
- *     rewrite() starts a file needs no mark: it is synced before CURRENT names the file, so load_edits()
- *     treats any damage to it as corruption.
+ *     rewrite() starts a file needs no mark: it is synced before CURRENT names the file, so
+ *     load_edits() treats any damage to it as corruption.
  *  3. After a failed write or sync, nothing more is appended. The next commit writes a new file and
  *     points CURRENT to it.
  *  4. The state in memory contains only what is known to be durable.
@@ -196,9 +196,9 @@ static bool get_fence(struct base_reader *in, struct lsm_edit *out)
            base_key_bound_compare(&out->keys.first, &out->keys.last) <= 0;
 }
 
-/* Tags from LSM_EDIT_UNKNOWN upwards have a length-prefixed payload, so that a reader can skip those
- * that a later release has added. Such an unknown change is returned as LSM_EDIT_UNKNOWN, which
- * apply_edit() ignores. An unknown tag below that is an error. */
+/* Tags from LSM_EDIT_UNKNOWN upwards have a length-prefixed payload, so that a reader can skip
+ * those that a later release has added. Such an unknown change is returned as LSM_EDIT_UNKNOWN,
+ * which apply_edit() ignores. An unknown tag below that is an error. */
 bool lsm_edit_next(struct base_reader *edit, struct lsm_edit *out)
 {
     uint8_t tag;

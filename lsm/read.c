@@ -172,9 +172,9 @@ static int add_sstable(struct lsmi_read *s, size_t *used, struct lsm_sstable *ss
     return BASE_OK;
 }
 
-/* Opens the memtables and SSTables that may hold data for the command. `snapshot_seq` is NULL to read the
- * memtables as of now, or holds a snapshot of each: the sequence numbers of its shards. On failure,
- * the sources already opened are left in s->sources. */
+/* Opens the memtables and SSTables that may hold data for the command. `snapshot_seq` is NULL to
+ * read the memtables as of now, or holds a snapshot of each: the sequence numbers of its shards. On
+ * failure, the sources already opened are left in s->sources. */
 static int open_matching_sources(struct lsmi_read *s, const struct base_read *cmd,
                                  const uint64_t (*snapshot_seq)[LSMI_SHARDS_MAX],
                                  struct base_err *err)
@@ -280,8 +280,8 @@ static void get_token_bounds(const struct base_read *cmd, int64_t *first, int64_
 }
 
 /* Replaces *cmd by the part of it that precedes s->fence. Returns CORRUPT if there is no such part.
- * With `allow_salvaged` the read ignores salvaged fences, so s->fence is a pending one, and the result is
- * BUSY. */
+ * With `allow_salvaged` the read ignores salvaged fences, so s->fence is a pending one, and the
+ * result is BUSY. */
 static int clip_at_fence(struct lsmi_read *s, const struct base_read **cmd, bool allow_salvaged,
                          struct base_err *err)
 {

@@ -13,8 +13,9 @@
  *     is read as of that moment. A memtable's index tree is not versioned, but it contains the keys
  *     of all visible rows, and additional keys are harmless.
  *  2. Row keys arrive in ascending order, so partitions do too. A partition's rows are read in
- *     consecutive batches of at most `BATCH_ROWS_MAX`. A reversed read needs all row keys of the partition
- *     first. It keeps at most REVERSED_ROWS_MAX, and beyond that reads the whole partition.
+ *     consecutive batches of at most `BATCH_ROWS_MAX`. A reversed read needs all row keys of the
+ *     partition first. It keeps at most REVERSED_ROWS_MAX, and beyond that reads the whole
+ *     partition.
  *  3. Only rows within the command's token range, partition and slices are returned. */
 #include "lsm/read_private.h"
 
@@ -310,8 +311,8 @@ static bool add_range(struct lsmi_index_read *r, struct base_slice ckey)
     return base_buf_put_slice(&r->keys, ckey) == BASE_OK;
 }
 
-/* Collects the next row keys of the partition r->pkey into r->ranges. Sets `reads_whole_partition` if a key refers
- * to the whole partition, or if there are too many keys for a reversed read. */
+/* Collects the next row keys of the partition r->pkey into r->ranges. Sets `reads_whole_partition`
+ * if a key refers to the whole partition, or if there are too many keys for a reversed read. */
 static int gather_ranges(struct lsmi_index_read *r, struct base_err *err)
 {
     size_t max = r->cmd->reversed ? REVERSED_ROWS_MAX : BATCH_ROWS_MAX;
@@ -363,8 +364,8 @@ static int reopen_sources(struct lsmi_index_read *r, struct lsmi_read *s, struct
                                   NULL, 0, err);
 }
 
-/* Reads the next partition header from the merge. Unless `reads_whole_token` is set, the header is copied,
- * because the merge is refilled while the partition is being read. */
+/* Reads the next partition header from the merge. Unless `reads_whole_token` is set, the header is
+ * copied, because the merge is refilled while the partition is being read. */
 static int read_partition_header(struct lsmi_index_read *r, struct lsmi_read *s,
                                  struct base_partition *out, struct base_err *err)
 {

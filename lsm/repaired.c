@@ -7,8 +7,8 @@
  *     that only one replica has is therefore always unrepaired.
  *  2. Only data that existed when the repair began (`added`) is marked. Marks are removed from
  *     ranges that this node no longer owns, because its data there no longer receives deletions.
- *  3. Readers use a copy of the manifest's state (`repair_state`). If the copy is out of date, they only
- *     read more than necessary.
+ *  3. Readers use a copy of the manifest's state (`repair_state`). If the copy is out of date, they
+ *     only read more than necessary.
  *
  * Compaction merges only within a group. This keeps repaired data apart from unrepaired data, and
  * data that a running repair may mark apart from newer data. */

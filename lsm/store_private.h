@@ -187,7 +187,8 @@ struct lsm_table {
      * by manifest_lock. */
     uint64_t repair_watermark;
     bool
-        repair_state_invalid; /* lsm_table_restrict_repaired failed, so no data counts as repaired */
+        /* lsm_table_restrict_repaired failed, so no data counts as repaired */
+        repair_state_invalid;
     struct lsmi_owned
         *kept; /* ranges that may be marked as repaired (lsm_table_restrict_repaired) */
     /* Fences over data that is lost. They change under manifest_lock and `lock` together. */
@@ -457,8 +458,8 @@ BASE_MUST int lsmi_table_force_memtable_switch(struct lsm_table *table, struct b
 void lsmi_flush_init(struct lsm_table *table);
 /* Starts flushes if the memtables or the commit log exceed their thresholds. */
 void lsmi_flush_for_space(struct lsm_store *store);
-/* Picks a new random value for store->flush_threshold, the memtable usage at which the largest memtable is
- * flushed. */
+/* Picks a new random value for store->flush_threshold, the memtable usage at which the largest
+ * memtable is flushed. */
 void lsmi_flush_randomize_threshold(struct lsm_store *store);
 /* Returns the lowest commit log position that an unflushed memtable needs, ignoring the memtable
  * `except` and the table `gone` (both may be NULL). The caller holds switch_lock exclusively. */

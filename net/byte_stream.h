@@ -17,8 +17,8 @@ struct net_stream {
     struct net_stream_server *server;
     struct net_stream_tls *tls; /* NULL if plain or not yet determined */
     /* Called when the stream is readable (which includes end of stream and errors) or writable
-     * again. Reports the events requested with net_stream_set_interest(), initially NET_READABLE. May close
-     * the stream. */
+     * again. Reports the events requested with net_stream_set_interest(), initially NET_READABLE.
+     * May close the stream. */
     void (*ready)(struct net_stream *stream, int events);
     uint8_t wanted;   /* enum net_event mask requested by the owner */
     uint8_t watched;  /* enum net_event mask registered with the loop */

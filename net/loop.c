@@ -34,9 +34,10 @@ struct net_loop {
     struct epoll_event events[EVENTS_PER_ITERATION];
     int event_count, event_at; /* number of `events`, and the next one to dispatch */
     bool
-        has_ms_timeouts_only; /* epoll_pwait2 is unavailable, so timeouts have millisecond resolution */
-    uint64_t now_ns;          /* monotonic time at the start of this iteration */
-    int accept_errno;         /* the last failure of accept() for lack of resources, and its time */
+        /* epoll_pwait2 is unavailable, so timeouts have millisecond resolution */
+        has_ms_timeouts_only;
+    uint64_t now_ns;  /* monotonic time at the start of this iteration */
+    int accept_errno; /* the last failure of accept() for lack of resources, and its time */
     uint64_t accept_failed_ns;
 };
 

@@ -275,8 +275,8 @@ bool net_file_stamp_equal(const struct net_file_stamp *a, const struct net_file_
  * mode 0600. */
 BASE_MUST int net_token_register_path(const char *host, uint16_t port, const char *dir,
                                       struct base_err *err);
-/* Reads the token that net_token_register_path() recorded for host:port. Returns NOTFOUND if there is
- * none. */
+/* Reads the token that net_token_register_path() recorded for host:port. Returns NOTFOUND if there
+ * is none. */
 BASE_MUST int net_token_find(const char *host, uint16_t port, char token[NET_TOKEN_LEN + 1],
                              struct base_err *err);
 /* Removes the record that net_token_register_path() wrote. */

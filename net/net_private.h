@@ -51,8 +51,8 @@ struct neti_connection {
     struct neti_tls_connection *link; /* NULL for a plain connection */
     struct neti_connection *prev, *next;
     int fd, kind; /* `kind` is an enum net_http_kind */
-    /* `is_in_lru`: it is in its class's LRU list, so no request is being handled. `is_evicted`: its socket
-     * has been shut down and it no longer counts against the quota. */
+    /* `is_in_lru`: it is in its class's LRU list, so no request is being handled. `is_evicted`: its
+     * socket has been shut down and it no longer counts against the quota. */
     bool is_in_lru, is_evicted;
     bool request_started;  /* a request has started to arrive */
     uint64_t since_ns;     /* time of the last activity: connect, body data or end of a request */

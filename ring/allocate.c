@@ -42,8 +42,8 @@ struct list { /* a range's replicas */
     uint16_t count;
 };
 /* The working state of one allocation. An entry is a token of the data centre's ring; `tokens`,
- * `owners` and `replica_lists` have one element per entry. A walk follows the ring from an entry to find
- * the replicas of its range. */
+ * `owners` and `replica_lists` have one element per entry. A walk follows the ring from an entry to
+ * find the replicas of its range. */
 struct allocator {
     size_t entry_count;
     int64_t *tokens;            /* the data centre's ring, ascending */

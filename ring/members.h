@@ -372,8 +372,8 @@ static inline int64_t ring_gc_before(int64_t repaired_s, int32_t gc_grace_s, int
  * of pairs. */
 size_t ring_placement_get_write_ranges(const struct ring_placement *placement,
                                        struct base_uuid host_id, int64_t *bounds);
-/* Like ring_placement_get_write_ranges(), for the ranges that the member serves reads for. These exclude
- * pending ranges whose data is still being streamed to it. */
+/* Like ring_placement_get_write_ranges(), for the ranges that the member serves reads for. These
+ * exclude pending ranges whose data is still being streamed to it. */
 size_t ring_placement_get_read_ranges(const struct ring_placement *placement,
                                       struct base_uuid host_id, int64_t *bounds);
 /* Returns the fraction of the ring, from 0 to 1, for which the member is a read replica (nodetool's

@@ -36,8 +36,8 @@ static int print(struct tool *tool, struct base_slice text)
 
 /* Selecting files. */
 
-/* Extracts the SSTable id from a name such as "17.sst" or, if `includes_indexes` is set, "17.3.idx". Returns
- * false for any other name. */
+/* Extracts the SSTable id from a name such as "17.sst" or, if `includes_indexes` is set,
+ * "17.3.idx". Returns false for any other name. */
 static bool parse_name(const char *name, bool includes_indexes, uint64_t *id)
 {
     char *end;
@@ -83,8 +83,8 @@ static int process_file(struct tool *tool, const char *path, file_fn fn)
     return fn(tool, path);
 }
 
-/* Calls `fn` for the SSTables in `dir` in order of id, and for their index files if `includes_indexes` is
- * set. */
+/* Calls `fn` for the SSTables in `dir` in order of id, and for their index files if
+ * `includes_indexes` is set. */
 static int process_directory(struct tool *tool, const char *dir, file_fn fn)
 {
     struct file_list list = {.includes_indexes = tool->includes_indexes};

@@ -51,8 +51,8 @@ static int put_elements(const struct vtabi_write *w, struct base_row_builder *ro
 }
 
 /* Replaces a collection with a serialized value by writing a tombstone and then the elements.
- * `prototype` supplies the column and timestamp. If it is EXPIRING it also supplies the TTL and expiry
- * time; otherwise its local_s is the current time. */
+ * `prototype` supplies the column and timestamp. If it is EXPIRING it also supplies the TTL and
+ * expiry time; otherwise its local_s is the current time. */
 static int put_collection(const struct vtabi_write *w, struct base_row_builder *row,
                           const struct base_type *type, struct base_slice value,
                           const struct base_cell *prototype)

@@ -314,7 +314,8 @@ static int declare_hidden_columns(struct vtabi_table *table,
     return rc;
 }
 
-/* Sets table->allow_filtering_name, the name of the allow_filtering column that error messages use. */
+/* Sets table->allow_filtering_name, the name of the allow_filtering column that error messages
+ * use. */
 static int set_allow_filtering_name(struct vtabi_table *table,
                                     const struct vtabi_declared_column *columns, int count,
                                     struct base_err *err)

@@ -8,8 +8,8 @@
  * 1. Prefetched rows are returned only for the lookup for which they were read.
  * 2. The connection must see its own writes, so a batch is discarded if the connection has written
  *    since the batch was requested.
- * 3. A batch holds at most BATCH_BYTES_MAX bytes of rows. The cursor reads larger partitions itself,
- *    row by row.
+ * 3. A batch holds at most BATCH_BYTES_MAX bytes of rows. The cursor reads larger partitions
+ *    itself, row by row.
  * 4. No state outlives its statement: closing a cursor discards it. Where SQLite reopens a
  *    subquery's cursor for each row, cursor.c passes the state to the new cursor. */
 #include "vtab/prefetch.h"
@@ -64,7 +64,8 @@ struct vtabi_prefetch {
     bool ended;                   /* the predicted lookups are the statement's last */
     unsigned mispredictions;
     size_t window; /* most lookups in the next batch */
-    /* `current_batch` is the batch being consumed and `next_batch` the one in flight. Both point into `batches`. */
+    /* `current_batch` is the batch being consumed and `next_batch` the one in flight. Both point
+     * into `batches`. */
     struct batch batches[2], *current_batch, *next_batch;
     const struct result *result; /* the result being returned */
     struct base_reader rows;     /* the rows of `result` that have not been returned yet */
@@ -238,7 +239,8 @@ static int read_begin(struct batch *batch, struct read *read,
 }
 
 /* Starts the reads for the predicted lookups from `first` on. The batch covers up to `window`
- * lookups, and shrinks until it needs no more concurrent reads than node_max_concurrent_reads() allows. */
+ * lookups, and shrinks until it needs no more concurrent reads than node_max_concurrent_reads()
+ * allows. */
 static int batch_begin(struct vtabi_prefetch *prefetch, struct batch *batch,
                        const struct vtabi_filter_call *filter_call, size_t first,
                        struct base_err *err)

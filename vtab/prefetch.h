@@ -66,8 +66,9 @@ int vtabi_runahead_record(struct vtabi_runahead *runahead, const struct vtabi_re
  * when the budget for such lookups is used up. */
 int vtabi_runahead_count_other(struct vtabi_runahead *runahead);
 /* Predicts up to `wanted` lookups that the running statement will make on the table with this plan,
- * and stores them in *out. The first `skip` lookups are left out, and the next must equal `current_lookup`,
- * the lookup that the real cursor is making. Sets *ended if no further lookups will follow.
+ * and stores them in *out. The first `skip` lookups are left out, and the next must equal
+ * `current_lookup`, the lookup that the real cursor is making. Sets *ended if no further lookups
+ * will follow.
  *
  * Returns false if there is no prediction. *too_early is then set if a later attempt may succeed:
  * the statement has already scanned more than `steps_max` rows, and runahead would repeat that

@@ -478,8 +478,8 @@ struct range_span {
 };
 
 /* Completes the slice for the clustering prefix that occupies `out` from offset `at`, and stores
- * its location in *span. If `is_full_key` is set, the prefix is a whole clustering key and selects one
- * row. `descending` is the order of the bounded column. */
+ * its location in *span. If `is_full_key` is set, the prefix is a whole clustering key and selects
+ * one row. `descending` is the order of the bounded column. */
 static int put_range(struct base_buf *out, size_t at, bool is_full_key, bool descending,
                      const struct bound *lower, const struct bound *upper, struct range_span *span)
 {

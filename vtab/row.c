@@ -280,9 +280,9 @@ int vtabi_row_get_value(struct vtabi_row *row, const struct base_column *column,
     return get_cell_value(row, column, value, present, err);
 }
 
-/* The result of find_cell_fast(), a fast path for a value among the first FAST_CELLS_MAX cells of a row
- * that has only a row marker and cells. Most scans need no more, and filling the slots would cost
- * them more than it saves. FAST_UNKNOWN means that the caller must use find_cell_slot(). */
+/* The result of find_cell_fast(), a fast path for a value among the first FAST_CELLS_MAX cells of a
+ * row that has only a row marker and cells. Most scans need no more, and filling the slots would
+ * cost them more than it saves. FAST_UNKNOWN means that the caller must use find_cell_slot(). */
 enum fast_result { FAST_UNKNOWN, FAST_NULL, FAST_FOUND };
 #define FAST_CELLS_MAX 6
 static inline enum fast_result find_cell_fast(const struct vtabi_row *row, uint32_t id,

@@ -181,7 +181,8 @@ struct vtabi_table {
         *declared;         /* the same columns with their types and collations */
     int column_count;      /* number of user columns */
     int first_user_column; /* declared index of the first user column */
-    int row_image_column; /* the row as it was read, for UPDATE ... FROM (vtab/sqlite/update_from.h) */
+    /* the row as it was read, for UPDATE ... FROM (vtab/sqlite/update_from.h) */
+    int row_image_column;
     int row_key_column;                                 /* declared index of ringlet_key */
     int hidden[VTABI_HIDDEN_KINDS][VTABI_HIDDEN_NAMES]; /* declared indexes; -1 if absent */
     struct base_slice allow_filtering_name;             /* "allow_filtering" or its long name */

@@ -25,9 +25,10 @@ BASE_MUST int base_counters_compute_slices(struct base_arena *arena, const struc
                                            struct base_slices *out, struct base_err *err);
 
 /* Appends to `out` a copy of `m` in which each delta is replaced by the resulting shard of `host`.
- * `source` must yield the stored rows for base_counters_compute_slices(), including deletions; the caller
- * keeps ownership of it. `now` is a clock value greater than any that this host has issued. `arena`
- * is needed only during the call. Fails with CORRUPT, NOMEM, LIMIT or an error from `source`. */
+ * `source` must yield the stored rows for base_counters_compute_slices(), including deletions; the
+ * caller keeps ownership of it. `now` is a clock value greater than any that this host has issued.
+ * `arena` is needed only during the call. Fails with CORRUPT, NOMEM, LIMIT or an error from
+ * `source`. */
 BASE_MUST int base_counters_add(const struct base_mutation *m, struct base_source *source,
                                 struct base_uuid host, int64_t now, struct base_arena *arena,
                                 struct base_buf *out, struct base_err *err);

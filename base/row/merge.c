@@ -264,8 +264,8 @@ static struct base_deletion get_visible_deletion(struct merge *m, struct base_de
     return !supersedes || merge_can_purge(m, open) ? BASE_DELETION_NONE : open;
 }
 
-/* Builds the output marker at `ckey`, where the open deletion changes from `previous_open` to m->open.
- * Returns false if no marker is needed there. */
+/* Builds the output marker at `ckey`, where the open deletion changes from `previous_open` to
+ * m->open. Returns false if no marker is needed there. */
 static bool build_marker(struct merge *m, struct base_deletion previous_open,
                          struct base_slice ckey, struct base_item *out)
 {

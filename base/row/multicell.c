@@ -1,8 +1,8 @@
 /* Conversion between multi-cell values and cells (base/row/multicell.h).
  *
  * Invariant: the elements of a value have ascending paths, because the order-preserving encoding
- * agrees with base_value_compare(). base_cell_splitter_next() checks this, so that a row's cells stay
- * sorted. */
+ * agrees with base_value_compare(). base_cell_splitter_next() checks this, so that a row's cells
+ * stay sorted. */
 #include "base/row/multicell.h"
 
 #include "base/row/cell_path.h"

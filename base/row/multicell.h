@@ -11,8 +11,8 @@
 
 struct base_cell;
 
-/* Iterator that splits a value into cells. Call base_cell_splitter_fini() even if base_cell_splitter_begin()
- * fails. */
+/* Iterator that splits a value into cells. Call base_cell_splitter_fini() even if
+ * base_cell_splitter_begin() fails. */
 struct base_cell_splitter {
     const struct base_type *type;
     struct base_elements elements;

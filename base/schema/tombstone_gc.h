@@ -20,9 +20,9 @@ enum base_tombstone_gc {
 bool base_tombstone_gc_parse(struct base_slice name, enum base_tombstone_gc *out);
 enum base_tombstone_gc base_tombstone_gc(const struct base_table_options *options);
 
-/* A tombstone may be purged if it is older than min(now - base_gc_get_grace_s(), base_gc_get_repair_limit_s()), in
- * seconds. Both terms depend on the table's mode. `repaired_s` is the time up to which all replicas
- * of the keyspace have all tombstones. */
+/* A tombstone may be purged if it is older than min(now - base_gc_get_grace_s(),
+ * base_gc_get_repair_limit_s()), in seconds. Both terms depend on the table's mode. `repaired_s` is
+ * the time up to which all replicas of the keyspace have all tombstones. */
 int32_t base_gc_get_grace_s(const struct base_table_options *options);
 int64_t base_gc_get_repair_limit_s(const struct base_table_options *options, int64_t repaired_s);
 

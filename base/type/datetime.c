@@ -340,8 +340,8 @@ static size_t time_print(int64_t ns, char *text)
  * lenient parser. Unlike Cassandra, they reject nonexistent days of the month and zone names that
  * need a time zone database. */
 
-/* Returns whether the text is an integer, which denotes the stored value. integer_from_cql() rejects
- * a leading plus sign. */
+/* Returns whether the text is an integer, which denotes the stored value. integer_from_cql()
+ * rejects a leading plus sign. */
 static bool is_integer_text(struct base_slice text)
 {
     struct basei_number number;

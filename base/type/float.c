@@ -221,9 +221,10 @@ static int put_java_text(const char *printed, struct base_buf *out)
                            first + integer_part);
 }
 
-/* Prints an integer that fits in 64 bits but has more bits than the type's significand (`significand_bits`).
- * Java before version 19 prints these from their exact decimal digits instead of the shortest
- * round-trip form, so 2^31 as a float is 2.14748365E9. Returns false for any other value. */
+/* Prints an integer that fits in 64 bits but has more bits than the type's significand
+ * (`significand_bits`). Java before version 19 prints these from their exact decimal digits instead
+ * of the shortest round-trip form, so 2^31 as a float is 2.14748365E9. Returns false for any other
+ * value. */
 static bool print_large_integer(double v, int significand_bits, char *text)
 {
     uint64_t power = 1;

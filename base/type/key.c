@@ -334,8 +334,8 @@ static bool get_string_fast(enum base_type_kind kind, struct base_reader *in, st
     return true;
 }
 
-/* Decodes a component as the counterpart of put_component_fast(). The reader must be just after the NEXT
- * byte. */
+/* Decodes a component as the counterpart of put_component_fast(). The reader must be just after the
+ * NEXT byte. */
 static inline bool get_component_fast(enum base_type_kind kind, bool descending,
                                       struct base_reader *in, struct base_buf *out)
 {

@@ -12,12 +12,13 @@
 #include "base/type/type.h"
 
 /* The descriptor of a kind of type. Callbacks receive non-empty values of the right size, which are
- * valid except in calls of `invalid_reason`. A callback that appends leaves `out` unchanged when it returns
- * INVALID, and need not produce a message. An omitted (zero) member selects the default
+ * valid except in calls of `invalid_reason`. A callback that appends leaves `out` unchanged when it
+ * returns INVALID, and need not produce a message. An omitted (zero) member selects the default
  * behaviour. */
 struct basei_kind {
     struct base_type_traits traits; /* must be first: base_type_traits points to it */
-    /* The accepted input, in words. It ends the error message of basei_report_conversion_error(). */
+    /* The accepted input, in words. It ends the error message of
+     * basei_report_conversion_error(). */
     const char *accepts;
 
     /* The kinds whose values can be read as this kind, as BASEI_KIND_BIT() masks indexed by enum
@@ -30,9 +31,9 @@ struct basei_kind {
     /* Returns why a value is invalid, for an error message, or NULL if it is valid. Without this
      * callback every value is valid. */
     const char *(*invalid_reason)(struct base_slice value);
-    /* Cassandra's error messages. `wrong_size_message` is for a value of the wrong size, or shorter than
-     * `size_min` if the size varies. `report_invalid` reports a value that `invalid_reason` rejects, and returns
-     * INVALID. Without them, Ringlet's own messages are used. */
+    /* Cassandra's error messages. `wrong_size_message` is for a value of the wrong size, or shorter
+     * than `size_min` if the size varies. `report_invalid` reports a value that `invalid_reason`
+     * rejects, and returns INVALID. Without them, Ringlet's own messages are used. */
     const char *wrong_size_message;
     size_t size_min;
     int (*report_invalid)(struct base_slice value, struct base_err *err);
@@ -40,10 +41,10 @@ struct basei_kind {
     int (*compare)(struct base_slice a, struct base_slice b);
 
     /* The order-preserving encoding (order.c) of a fixed-size kind, which has the size of the
-     * value. By default it is the value with `order_xor` XORed into the first byte; 0x80 makes signed
-     * integers sort as bytes. *exact is true on entry to `order_put`, which clears it if decoding
-     * would not reproduce the value's bytes. `order_get` returns false for bytes that `order_put`
-     * never writes. */
+     * value. By default it is the value with `order_xor` XORed into the first byte; 0x80 makes
+     * signed integers sort as bytes. *exact is true on entry to `order_put`, which clears it if
+     * decoding would not reproduce the value's bytes. `order_get` returns false for bytes that
+     * `order_put` never writes. */
     uint8_t order_xor;
     void (*order_put)(const uint8_t *value, uint8_t *out, bool *exact);
     bool (*order_get)(const uint8_t *in, uint8_t *value);

@@ -84,8 +84,8 @@ static bool rest_is_zero(const struct basei_number *n, size_t i)
     return true;
 }
 
-/* `overflow` is the side of the int64 range on which the floor lies: -1 below, 0 within, 1 above. *out
- * and *exact are meaningful only if it is 0. */
+/* `overflow` is the side of the int64 range on which the floor lies: -1 below, 0 within, 1 above.
+ * *out and *exact are meaningful only if it is 0. */
 void basei_number_floor(const struct basei_number *n, int64_t *out, int *overflow, bool *exact)
 {
     size_t first = leading_zeros(n), count = digit_count(n);
@@ -360,8 +360,8 @@ bool basei_convert_nonfinite_operand(double v, enum base_operand *operand)
 }
 
 /* Converts the REAL operand of a SQL comparison and, if it is finite, appends its floor to `out`.
- * If *operand is BASE_OPERAND_ROUNDED_DOWN, the caller must adjust the operator: 7.5 yields 7, and `c <
- * 7.5` becomes `c <= 7`. */
+ * If *operand is BASE_OPERAND_ROUNDED_DOWN, the caller must adjust the operator: 7.5 yields 7, and
+ * `c < 7.5` becomes `c <= 7`. */
 static int convert_real_operand(double v, enum base_operand *operand, struct base_buf *out)
 {
     if (basei_convert_nonfinite_operand(v, operand))
@@ -370,7 +370,8 @@ static int convert_real_operand(double v, enum base_operand *operand, struct bas
     return from_real(floor(v), out);
 }
 
-/* Like convert_real_operand(), for a number given as text. Returns INVALID if the text is not a number. */
+/* Like convert_real_operand(), for a number given as text. Returns INVALID if the text is not a
+ * number. */
 static int convert_text_operand(struct base_slice text, enum base_operand *operand,
                                 struct base_buf *out)
 {

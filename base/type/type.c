@@ -234,8 +234,8 @@ const struct base_type *base_type_freeze(struct base_arena *arena, const struct 
     return copy;
 }
 
-/* Checks recursively that `type` may be part of a primary key. `column_type` is the column's type, for
- * the message. */
+/* Checks recursively that `type` may be part of a primary key. `column_type` is the column's type,
+ * for the message. */
 static int check_key(const struct base_type *type, const struct base_type *column_type,
                      struct base_err *err)
 {
@@ -285,8 +285,8 @@ bool base_scalar_is_assignable(const struct base_type *to, const struct base_typ
     return scalar_can_read(to, from, BASEI_COMPATIBLE_VALUES);
 }
 
-/* Returns whether values written as type `old_type` can be read as type `new_type`, at the compatibility
- * level `r`. */
+/* Returns whether values written as type `old_type` can be read as type `new_type`, at the
+ * compatibility level `r`. */
 static bool can_read(const struct base_type *new_type, const struct base_type *old_type,
                      enum basei_compatibility r)
 {

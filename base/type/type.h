@@ -179,8 +179,8 @@ BASE_MUST int base_type_print(const struct base_type *type, struct base_buf *out
 /* Like base_type_print(), but also wraps tuples in frozen<>, as system_schema and DESCRIBE do. */
 BASE_MUST int base_type_print_in_schema(const struct base_type *type, struct base_buf *out);
 bool base_type_equal(const struct base_type *a, const struct base_type *b);
-/* Returns whether a dropped column of type `old_type` may be added again with type `new_type`. Its old
- * values are then read as `new_type`. */
+/* Returns whether a dropped column of type `old_type` may be added again with type `new_type`. Its
+ * old values are then read as `new_type`. */
 bool base_type_can_read(const struct base_type *new_type, const struct base_type *old_type);
 /* Returns whether an expression of type `from` may be used, with its bytes unchanged, where the
  * scalar type `to` is expected. */

@@ -153,8 +153,8 @@ static int parse_dimension(struct parser *p, uint32_t *out)
     return BASE_OK;
 }
 
-/* This function, parse_tuple(), parse_collection() and frozen() each parse what follows the opening "<",
- * including the closing ">". */
+/* This function, parse_tuple(), parse_collection() and frozen() each parse what follows the opening
+ * "<", including the closing ">". */
 static int parse_vector(struct parser *p, const struct base_type **out)
 {
     const struct base_type *element;

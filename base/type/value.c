@@ -76,8 +76,8 @@ bool base_elements_next(struct base_elements *it, struct base_slice *element, bo
 
 /* Validation. */
 
-/* Sets the error "not a valid TYPE: " followed by `invalid_reason`, and by `number` unless it is 0. Returns
- * INVALID. */
+/* Sets the error "not a valid TYPE: " followed by `invalid_reason`, and by `number` unless it is 0.
+ * Returns INVALID. */
 static int report_invalid(const struct base_type *type, struct base_err *err,
                           const char *invalid_reason, size_t number)
 {

@@ -123,8 +123,8 @@ int basei_scalar_to_text(const struct base_type *type, struct base_slice value,
     return value.len ? kind->to_text(kind, value, out) : BASE_OK;
 }
 
-/* Appends a scalar as a CQL literal. `is_top_level` means that it is not inside another value, and so gets
- * no quotes. */
+/* Appends a scalar as a CQL literal. `is_top_level` means that it is not inside another value, and
+ * so gets no quotes. */
 static int put_scalar(const struct base_type *type, struct base_slice value, bool is_top_level,
                       struct base_buf *out)
 {

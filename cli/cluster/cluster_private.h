@@ -44,8 +44,8 @@ struct cli_cluster {
     int lock_fd; /* DIR/lock, or -1 if it is not held */
     int port_fd; /* socket that reserves the port against other commands, or -1 */
     /* State of `ringlet cluster run` (run.c). If `is_temporary` is set, the nodes exit with this
-     * process. `stdin_is_pipe` means that standard input is a pipe or socket, whose closing ends the
-     * cluster. */
+     * process. `stdin_is_pipe` means that standard input is a pipe or socket, whose closing ends
+     * the cluster. */
     bool is_temporary, stdin_is_pipe;
     int signal_fd; /* signalfd for SIGINT, SIGTERM and SIGHUP, or -1 */
 };

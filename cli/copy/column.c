@@ -1,8 +1,8 @@
 /* Copies one column of a row, cell by cell.
  *
  * A cell is a single value, a collection element or a UDT field. Each keeps its own write time and
- * expiry. If the target has the row already (struct cli_row_overwrite), only the cells that differ are
- * written, and elements that the source lacks get tombstones of their own: deleting the whole
+ * expiry. If the target has the row already (struct cli_row_overwrite), only the cells that differ
+ * are written, and elements that the source lacks get tombstones of their own: deleting the whole
  * collection would also shadow the older elements that must stay.
  *
  * The row's "floor" is the latest write time at which target data yields to the source. Anything

@@ -117,8 +117,8 @@ struct cli_row_overwrite {
     bool has_later_time;    /* out: an equal cell has a later write time at the target, and stays */
 };
 /* Appends a mutation to `out` that writes the source's `row`, or the static row if `ckey` is empty.
- * If `overwrite` is not NULL, the mutation contains only the differences. Sets *put to false if there is
- * nothing to write. Returns CORRUPT if a row cannot be decoded. */
+ * If `overwrite` is not NULL, the mutation contains only the differences. Sets *put to false if
+ * there is nothing to write. Returns CORRUPT if a row cannot be decoded. */
 BASE_MUST int cli_row_copy_put(struct cli_row_copy *copy, struct base_slice pkey,
                                struct base_slice ckey, struct base_slice row,
                                struct cli_row_overwrite *overwrite, struct base_buf *out, bool *put,
@@ -141,7 +141,8 @@ bool cli_cell_needs_write(const struct base_cell *source, const struct base_cell
                           struct cli_row_overwrite *overwrite);
 /* Returns true if `target`, which the source lacks, must be deleted. May set over->kept. */
 bool cli_cell_needs_delete(const struct base_cell *target, struct cli_row_overwrite *overwrite);
-/* Returns the timestamp for the copy of a cell that was written at `ts`. `overwrite` may be NULL. */
+/* Returns the timestamp for the copy of a cell that was written at `ts`. `overwrite` may be
+ * NULL. */
 int64_t cli_row_write_time(const struct cli_row_copy *copy,
                            const struct cli_row_overwrite *overwrite, int64_t ts);
 /* Appends the cells and tombstones that make the target's column equal to the source's, as

@@ -111,8 +111,8 @@ static int raise_if_repeated(struct comparison *c, struct base_slice ckey, struc
     return cli_row_copy_put(&w->row, c->pkey, ckey, row, overwrite, &w->mutations, put, c->err);
 }
 
-/* Makes the target's row `target_row` equal to the source's `row`. An empty `ckey` denotes the static
- * row. With CLI_COPY_CHECK it only counts a difference. */
+/* Makes the target's row `target_row` equal to the source's `row`. An empty `ckey` denotes the
+ * static row. With CLI_COPY_CHECK it only counts a difference. */
 static int append_difference(struct comparison *c, struct base_slice ckey, struct base_slice row,
                              struct base_slice target_row)
 {

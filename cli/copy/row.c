@@ -4,9 +4,9 @@
  * Every cell keeps its write time and TTL (column.c). A cassandra:// source does not report the row
  * marker (node/foreign/README.md), so the copied marker gets the latest write time in the row, or
  * the time of the copy if none is known, and expires with the last cell if all cells expire. If the
- * target already has the row (struct cli_row_overwrite), only the differences are written. The row's
- * "floor" is the latest write time at which target data yields to the source. README.md explains
- * the timestamps. */
+ * target already has the row (struct cli_row_overwrite), only the differences are written. The
+ * row's "floor" is the latest write time at which target data yields to the source. README.md
+ * explains the timestamps. */
 #include <stdlib.h>
 
 #include "base/checksum.h"

@@ -35,10 +35,10 @@ struct cli_command {
                char **argv);
 };
 
-/* cli_prepare_state_file() sets `path` to the per-user state file $XDG_STATE_HOME/ringlet/NAME (by default
- * under ~/.local/state) and creates it with mode 0600 if it is missing. Returns NOTFOUND if there
- * is no home directory, LIMIT if the path is too long, and IO if the file cannot be opened, is a
- * link, or is not a regular file owned by the user. */
+/* cli_prepare_state_file() sets `path` to the per-user state file $XDG_STATE_HOME/ringlet/NAME (by
+ * default under ~/.local/state) and creates it with mode 0600 if it is missing. Returns NOTFOUND if
+ * there is no home directory, LIMIT if the path is too long, and IO if the file cannot be opened,
+ * is a link, or is not a regular file owned by the user. */
 enum { CLI_STATE_PATH_MAX = 4096 };
 BASE_MUST int cli_prepare_state_file(const char *name, char path[CLI_STATE_PATH_MAX],
                                      struct base_err *err);

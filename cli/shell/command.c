@@ -100,8 +100,8 @@ static void handle_paging(struct cli_shell *shell, const struct words *w)
 }
 
 /* Prints `*level` if the command has only `at` words. Otherwise sets it to the consistency level
- * named by word `at`. `name` labels the level in the confirmation, and `lowercase_name` labels it when it
- * is only printed. If `serial` is true, only SERIAL and LOCAL_SERIAL are accepted. */
+ * named by word `at`. `name` labels the level in the confirmation, and `lowercase_name` labels it
+ * when it is only printed. If `serial` is true, only SERIAL and LOCAL_SERIAL are accepted. */
 static void show_or_set_consistency(struct cli_shell *shell, const struct words *w, size_t at,
                                     const char *name, const char *lowercase_name, bool serial,
                                     int *level)

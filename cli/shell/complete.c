@@ -90,7 +90,8 @@ static void offer_keyspaces(struct context *c, const char *suffix)
     offer_query(c, "SELECT keyspace_name FROM system_virtual_schema.keyspaces", suffix);
 }
 
-/* Offers the values of column `column` of the schema table `schema_table`, for the rows of one keyspace. */
+/* Offers the values of column `column` of the schema table `schema_table`, for the rows of one
+ * keyspace. */
 static void offer_keyspace_objects(struct context *c, const char *column, const char *schema_table,
                                    const char *keyspace)
 {

@@ -50,8 +50,8 @@ struct import {
     int error_errno; /* errno of a failure to open or write error_file, or 0 */
     glob_t paths;
     size_t next_path; /* index in `paths` of the next file to open */
-    /* `stopped` means that Ctrl-C or an error ended the reading early. `expects_header` means that the
-     * next record is a header line. */
+    /* `stopped` means that Ctrl-C or an error ended the reading early. `expects_header` means that
+     * the next record is a header line. */
     bool at_end, is_stdin, stopped, expects_header;
     /* Totals for the report. `read` counts records, and `rejected` counts rejected rows. */
     uint64_t files, read, imported, skipped, parse_errors, insert_errors, rejected;

@@ -196,7 +196,8 @@ void cli_shell_execute(struct cli_shell *shell, struct base_slice statement)
     fflush(stdout);
 }
 
-/* Formats the prompt. `is_continuation` selects the continuation prompt of an unfinished statement. */
+/* Formats the prompt. `is_continuation` selects the continuation prompt of an unfinished
+ * statement. */
 static void make_prompt(const struct cli_shell *shell, bool is_continuation, char *out, size_t size)
 {
     char user_prefix[64] = "";

@@ -199,8 +199,8 @@ static void add_statement(struct cli_stress_workload *w, const char *name, const
     w->weight_sum += weight;
 }
 
-/* Returns the weight of operation `name`: `default_weight` if no weights were given, and 0 if they omit
- * it. */
+/* Returns the weight of operation `name`: `default_weight` if no weights were given, and 0 if they
+ * omit it. */
 static unsigned weight_of(const struct cli_stress_options *o, const char *name,
                           unsigned default_weight)
 {

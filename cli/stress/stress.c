@@ -61,8 +61,8 @@ static uint64_t operations(const struct cli_stress_counts *c)
     return sum;
 }
 
-/* Prints one progress line. `interval` holds the statistics of the last `span` seconds, and `seconds` is
- * the time since the phase began. */
+/* Prints one progress line. `interval` holds the statistics of the last `span` seconds, and
+ * `seconds` is the time since the phase began. */
 static void show_progress_line(const struct cli_stress_options *o,
                                const struct cli_stress_counts *total,
                                const struct cli_stress_counts *interval, double seconds,

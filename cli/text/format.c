@@ -383,8 +383,8 @@ static int put_collection(const struct cli_format *f, const struct base_type *ty
     return rc == BASE_OK ? cli_format_put(out, CLI_BLUE, base_slice(brackets + 1, 1)) : rc;
 }
 
-/* Appends a value that is_printable() has accepted. `is_nested` is true for an element of an enclosing
- * value. */
+/* Appends a value that is_printable() has accepted. `is_nested` is true for an element of an
+ * enclosing value. */
 static int put_value(const struct cli_format *f, const struct base_type *type,
                      struct base_slice value, bool is_nested, struct cli_text *out)
 {

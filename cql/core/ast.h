@@ -324,8 +324,8 @@ struct cql_statement {
     struct cql_index_def index;
     struct cql_role_def role;
     struct cql_describe describe;
-    /* For CQL_UNSUPPORTED: the name of the unsupported statement, such as "CREATE FUNCTION", and the
-     * reason to show to the user. */
+    /* For CQL_UNSUPPORTED: the name of the unsupported statement, such as "CREATE FUNCTION", and
+     * the reason to show to the user. */
     const char *refused, *unsupported_reason;
     /* For DROP of an unsupported kind of object, which therefore cannot exist: the name of that
      * kind for the error message, such as "Function". */

@@ -1,8 +1,8 @@
 /* Analysis of CREATE TABLE, ALTER TABLE, DROP TABLE and TRUNCATE.
  *
  * Column ids come from a per-table counter. A dropped column that is added again gets its old id
- * back (see check_readded_column() for the exception). As in Cassandra, cells with timestamps up to the
- * time of the DROP stay deleted and newer cells become visible again (base/row/row.h). */
+ * back (see check_readded_column() for the exception). As in Cassandra, cells with timestamps up to
+ * the time of the DROP stay deleted and newer cells become visible again (base/row/row.h). */
 #include <stdio.h>
 
 #include "base/type/key.h"

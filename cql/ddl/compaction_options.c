@@ -3,8 +3,8 @@
  *
  * Every strategy is accepted and its options are stored as written. Whichever is named, the storage
  * engine uses size-tiered compaction, with the threshold and bucket options if the strategy has
- * them (lsm_compaction_parse_options()). A strategy affects only when and how much is compacted, never the
- * result of a read. */
+ * them (lsm_compaction_parse_options()). A strategy affects only when and how much is compacted,
+ * never the result of a read. */
 #include "cql/ddl/ddl_private.h"
 
 #define LIT(text) BASE_SLICE_LIT(text)

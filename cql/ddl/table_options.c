@@ -345,8 +345,8 @@ static int check_lz4_options(struct cqli_analysis *a, struct cqli_map *map)
     return BASE_OK;
 }
 
-/* Validates the options of compressor `name` and removes them from `map`. `stored` holds the options
- * to store. */
+/* Validates the options of compressor `name` and removes them from `map`. `stored` holds the
+ * options to store. */
 static int check_compression(struct cqli_analysis *a, struct base_slice name, struct cqli_map *map,
                              struct cqli_map *stored)
 {
@@ -425,8 +425,8 @@ static int extensions(const struct option *o, union base_table_option_ref at)
     return rc == BASE_OK ? cqli_map_to_options(o->a, &map, at.map) : rc;
 }
 
-/* Sets ScyllaDB's option set_tombstone_gc = {'mode': …}, which is stored as an extension. An empty map
- * removes it. */
+/* Sets ScyllaDB's option set_tombstone_gc = {'mode': …}, which is stored as an extension. An empty
+ * map removes it. */
 static int set_tombstone_gc(const struct option *o, struct base_table_options *t)
 {
     struct cqli_map map, all = {.what = "extensions"};

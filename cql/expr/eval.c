@@ -123,8 +123,8 @@ int cqli_eval_corrupt(struct cqli_eval *eval, const struct base_type *type)
                         cqli_format_type(type, text));
 }
 
-/* Extracts field `expr->number` from the serialized UDT `container`. A field that the value lacks is
- * null. */
+/* Extracts field `expr->number` from the serialized UDT `container`. A field that the value lacks
+ * is null. */
 static int eval_field(const struct cqli_expr *expr, struct cqli_eval *eval,
                       struct base_slice container, struct cql_value *out)
 {
@@ -164,7 +164,8 @@ static bool is_in_range(const struct range *range, struct base_slice key)
             base_value_compare(type, key, range->upto.bytes) <= 0);
 }
 
-/* Scans the serialized set or map `container` and records the entries within the bounds in `range`. */
+/* Scans the serialized set or map `container` and records the entries within the bounds in
+ * `range`. */
 static int scan_range(struct range *range, struct cqli_eval *eval, struct base_slice container)
 {
     struct base_elements it;

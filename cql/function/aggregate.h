@@ -24,9 +24,10 @@ struct cqli_accumulator {
         double sum, compensation, naive_sum;
         long double wide_sum; /* AVG: the sum after it has overflowed a double */
         bool has_overflowed;
-        /* SUM and AVG of float and double. `sum` and `compensation` are the state of Kahan summation.
-     * `naive_sum` is the sum without compensation, which is used when infinite inputs turn the Kahan
-     * sum into NaN. */
+        /* SUM and AVG of float and double. `sum` and `compensation` are the state of Kahan
+         * summation.
+     * `naive_sum` is the sum without compensation, which is used when infinite inputs turn the
+     * Kahan sum into NaN. */
     } floats;
     bool has_value;
     struct base_slice value; /* MIN and MAX; SUM and AVG of varint and decimal */

@@ -6,8 +6,8 @@
  *    considered. The error messages are Cassandra's.
  * 2. All functions are in the system keyspace. Those that were spelled differently before Cassandra
  *    5, such as toDate, have both names.
- * 3. A function receives nulls only if it has CQLI_FN_ACCEPTS_NULLS. Otherwise a null argument makes the
- *    result null. */
+ * 3. A function receives nulls only if it has CQLI_FN_ACCEPTS_NULLS. Otherwise a null argument
+ *    makes the result null. */
 #include "cql/function/function.h"
 #include "base/arena.h"
 #include "cql/core/message.h"
@@ -22,8 +22,8 @@ static const struct cqli_factories *const factory_tables[] = {
 
 /* Name lookup. */
 
-/* Returns true if `name` equals `declared_name` or, with CQLI_FN_LEGACY_NAME, equals it without underscores
- * (the Cassandra 4 spelling). */
+/* Returns true if `name` equals `declared_name` or, with CQLI_FN_LEGACY_NAME, equals it without
+ * underscores (the Cassandra 4 spelling). */
 static bool name_matches(const char *declared_name, unsigned flags, struct base_slice name)
 {
     if (base_slice_equal(base_slice_str(declared_name), name))

@@ -43,8 +43,8 @@ extern const struct cqli_factories cqli_factories_basic, cqli_factories_collecti
 /* Numeric conversions (number.c). */
 
 /* These convert a fixed-size number, which must not be null or empty. The conversion is exact if
- * possible, and otherwise follows Java. cqli_number_to_i64() saturates floating-point values, and also
- * accepts a varint, of which it returns the low 64 bits. */
+ * possible, and otherwise follows Java. cqli_number_to_i64() saturates floating-point values, and
+ * also accepts a varint, of which it returns the low 64 bits. */
 int64_t cqli_number_to_i64(const struct base_type *type, struct base_slice value);
 double cqli_number_to_double(const struct base_type *type, struct base_slice value);
 float cqli_number_to_float(const struct base_type *type, struct base_slice value);

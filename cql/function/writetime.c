@@ -10,8 +10,8 @@
 
 enum { WRITETIME, MAXWRITETIME, TTL };
 
-/* The range [first, end) of positions in a column's list of cells. `is_single_cell` is set once an element or
- * field has been selected; deeper selections stay within that cell. */
+/* The range [first, end) of positions in a column's list of cells. `is_single_cell` is set once an
+ * element or field has been selected; deeper selections stay within that cell. */
 struct cell_range {
     uint32_t first, end;
     bool is_single_cell;

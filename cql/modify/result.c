@@ -86,8 +86,8 @@ static bool is_column_fetched(const struct result_builder *s, const struct base_
     return false;
 }
 
-/* Sets the result's column metadata to [applied] followed by the first `value_column_count` selected
- * columns. */
+/* Sets the result's column metadata to [applied] followed by the first `value_column_count`
+ * selected columns. */
 static int set_column_metadata(struct result_builder *s, size_t value_column_count)
 {
     struct cql_result *result = &s->run->exec->result;

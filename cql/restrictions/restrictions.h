@@ -100,8 +100,8 @@ struct cqli_restrictions {
     uint32_t pk_count, ck_count, non_key_count;
     bool pk_complete; /* every partition key column is restricted by EQ or IN */
     bool pk_filtered; /* the partition key restrictions filter the results of a scan */
-    /* `key_is_in`: the partition key has an IN. `is_range_scan`: the query scans a token range instead
-     * of naming its partitions. */
+    /* `key_is_in`: the partition key has an IN. `is_range_scan`: the query scans a token range
+     * instead of naming its partitions. */
     bool key_is_in, is_range_scan;
     bool ck_filtered; /* some clustering restriction is a filter rather than part of a slice */
     /* `uses_index`: the query reads through a secondary index. `regular_restricted`: a regular

@@ -143,7 +143,8 @@ static int validate_write_partition_key(struct cqli_prepare *p, const struct cql
 }
 
 /* Decides whether a SELECT scans a token range and uses an index, and rejects filtering on the
- * partition key unless it is allowed. `has_usable_index` is set if an index supports some restriction. */
+ * partition key unless it is allowed. `has_usable_index` is set if an index supports some
+ * restriction. */
 static int validate_partition_key(struct cqli_prepare *p, struct cqli_restrictions *r,
                                   bool has_usable_index)
 {

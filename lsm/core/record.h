@@ -25,8 +25,8 @@ enum lsm_record_kind {
     LSM_RECORD_CANCEL = 4, /* cancels the rejected group whose position is in the payload */
     LSM_RECORD_EDIT = 5,   /* manifest edit */
     /* Readers skip unknown kinds below this value. From this value on, the payload begins with the
-     * name (`bytes`) of a feature that the reader must support, and lsmi_record_check_supported() rejects the
-     * record with that name. */
+     * name (`bytes`) of a feature that the reader must support, and lsmi_record_check_supported()
+     * rejects the record with that name. */
     LSM_RECORD_REQUIRES_FEATURE = 128,
 };
 

@@ -174,7 +174,8 @@ struct lsmi_mt_source {
  * its first use, and retains its memory between uses until lsmi_mt_source_fini(). */
 bool lsmi_mt_source_init(struct lsmi_mt_source *src, struct lsmi_memtable *mt,
                          const struct base_read *cmd);
-/* Opens a source like lsmi_mt_source_init(), on a snapshot taken by lsmi_memtable_take_snapshot(). */
+/* Opens a source like lsmi_mt_source_init(), on a snapshot taken by
+ * lsmi_memtable_take_snapshot(). */
 bool lsmi_mt_source_init_at(struct lsmi_mt_source *src, struct lsmi_memtable *mt,
                             const struct base_read *cmd, const uint64_t seq[LSMI_SHARDS_MAX]);
 /* Takes a snapshot by storing each shard's current sequence number in `seq`. */

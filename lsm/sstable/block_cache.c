@@ -128,8 +128,8 @@ static void remove_slot(struct shard *s, size_t at)
     lsmi_block_unpin(b);
 }
 
-/* Evicts unpinned blocks until `wanted` more bytes fit, or the clock hand has made USE_COUNT_MAX + 1
- * revolutions. */
+/* Evicts unpinned blocks until `wanted` more bytes fit, or the clock hand has made USE_COUNT_MAX +
+ * 1 revolutions. */
 static void evict_until_fits(struct shard *s, size_t limit, size_t wanted)
 {
     size_t moves = s->slot_count * (USE_COUNT_MAX + 1), mask = s->slot_count - 1;

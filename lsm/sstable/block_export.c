@@ -49,8 +49,8 @@ static int seek_to_position(struct lsmi_sst_cursor *c, const struct lsmi_run_pos
 }
 
 /* Collects blocks into `run`, starting at the cursor and skipping blocks before the file offset
- * `exported_offset`. Stops when the run is full, the file ends or a block lies entirely after `span`, and
- * stores the reason in `stop_reason`. */
+ * `exported_offset`. Stops when the run is full, the file ends or a block lies entirely after
+ * `span`, and stores the reason in `stop_reason`. */
 static int collect_blocks(struct lsmi_sst_cursor *c, const struct lsm_token_range *span,
                           uint64_t exported_offset, size_t size_max, struct block_run *run,
                           enum stop_reason *stop_reason, struct base_err *err)

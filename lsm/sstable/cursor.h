@@ -48,7 +48,8 @@ struct lsmi_sst_cursor {
     size_t slice;                     /* index into the command's slices */
     enum lsmi_slice_phase phase;
     bool
-        is_at_start_block; /* `data` is the block that the index gives for the slice's start bound */
+        /* `data` is the block that the index gives for the slice's start bound */
+        is_at_start_block;
     /* In a forward read, the next row and one past the slice's last row in this block. In a
      * reversed read, one past the next row, and the last row to return. */
     uint32_t row, stop;

@@ -137,7 +137,8 @@ struct lsmi_component {
 };
 
 struct lsm_sstable {
-    /* Set by the owner before the SSTable is shared; may be NULL. See lsmi_sst_report_corruption. */
+    /* Set by the owner before the SSTable is shared; may be NULL. See
+     * lsmi_sst_report_corruption. */
     /* first argument of `on_corrupt` */
     void (*on_corrupt)(void *owner, struct lsm_sstable *sst, int64_t first, int64_t last,
                        struct base_err *err);

@@ -2,8 +2,8 @@
  * ("hello"), and batching.
  *
  * At the end of a loop iteration, each lane's queue is sent as one POST. The exception is a queue
- * below gather_bytes whose lane started a POST less than BATCH_DELAY_NS ago; it waits until that POST
- * finishes or reaches that age. Batches therefore grow with load, a single message is sent
+ * below gather_bytes whose lane started a POST less than BATCH_DELAY_NS ago; it waits until that
+ * POST finishes or reaches that age. Batches therefore grow with load, a single message is sent
  * immediately, and a slow reply delays other messages by at most BATCH_DELAY_NS.
  *
  * Invariants:

@@ -10,8 +10,8 @@
  * Invariants:
  * 1. net_frame_get() accepts what net_frame_put() writes and nothing else. Unused bits are zero.
  * 2. Items are extension fields, which let later versions add data outside the body. An unknown
- *    item is skipped if its number is below ITEM_REQUIRED_MIN. Otherwise the message is decoded but marked,
- *    so that it is rejected. */
+ *    item is skipped if its number is below ITEM_REQUIRED_MIN. Otherwise the message is decoded but
+ *    marked, so that it is rejected. */
 #include "base/checksum.h"
 #include "net/internode/internode_private.h"
 

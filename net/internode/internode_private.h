@@ -55,8 +55,8 @@ struct neti_credential {
     enum neti_credential_kind kind;
 };
 
-/* Anti-replay window. Records which of the NETI_REPLAY_WINDOW_SIZE sequence numbers up to `top` have been
- * received. */
+/* Anti-replay window. Records which of the NETI_REPLAY_WINDOW_SIZE sequence numbers up to `top`
+ * have been received. */
 struct neti_replay_window {
     uint64_t top;
     uint64_t bits[NETI_REPLAY_WINDOW_SIZE / 64];

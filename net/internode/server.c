@@ -1,7 +1,7 @@
 /* Inbound side of internode messaging: handshakes and POSTs of frames. The messages of a POST are
  * dispatched individually. Each reply is sent at the end of the loop iteration that produced it,
- * unless the previous chunk was sent less than REPLY_DELAY_NS ago and more replies are outstanding. It
- * is then delayed briefly, so that replies that trickle in are batched.
+ * unless the previous chunk was sent less than REPLY_DELAY_NS ago and more replies are outstanding.
+ * It is then delayed briefly, so that replies that trickle in are batched.
  *
  * Invariants:
  * 1. A POST's body and frames stay valid until its last message has been released by

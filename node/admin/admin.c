@@ -2,9 +2,10 @@
  * This file has the command table with its help, the dispatcher and shared helpers. The commands
  * are in tables.c, cluster.c, work.c and the other files of this directory.
  *
- * A command with the flag `USES_TABLES` runs between nodei_enter_store() and nodei_leave_store(), so that no table
- * can be dropped while it is in use: DROP waits for a running flush or compaction of any table.
- * Commands that query or wait for the cluster run outside that section and therefore block nothing.
+ * A command with the flag `USES_TABLES` runs between nodei_enter_store() and nodei_leave_store(),
+ * so that no table can be dropped while it is in use: DROP waits for a running flush or compaction
+ * of any table. Commands that query or wait for the cluster run outside that section and therefore
+ * block nothing.
  *
  * Terms in the help texts: a token range of a table is "fenced" when corruption may have destroyed
  * some of its rows on this node. Local reads of the range are blocked until it has been fetched
@@ -736,8 +737,9 @@ static int run_command(struct nodei_admin *call, const struct command *command,
 /* Validates the command and runs it in this process. Two kinds of handle cannot run every command:
  *  - A secondary instance (`is_secondary`) has opened the store read-only, so it rejects commands
  *    that change state.
- *  - A coordinator-only node stores no data, so it rejects commands with the flag `NEEDS_STORE`. If it is
- *    merely a client of a cluster over the native protocol (`foreign`), it rejects all commands. */
+ *  - A coordinator-only node stores no data, so it rejects commands with the flag `NEEDS_STORE`. If
+ *    it is merely a client of a cluster over the native protocol (`foreign`), it rejects all
+ *    commands. */
 static int run_locally(struct node *node, const char *command, const char *const *args,
                        size_t arg_count, struct base_buf *json, struct base_err *err)
 {

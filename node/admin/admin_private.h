@@ -76,8 +76,8 @@ struct nodei_snapshot {
     size_t stream_count;
     char own_address[80]; /* storage for the member's address on a standalone node */
 };
-/* Takes a snapshot of the cluster. The caller releases it with nodei_snapshot_close(), which is also
- * safe after a failure. */
+/* Takes a snapshot of the cluster. The caller releases it with nodei_snapshot_close(), which is
+ * also safe after a failure. */
 BASE_MUST int nodei_snapshot_open(struct node *node, struct nodei_snapshot *snapshot,
                                   struct base_err *err);
 void nodei_snapshot_close(struct nodei_snapshot *snapshot); /* also accepts a zeroed snapshot */

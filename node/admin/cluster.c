@@ -1,9 +1,9 @@
 /* The nodetool commands that describe the cluster: status, ring, describecluster, gossipinfo and
  * getendpoints.
  *
- * nodei_snapshot_open() copies the cluster state in a single call on the event loop's thread, and the
- * result is built on the caller's thread. A result is therefore a consistent snapshot, and building
- * it does not block the loop. */
+ * nodei_snapshot_open() copies the cluster state in a single call on the event loop's thread, and
+ * the result is built on the caller's thread. A result is therefore a consistent snapshot, and
+ * building it does not block the loop. */
 #include <inttypes.h>
 #include <math.h>
 #include <stdio.h>

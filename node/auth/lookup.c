@@ -82,9 +82,10 @@ static int choose_next_level(const struct nodei_lookup *lookup, int rc, bool fou
     return half ? half : BASE_CL_ONE;
 }
 
-/* Processes the result of a read, and starts the next read if choose_next_level() asks for one. A read is
- * conclusive if it must have seen every write that reached a quorum. An inconclusive read that
- * finds no row of the default superuser fails, because it would enable the default password. */
+/* Processes the result of a read, and starts the next read if choose_next_level() asks for one. A
+ * read is conclusive if it must have seen every write that reached a quorum. An inconclusive read
+ * that finds no row of the default superuser fails, because it would enable the default
+ * password. */
 static enum cql_progress handle_read_result(struct nodei_lookup *lookup)
 {
     struct base_slice values[NODEI_ROLE_COLUMN_COUNT];

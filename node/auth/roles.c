@@ -261,8 +261,8 @@ static bool is_own_role(const struct role_op *op)
     return op->client->principal && strcmp(op->name, op->client->principal->role) == 0;
 }
 
-/* Checks the role's existence against the statement. On success, `must_write` is set to false if IF EXISTS
- * or IF NOT EXISTS leaves nothing to write. */
+/* Checks the role's existence against the statement. On success, `must_write` is set to false if IF
+ * EXISTS or IF NOT EXISTS leaves nothing to write. */
 static int check_exists(struct role_op *op, bool *must_write)
 {
     const struct nodei_role *role = &op->lookup.role;

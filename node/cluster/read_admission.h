@@ -38,8 +38,8 @@ struct nodei_read_ticket {
     size_t wanted; /* bytes that it waits for; 0 if it has only yielded */
     size_t held;   /* bytes reserved by this read */
     /* `is_waiting` is set while the read is in its client's queue. The other two are set when it is
-     * resumed: `is_admitted` lets the repeated nodei_read_try_reserve() succeed without a check, and
-     * `was_resumed` does the same for the next nodei_read_try_next_page(). */
+     * resumed: `is_admitted` lets the repeated nodei_read_try_reserve() succeed without a check,
+     * and `was_resumed` does the same for the next nodei_read_try_next_page(). */
     bool is_waiting, is_admitted, was_resumed;
 };
 struct nodei_read_admission {
@@ -57,8 +57,8 @@ void nodei_read_admission_init(struct nodei_read_admission *admission, struct ne
 /* Cancels the timer. No read may be waiting or holding memory. */
 void nodei_read_admission_fini(struct nodei_read_admission *admission);
 
-/* Requests permission to process one row. Returns false if the read must yield; `on_resume` is called when
- * it may continue. */
+/* Requests permission to process one row. Returns false if the read must yield; `on_resume` is
+ * called when it may continue. */
 BASE_MUST bool nodei_read_try_next_row(struct nodei_read_admission *admission,
                                        struct nodei_read_ticket *ticket);
 /* Requests permission to fetch another page after one that produced no result. Like

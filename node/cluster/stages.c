@@ -7,16 +7,17 @@
  *  1. An operation is pending from its submission until its `done`, which runs on the loop thread.
  *  2. A result is queued for the loop as soon as it is ready, before the next read begins. One
  *     wakeup of the loop delivers all queued results. Results of long reads are processed for
- *     LONG_READ_SLICE_NS per loop iteration, but at least one of them, and then yield to other work.
+ *     LONG_READ_SLICE_NS per loop iteration, but at least one of them, and then yield to other
+ *     work.
  *  3. Group commit: queued writes with the same durability and epoch form one commit log group of
  *     up to GROUP_BYTES, so that under load one write() serves many. If the store rejects a group,
  *     its writes are retried individually and each gets its own result.
  *  4. The writes of one loop iteration are grouped and executed at its end, after messages have
  *     been sent. The loop writes the group itself if it is small, no earlier write is in flight,
  *     and the store needs only one write() to an existing file. That saves two wakeups
- *     (docs/decisions/0011). If such a write takes longer than SLOW_WRITE_NS, all writes go to the thread
- *     for SLOW_DISK_BACKOFF_NS. When writes arrive one at a time, each is executed and completed
- *     immediately.
+ *     (docs/decisions/0011). If such a write takes longer than SLOW_WRITE_NS, all writes go to the
+ *     thread for SLOW_DISK_BACKOFF_NS. When writes arrive one at a time, each is executed and
+ *     completed immediately.
  *  5. A thread starts with its first operation, blocks all signals, and sleeps without a
  *     timeout. */
 
@@ -70,8 +71,8 @@ static void complete_store_op(struct nodei_stages *work, struct repl_store_op *o
     op->done(op);
 }
 
-/* Runs the callbacks of completed long reads for at most LONG_READ_SLICE_NS, and leaves the rest to the next
- * loop iteration (invariant 2). */
+/* Runs the callbacks of completed long reads for at most LONG_READ_SLICE_NS, and leaves the rest to
+ * the next loop iteration (invariant 2). */
 static void deliver_long_reads(struct nodei_stages *work)
 {
     const uint64_t iteration_ns = net_loop_now(work->loop).ns;

@@ -98,7 +98,8 @@ void nodei_settings_finish(struct nodei_settings *settings);
 BASE_MUST int nodei_settings_load(struct nodei_settings *settings, const char *path,
                                   struct base_err *err);
 /* Loads DIR/ringlet.yaml, if it exists, without following a symbolic link. If `untrusted` is set,
- * applies only the options that are safe (option_table.c), and notes another in `rejected_option`. */
+ * applies only the options that are safe (option_table.c), and notes another in
+ * `rejected_option`. */
 BASE_MUST int nodei_settings_load_directory(struct nodei_settings *settings, const char *dir,
                                             bool untrusted, struct base_err *err);
 /* Like nodei_settings_set, for an option from an untrusted ringlet.yaml. */

@@ -234,8 +234,8 @@ struct nodei_lifecycle {
     int (*enable_writes)(struct node *node, struct base_err *err);
 };
 
-/* Returns a new reference to the open node that matches `config`, or starts one through `lifecycle`.
- * `daemon` may be NULL. Thread-safe. */
+/* Returns a new reference to the open node that matches `config`, or starts one through
+ * `lifecycle`. `daemon` may be NULL. Thread-safe. */
 BASE_MUST int nodei_registry_open(const struct nodei_lifecycle *lifecycle,
                                   const struct node_config *config,
                                   const struct nodei_daemon *daemon, struct node **out,

@@ -102,7 +102,8 @@ enum list_position {
  *  - POSITION_APPENDED, POSITION_PREPENDED: it is to be appended or prepended.
  *  - POSITION_ALREADY_ADDED: this write has added it earlier, so CQL cannot address it.
  *
- * Sets *ticks to the element's index for POSITION_INDEXED, and to its position in ticks otherwise. */
+ * Sets *ticks to the element's index for POSITION_INDEXED, and to its position in ticks
+ * otherwise. */
 static int classify_element(const struct row_translator *a, const struct base_column *column,
                             enum list_position *out, int64_t *ticks)
 {

@@ -186,9 +186,9 @@ int nodei_connection_take(struct nodei_foreign *f, struct nodei_connection_spec 
                           struct nodei_connection **out, struct base_err *err)
 {
     struct base_err local_err = {0};
-    err =
-        err ? err
-            : &local_err; /* nodei_foreign_find_live_host() returns the last node's error from here */
+    err = err ? err
+              /* nodei_foreign_find_live_host() returns the last node's error from here */
+              : &local_err;
     struct nodei_connection *conn = NULL;
     int rc = BASE_E_UNAVAILABLE;
     while (!is_final(rc)) {

@@ -190,8 +190,8 @@ struct nodei_connection_spec { /* requirements for a connection */
  * node can be reached. */
 BASE_MUST int nodei_connection_take(struct nodei_foreign *f, struct nodei_connection_spec *wanted,
                                     struct nodei_connection **out, struct base_err *err);
-/* Takes an idle connection to `host`, or to any node for DRIVER_NO_HOST. With `without_keyspace`, skips
- * connections that have a current keyspace. Returns NULL if there is none. */
+/* Takes an idle connection to `host`, or to any node for DRIVER_NO_HOST. With `without_keyspace`,
+ * skips connections that have a current keyspace. Returns NULL if there is none. */
 struct nodei_connection *nodei_connection_take_idle(struct nodei_foreign *f, size_t host,
                                                     bool without_keyspace);
 /* Removes a connection that the caller holds from the pool, closes it and frees it. */

@@ -1,5 +1,5 @@
-/* NODEI_REQUEST_AVAILABLE: an attached process asks the owner whether enough replicas are alive for a
- * write that it is about to buffer (node/session/write_checks.h). */
+/* NODEI_REQUEST_AVAILABLE: an attached process asks the owner whether enough replicas are alive for
+ * a write that it is about to buffer (node/session/write_checks.h). */
 #include "base/consistency.h"
 #include "node/client.h"
 #include "node/ipc/ipc_private.h"

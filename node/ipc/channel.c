@@ -33,7 +33,8 @@ enum { HUNG_UP = 1, SERVER_LEFT = 2, TURN_STEP = 4 };
 #define AREA_SIZE ((size_t)256 << 10)
 #define POLICY_CHECK_INTERVAL_NS 20000000L /* interval between checks of the wait policy */
 #define SPIN_NS 20000                      /* time spent spinning before sleeping */
-/* After SPIN_TRIES unsuccessful spins in a row, the next SPIN_BACKOFF_WAITS waits sleep immediately. */
+/* After SPIN_TRIES unsuccessful spins in a row, the next SPIN_BACKOFF_WAITS waits sleep
+ * immediately. */
 enum { SPIN_TRIES = 4, SPIN_BACKOFF_WAITS = 64 };
 
 struct nodei_channel_memory {
@@ -256,8 +257,8 @@ static int hand_over(struct nodei_channel *channel, struct base_err *err)
 
 /* Messages. */
 
-/* Copies up to CHUNK_LEN_MAX bytes from offset `at` of the concatenated `parts`. Returns the number of
- * bytes copied. */
+/* Copies up to CHUNK_LEN_MAX bytes from offset `at` of the concatenated `parts`. Returns the number
+ * of bytes copied. */
 static size_t copy_parts(uint8_t *out, const struct base_slice *parts, size_t count, size_t at)
 {
     size_t len = 0;

@@ -11,7 +11,8 @@
  * Invariants:
  *  1. A channel is either idle in the pool or held by one requester, which returns it only after
  *     receiving the response.
- *  2. `owner_generation` is incremented at each change of owner. A channel to an earlier owner is discarded.
+ *  2. `owner_generation` is incremented at each change of owner. A channel to an earlier owner is
+ *     discarded.
  *  3. Lock order: node->owner_lock (held while finding an owner), then the pool's mutex (held
  *     briefly). */
 #include <errno.h>

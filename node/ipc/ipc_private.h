@@ -94,9 +94,10 @@ BASE_MUST int nodei_secondary_handle(struct nodei_secondary *s, const struct nod
 /* Tests whether an owner that runs as `server` serves processes of the user `client`. (owner.c) */
 bool nodei_ipc_is_user_allowed(const struct node *node, uid_t server, uid_t client);
 
-/* Sends a request to the owner and waits for the complete response. *body points into `response`. If
- * the owner exits while it has the request, resends it to the next owner when `can_resend` is set, and
- * returns UNKNOWN otherwise. `session` is checked for interrupts and may be NULL. (client.c) */
+/* Sends a request to the owner and waits for the complete response. *body points into `response`.
+ * If the owner exits while it has the request, resends it to the next owner when `can_resend` is
+ * set, and returns UNKNOWN otherwise. `session` is checked for interrupts and may be NULL.
+ * (client.c) */
 BASE_MUST int nodei_call_owner(struct node *node, struct node_session *session,
                                const struct base_slice *parts, size_t count, bool can_resend,
                                struct base_buf *response, struct base_slice *body,

@@ -83,8 +83,8 @@ uint64_t nodei_trace_install_observer(const struct nodei_client *client);
 void nodei_trace_replicas(struct nodei_client *client, const struct base_table *table,
                           struct base_slice pkey, bool write);
 
-/* nodei_record_repair_history() records a finished repair of a keyspace in system_distributed, in the
- * background (repair_history.c). */
+/* nodei_record_repair_history() records a finished repair of a keyspace in system_distributed, in
+ * the background (repair_history.c). */
 struct repl_repair_report;
 void nodei_record_repair_history(struct node *node, const struct repl_repair_report *report);
 

@@ -13,8 +13,8 @@
  * Invariants:
  *  1. The client owns a trace until nodei_trace_end(). After that the trace frees itself, because
  *     the client may be gone.
- *  2. At most WRITES_IN_FLIGHT_MAX traces are being written; further ones are dropped with a warning. A
- *     trace keeps at most EVENTS_MAX events.
+ *  2. At most WRITES_IN_FLIGHT_MAX traces are being written; further ones are dropped with a
+ *     warning. A trace keeps at most EVENTS_MAX events.
  *  3. Every role can read traces, and spans leave the node. A trace therefore holds only the
  *     redacted text of its statement (base/redact/redact.h), and no bound values. */
 #include <arpa/inet.h>

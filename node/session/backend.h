@@ -30,8 +30,9 @@ struct node_session;
 struct nodei_pages;
 struct nodei_tally;
 
-/* The row stream of a read. Zero it before first use. When the read ends, the backend's `release_stream`
- * releases the stream but keeps its memory, which the next read on the same backend reuses. */
+/* The row stream of a read. Zero it before first use. When the read ends, the backend's
+ * `release_stream` releases the stream but keeps its memory, which the next read on the same
+ * backend reuses. */
 struct nodei_stream {
     struct base_source *source; /* includes the transaction's writes; open, released or NULL */
     struct nodei_pages *pages;  /* remote pages (node/session/pages.h) */
@@ -89,7 +90,8 @@ struct nodei_backend {
      * does not support transactions. */
     int (*transact)(struct node_session *session, struct base_transaction *spec,
                     struct base_err *err);
-    /* Opens stream->source. `cmd` must stay valid until the stream is released with `release_stream`. */
+    /* Opens stream->source. `cmd` must stay valid until the stream is released with
+     * `release_stream`. */
     int (*read)(struct node_session *session, const struct base_table *table, struct base_read *cmd,
                 int consistency, struct nodei_stream *stream, struct base_err *err);
     /* Ends the read and releases what it holds, but keeps the stream's memory for reuse. */

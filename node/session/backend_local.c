@@ -57,8 +57,8 @@ static uint64_t get_lock_mask(struct base_slice pkey)
     return (uint64_t)1 << (base_checksum(pkey.data, pkey.len) % NODEI_CONDITION_LOCKS);
 }
 
-/* Takes `locks` and returns the set to pass to unlock_partitions(). Takes nothing and returns 0 if the session
- * already holds the locks that it needs. */
+/* Takes `locks` and returns the set to pass to unlock_partitions(). Takes nothing and returns 0 if
+ * the session already holds the locks that it needs. */
 static uint64_t lock_partitions(struct node_session *session, uint64_t locks)
 {
     if (session->has_locks || !locks)
@@ -102,8 +102,8 @@ static uint64_t get_transactional_locks(const struct node_session *session,
  *  - write_once() makes one attempt as a counter, conditional or plain write.
  *  - write_group() passes the resulting mutations to the store. */
 
-/* Implements nodei_backend.check_table. Returns NOTFOUND if `table` no longer exists, and sets *durable
- * to whether its keyspace has durable_writes. */
+/* Implements nodei_backend.check_table. Returns NOTFOUND if `table` no longer exists, and sets
+ * *durable to whether its keyspace has durable_writes. */
 static int check_table(struct node_session *session, const struct base_table *table, bool *durable,
                        struct base_err *err)
 {
@@ -121,9 +121,9 @@ static int check_table(struct node_session *session, const struct base_table *ta
 /* Writes one commit log group. Under back-pressure it waits in short slices, so that it can be
  * interrupted and does not block DROP TABLE.
  *
- * `has_view_updates` means that the caller has already included any materialized view updates in `spec`.
- * If it is false and the schema has views, the write goes to nodei_write_with_views(), which adds
- * the updates and comes back through nodei_store_write(). */
+ * `has_view_updates` means that the caller has already included any materialized view updates in
+ * `spec`. If it is false and the schema has views, the write goes to nodei_write_with_views(),
+ * which adds the updates and comes back through nodei_store_write(). */
 static int write_group(struct node_session *session, const struct base_write *spec, bool durable,
                        bool has_view_updates, struct base_err *err)
 {

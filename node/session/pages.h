@@ -45,8 +45,8 @@ void nodei_pages_free(struct nodei_pages *pages); /* accepts NULL */
 typedef int nodei_pages_open_fn(struct node_session *session, const struct base_table *table,
                                 const struct base_read *cmd, int consistency,
                                 struct nodei_stream *stream, struct base_err *err);
-/* Implements nodei_backend.read (backend.h) over pages. Starts the read with `request_next` and opens
- * stream->source as the merge of the pages and the transaction's own writes. */
+/* Implements nodei_backend.read (backend.h) over pages. Starts the read with `request_next` and
+ * opens stream->source as the merge of the pages and the transaction's own writes. */
 BASE_MUST int nodei_pages_read(struct node_session *session, const struct base_table *table,
                                struct base_read *cmd, int consistency, struct nodei_stream *stream,
                                nodei_pages_open_fn *request_next, struct base_err *err);

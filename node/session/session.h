@@ -72,9 +72,9 @@ bool nodei_is_counter_write(const struct node_session *session, const struct bas
 BASE_MUST int nodei_cluster_wait(struct node *node, const struct node_session *session,
                                  struct base_err *err);
 
-/* Calls nodei_enter_store, which keeps the store and its tables alive until nodei_leave_store, if this process
- * still owns the store. Otherwise returns CLOSED, and the request is repeated with the node's new
- * backend. */
+/* Calls nodei_enter_store, which keeps the store and its tables alive until nodei_leave_store, if
+ * this process still owns the store. Otherwise returns CLOSED, and the request is repeated with the
+ * node's new backend. */
 BASE_MUST int nodei_store_enter(struct node_session *session, struct base_err *err);
 /* Writes mutations to a standalone store as one commit log group. They must already include any
  * materialized view updates. */
@@ -115,7 +115,8 @@ BASE_MUST int nodei_stamp_commit(struct node_session *session, const struct base
  * transaction's statements take effect in their order. The new mutations live in `arena`. */
 BASE_MUST int nodei_stamp_buffered(struct node_session *session, struct base_arena *arena,
                                    struct base_write *spec, struct base_err *err);
-/* Like nodei_txn_open_source, but the writes win against all rows of `page`, as they will at commit. */
+/* Like nodei_txn_open_source, but the writes win against all rows of `page`, as they will at
+ * commit. */
 BASE_MUST int nodei_txn_open_source_above(struct node_session *session, const struct base_read *cmd,
                                           struct base_slice page, struct base_source **out,
                                           struct base_err *err);

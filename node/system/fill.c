@@ -251,8 +251,8 @@ void nodei_fill_discard_row(struct nodei_fill *fill)
     memset(fill->values, 0, fill->table->column_count * sizeof *fill->values);
 }
 
-/* Returns true if the read selects the current partition; is_row_selected() does the same for the row.
- * Rows that are not selected are never stored, so they use no memory. */
+/* Returns true if the read selects the current partition; is_row_selected() does the same for the
+ * row. Rows that are not selected are never stored, so they use no memory. */
 static bool is_partition_selected(const struct nodei_fill *fill)
 {
     const struct base_read *cmd = fill->cmd;

@@ -1,8 +1,8 @@
 /* Virtual system tables, whose rows are computed from the node's state when they are read.
  *
  * To add a table, append an entry to the list at the end of the appropriate file and write its fill
- * function. That function may produce every row, because nodei_fill_finish_row() discards the rows that
- * the read does not select. */
+ * function. That function may produce every row, because nodei_fill_finish_row() discards the rows
+ * that the read does not select. */
 #ifndef NODE_SYSTEM_SYSTEM_H
 #define NODE_SYSTEM_SYSTEM_H
 

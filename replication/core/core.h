@@ -386,8 +386,8 @@ BASE_MUST int repli_check_change_supported(const struct repl *repl,
 BASE_MUST int repli_check_cluster_version(const struct repl *repl, struct base_err *err);
 
 /* Appends `mutations` for later application, stamped with `epoch`, under which they were accepted
- * (base_mutations_put_with_epoch). Every writer that stores or retries mutations must do this, so that
- * the store can discard them after a TRUNCATE. They are appended unchanged until all members
+ * (base_mutations_put_with_epoch). Every writer that stores or retries mutations must do this, so
+ * that the store can discard them after a TRUNCATE. They are appended unchanged until all members
  * support stamps. Returns CORRUPT, NOMEM or LIMIT. */
 BASE_MUST int repli_put_with_epoch(const struct repl *repl, struct base_buf *out,
                                    struct base_slice mutations, uint64_t epoch);

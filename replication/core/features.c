@@ -4,14 +4,14 @@
  * Invariants:
  *  1. Nothing that needs a feature is proposed, sent or written until all members support it, so an
  *     older program never meets data that it cannot interpret.
- *  2. The cluster version (ring_cluster_version()) never decreases, so an enabled feature stays enabled. A
- *     program that supports only earlier versions refuses to start. Any member may be downgraded
- *     until the last one has been upgraded.
+ *  2. The cluster version (ring_cluster_version()) never decreases, so an enabled feature stays
+ *     enabled. A program that supports only earlier versions refuses to start. Any member may be
+ *     downgraded until the last one has been upgraded.
  *
  * To add a feature, add a name to enum repl_feature and a row below with the version that
  * introduces it. BASE_VERSION_GREATEST is incremented once per release that adds features. Call
- * repl_has_feature() or repl_require_feature() wherever use of the feature begins. If a metadata log change needs the
- * feature, add it to required_feature(). */
+ * repl_has_feature() or repl_require_feature() wherever use of the feature begins. If a metadata
+ * log change needs the feature, add it to required_feature(). */
 #include "base/row/mutation.h"
 #include "replication/core/core.h"
 #include "replication/replication.h"

@@ -294,8 +294,8 @@ struct repl_config {
     /* HOST:PORT of each seed. A node whose own address is listed may form the cluster. */
     const struct base_slice *seeds;
     size_t seed_count;
-    /* The dead member that this node replaces when it joins, in the syntax of ring_member_find_by_name().
-     * Empty if none. */
+    /* The dead member that this node replaces when it joins, in the syntax of
+     * ring_member_find_by_name(). Empty if none. */
     struct base_slice replace;
     /* The node stores no data. `seeds` are its contacts, and `address` is empty. */
     bool coordinator_only;

@@ -22,8 +22,8 @@
 struct repli_phi {
     uint64_t initial_interval_ns; /* initial estimate: two gossip intervals */
     uint64_t last_ns;             /* time of the last heartbeat; 0 if none */
-    /* Ring buffer of `count` intervals, in units of initial_interval_ns / UINT16_MAX. `next` is the slot to
-     * write, which holds the oldest once the buffer is full. */
+    /* Ring buffer of `count` intervals, in units of initial_interval_ns / UINT16_MAX. `next` is the
+     * slot to write, which holds the oldest once the buffer is full. */
     uint16_t *intervals;
     uint32_t sum; /* sum of the intervals */
     uint16_t count, next, cap;

@@ -22,8 +22,8 @@ struct repli_evaluation {
     struct base_arena arena;
 };
 /* Evaluates the conditions and sets `holds`, `is_stored`, `newest_us` and `current`. `source` must
- * yield the rows selected by base_conditions_compute_slices(), including tombstones. May block, so it must
- * not run on the event loop. */
+ * yield the rows selected by base_conditions_compute_slices(), including tombstones. May block, so
+ * it must not run on the event loop. */
 BASE_MUST int repli_lwt_evaluate(struct repli_evaluation *evaluation, struct base_source *source,
                                  struct base_err *err);
 

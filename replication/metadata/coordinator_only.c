@@ -6,9 +6,10 @@
  *  1. The node is ready (stage MEMBER) once it has a cluster's snapshot and one liveness report,
  *     and the cluster's time has been measured (docs/decisions/0053). It then stays ready.
  *  2. An idle node sends nothing while all members are up. It requests liveness when a request
- *     begins and the last report is older than LIVENESS_MAX_AGE_NS, and entries when a reply shows a higher
- *     epoch. It polls until it is ready, and while any member is reported down. Otherwise the first
- *     request after a long idle period could fail because of a member that has long been up again.
+ *     begins and the last report is older than LIVENESS_MAX_AGE_NS, and entries when a reply shows
+ *     a higher epoch. It polls until it is ready, and while any member is reported down. Otherwise
+ *     the first request after a long idle period could fail because of a member that has long been
+ *     up again.
  *  3. The contacts are the configured seeds, followed by all members. When one fails, the next is
  *     tried.
  *  4. A change is sent to another contact only if the previous one certainly proposed nothing.
@@ -529,7 +530,8 @@ int repli_coordinator_only_check_contacts(struct repl *repl, bool *is_outdated,
                                           struct base_err *err)
 {
     const struct repli_coordinator_only *node = repl->coordinator_only;
-    /* A busy node refreshes after LIVENESS_MAX_AGE_NS, so only an idle or isolated one is outdated. */
+    /* A busy node refreshes after LIVENESS_MAX_AGE_NS, so only an idle or isolated one is
+     * outdated. */
     *is_outdated = repli_now(repl) - node->liveness_ns >= 2 * LIVENESS_MAX_AGE_NS;
     if (!*is_outdated)
         refresh_liveness(repl);

@@ -711,8 +711,8 @@ static void await_removal(struct repl *repl)
 /* Returns true if the phase shows that this process has seen the node as a full member. COPYING
  * counts only if the node is not bootstrapping but streaming again after missing a repair.
  *
- * run_step() uses this when the ring marks the node as `gone`, to distinguish a removed member from a
- * cancelled join, which is tried again. A node that is already marked at startup counts as a
+ * run_step() uses this when the ring marks the node as `gone`, to distinguish a removed member from
+ * a cancelled join, which is tried again. A node that is already marked at startup counts as a
  * cancelled join: only those stay listed in that state. */
 static bool was_full_member(const struct repli_join *j)
 {

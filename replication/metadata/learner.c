@@ -9,8 +9,8 @@
  *     fetched later; `target` records that it exists.
  *  3. Only chosen entries arrive (from LEARN, from a FETCH of a member's log, or from the local
  *     proposer), so the first copy of an entry is as good as any other.
- *  4. An entry that fails to apply is dropped and fetched again. After APPLY_FAILURES_MAX failures the
- *     log stops on this node.
+ *  4. An entry that fails to apply is dropped and fetched again. After APPLY_FAILURES_MAX failures
+ *     the log stops on this node.
  *  5. A quorum recovery entry (RING_CHANGE_RECOVER) jumps to a much higher epoch. It cannot be
  *     appended to the earlier entries, so its result is installed like a checkpoint.
  *  6. A checkpoint replaces all entries up to its epoch. It is installed when it is complete and

@@ -15,8 +15,8 @@ struct ring_change;
 /* Subsystem hooks: `open` only allocates, and `start` runs after all subsystems are open.
  * `on_epoch` announces new snapshots. `close` cancels RPCs and timers and ends client requests. */
 /* The metadata subsystem handles the META_* verbs except META_SEED. */
-/* Records that `peer_id` has applied `epoch`, which this node has not, and fetches the missing entries
- * from that node or another member. Repeated calls are cheap. */
+/* Records that `peer_id` has applied `epoch`, which this node has not, and fetches the missing
+ * entries from that node or another member. Repeated calls are cheap. */
 void repli_metadata_catch_up(struct repl *repl, struct base_uuid peer_id, uint64_t epoch);
 /* Queues a copy of a chosen entry to be applied in order, and fetches any missing predecessors.
  * `parent` is the hash of the preceding entry in the source's log, or 0 to skip that check. */

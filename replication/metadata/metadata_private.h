@@ -58,8 +58,8 @@ struct repli_acceptor_response {
     struct repli_ballot accepted;
     struct base_slice value;
 };
-/* A heap-allocated request. repli_acceptor_submit() takes ownership, calls `responded` exactly once,
- * possibly before it returns, and then frees the request. */
+/* A heap-allocated request. repli_acceptor_submit() takes ownership, calls `responded` exactly
+ * once, possibly before it returns, and then frees the request. */
 struct repli_acceptor_request {
     enum repli_acceptor_kind kind;
     uint64_t epoch;
@@ -221,8 +221,8 @@ void repli_learner_close(struct repl *repl);
 const char *repli_learner_get_failure(const struct repl *repl);
 /* Fetches entries up to `epoch` from `source`, which need not be a known member. */
 void repli_learner_fetch_from(struct repl *repl, struct repli_peer source, uint64_t epoch);
-/* The first byte of a META_FETCH response. REPLI_FETCH_TRUNCATED means that the entry following `after`
- * has been truncated. In a request's flags, bit 0 (REPLI_FETCH_PIECE) requests a piece of a
+/* The first byte of a META_FETCH response. REPLI_FETCH_TRUNCATED means that the entry following
+ * `after` has been truncated. In a request's flags, bit 0 (REPLI_FETCH_PIECE) requests a piece of a
  * checkpoint. */
 enum { REPLI_FETCH_ENTRIES = 0, REPLI_FETCH_PIECE = 1, REPLI_FETCH_TRUNCATED = 2 };
 /* Handles META_FETCH. */
@@ -348,8 +348,8 @@ size_t repli_quorum_recovery_list_acceptors(const struct repl *repl,
  * of the old group, that is, of the membership before the recovery (quorum_recovery.c, invariant
  * 4). */
 bool repli_quorum_recovery_in_doubt(const struct repl *repl);
-/* Reports the `value` that phase 1 among repli_quorum_recovery_list_acceptors() has selected. Returns
- * whether that quorum may choose it. If not, the next round uses the ordinary voters. */
+/* Reports the `value` that phase 1 among repli_quorum_recovery_list_acceptors() has selected.
+ * Returns whether that quorum may choose it. If not, the next round uses the ordinary voters. */
 bool repli_quorum_recovery_may_complete(struct repl *repl, const struct repl_change *change,
                                         struct base_slice value);
 void repli_quorum_recovery_close(struct repl *repl);

@@ -314,7 +314,8 @@ static void continue_prepare(struct repl *repl, struct repli_paxos_request *requ
     send_promise(repl, request);
 }
 
-/* Grants the promise and responds with the rows. If `without_promise` is set, responds with the rows only. */
+/* Grants the promise and responds with the rows. If `without_promise` is set, responds with the
+ * rows only. */
 static void respond_with_rows(struct repl *repl, struct repli_paxos_request *request,
                               bool without_promise)
 {

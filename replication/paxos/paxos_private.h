@@ -198,7 +198,8 @@ void repli_paxos_submit_local(struct repl *repl, enum repl_verb verb, struct bas
                               void (*done)(struct repl *repl, void *ctx, int rc,
                                            struct base_slice response),
                               void *ctx, struct repli_paxos_request **out);
-/* Cancels the callback of a local request, which may itself still complete. `request` may be NULL. */
+/* Cancels the callback of a local request, which may itself still complete. `request` may be
+ * NULL. */
 void repli_paxos_request_cancel(struct repli_paxos_request *request);
 /* Handles a PREPARE or ACCEPT from a peer. */
 void repli_paxos_handle_request(struct repl *repl, struct repl_inbound *in);
@@ -379,8 +380,9 @@ struct repli_round {
 #define REPLI_BALLOT_LEN 8u
 /* Selects the replicas from the current schema and ring. `level` is the client's consistency level,
  * which is required in addition to a majority. `local` selects LOCAL_SERIAL and is ignored for a
- * transactional table. Returns STALE if the table is gone, NOMEM, or the errors of repli_get_requirement()
- * and repli_check_alive(). Call repli_round_unplan() before planning again. */
+ * transactional table. Returns STALE if the table is gone, NOMEM, or the errors of
+ * repli_get_requirement() and repli_check_alive(). Call repli_round_unplan() before planning
+ * again. */
 BASE_MUST int repli_round_plan(struct repl *repl, struct repli_round *round,
                                struct base_arena *arena, int level, bool local,
                                struct repl_outcome *outcome);
@@ -400,9 +402,9 @@ BASE_MUST int repli_round_stamp_epoch(const struct repl *repl, const struct repl
                                       struct base_arena *arena, struct base_slice *mutation);
 /* Picks a ballot above all that this node has used and that the round has seen rejected with. */
 void repli_round_next_ballot(struct repl *repl, struct repli_round *round);
-/* These send PREPARE or ACCEPT to the live replicas. `flags` are REPLI_PREPARE_ flags, and `read_spec`
- * holds the encoded conditions or read commands. `on_response` is called before they return, and
- * may close the round. On NOMEM nothing was sent. */
+/* These send PREPARE or ACCEPT to the live replicas. `flags` are REPLI_PREPARE_ flags, and
+ * `read_spec` holds the encoded conditions or read commands. `on_response` is called before they
+ * return, and may close the round. On NOMEM nothing was sent. */
 BASE_MUST int repli_round_prepare(struct repl *repl, struct repli_round *round,
                                   struct base_arena *arena, unsigned flags,
                                   struct base_slice read_spec, struct base_slice mutation);

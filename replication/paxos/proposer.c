@@ -404,9 +404,9 @@ static void seal_outcome(struct repl *repl, struct repli_proposal *p)
 }
 
 /* Evaluates the conditions on the rows of a majority, then proposes a value or responds to the
- * client. Without a majority of promises (`majority_promised` is false) nothing can be proposed, but failed
- * conditions are still reported. Returns true if the round must keep waiting for promises.
- * Otherwise `p` may have been freed. */
+ * client. Without a majority of promises (`majority_promised` is false) nothing can be proposed,
+ * but failed conditions are still reported. Returns true if the round must keep waiting for
+ * promises. Otherwise `p` may have been freed. */
 static bool evaluate_conditions(struct repl *repl, struct repli_proposal *p, bool majority_promised)
 {
     const int64_t now_s = repli_now_s(repl);

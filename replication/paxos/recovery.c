@@ -119,7 +119,8 @@ static uint64_t highest_ballot(const struct repli_paxos *subsystem)
 /* The reply holds is_abstaining (1 byte), the highest ballot (le64) and the age in nanoseconds of
  * the oldest open value, that is, one whose round is not yet completed (le64). It is an age because
  * monotonic clocks of different nodes are not comparable. The age is 0 if no value is open, and
- * UINT64_MAX if one was loaded from disk (first_accepted_ns is 0), which makes it older than any loss. */
+ * UINT64_MAX if one was loaded from disk (first_accepted_ns is 0), which makes it older than any
+ * loss. */
 void repli_paxos_handle_status(struct repl *repl, struct repl_inbound *in)
 {
     const struct repli_paxos *subsystem = repl->paxos;
@@ -139,12 +140,12 @@ void repli_paxos_handle_status(struct repl *repl, struct repl_inbound *in)
 
 /* Polling the members. */
 
-/* Records a member's response to a request sent at `requested_ns`. The first response raises the ballot
- * floor (step 2).
+/* Records a member's response to a request sent at `requested_ns`. The first response raises the
+ * ballot floor (step 2).
  *
- * The member measured `age_ns` after `requested_ns`, so it accepted its oldest open value no earlier
- * than requested_ns - age_ns. It passes step 3 if that is not before quiet_ns. The subtraction cannot
- * wrap, because polling starts at quiet_ns. */
+ * The member measured `age_ns` after `requested_ns`, so it accepted its oldest open value no
+ * earlier than requested_ns - age_ns. It passes step 3 if that is not before quiet_ns. The
+ * subtraction cannot wrap, because polling starts at quiet_ns. */
 static void record_status(struct repl *repl, struct peer *peer, uint64_t requested_ns,
                           uint64_t ballot, uint64_t age_ns)
 {

@@ -164,9 +164,9 @@ bool repli_vote_written(const struct repli_vote *vote)
            vote->promise.accepted == vote->of->found;
 }
 
-/* Counts the votes that `counts` selects among the replicas in `replica_set`, which is the range's write
- * set or, while the range moves, its old or new replica set. `dc`, if not NULL, restricts them to
- * one data centre. Promises of acceptors that have lost state count only if all votes do. A
+/* Counts the votes that `counts` selects among the replicas in `replica_set`, which is the range's
+ * write set or, while the range moves, its old or new replica set. `dc`, if not NULL, restricts
+ * them to one data centre. Promises of acceptors that have lost state count only if all votes do. A
  * majority of such acceptors would otherwise overlook a chosen value that an intact one holds
  * (recovery.c). */
 static unsigned count_set_votes(const struct repl *repl, const struct repli_round *r,
@@ -223,8 +223,8 @@ static bool is_any_vote(const struct repli_vote *vote)
     return true;
 }
 
-/* Returns whether the client's level needs every replica of `replica_set` that counts towards it. `dc` is
- * NULL except at EACH_QUORUM. */
+/* Returns whether the client's level needs every replica of `replica_set` that counts towards it.
+ * `dc` is NULL except at EACH_QUORUM. */
 static bool needs_all(const struct repl *repl, const struct repli_round *r,
                       const struct ring_set *replica_set, const struct base_slice *dc)
 {

@@ -1,4 +1,5 @@
-/* Multi-partition transactions (decision 36): one Paxos round per partition, run in lockstep.
+/* Multi-partition transactions (decision 36): one Paxos round per partition, run in lockstep. The
+ * file is over 800 lines because it is a single state machine.
  *
  *  1. PREPARE (first round trip). In each partition a majority promises and returns its rows. No
  *     other proposer can write any of the partitions at this point, and `decide` is called.
@@ -321,7 +322,7 @@ static void begin_attempt(struct repl *repl, struct transaction *t)
 
 /* Committing. */
 
-struct commit {
+struct commit_write {
     struct repl_write write;
     struct repl *repl;
     struct base_buf group;
@@ -335,7 +336,7 @@ static void release_transaction(struct repl *repl, struct transaction *t)
 }
 
 /* Frees a commit write and drops its reference to the transaction. */
-static void free_commit_write(struct commit *h)
+static void free_commit_write(struct commit_write *h)
 {
     release_transaction(h->repl, h->of);
     base_buf_fini(&h->group);
@@ -344,7 +345,7 @@ static void free_commit_write(struct commit *h)
 
 static void on_majority_written(struct repl_write *write)
 {
-    struct commit *h = BASE_CONTAINER(write, struct commit, write);
+    struct commit_write *h = BASE_CONTAINER(write, struct commit_write, write);
     if (write->outcome.rc == BASE_OK) /* otherwise the acceptors resolve it themselves */
         notify_acceptors(h->repl, h->of, true);
     free_commit_write(h);
@@ -362,7 +363,7 @@ static void respond_committed(struct repl *repl, struct transaction *t, bool is_
 
 static void on_level_written(struct repl_write *write)
 {
-    struct commit *h = BASE_CONTAINER(write, struct commit, write);
+    struct commit_write *h = BASE_CONTAINER(write, struct commit_write, write);
     respond_committed(h->repl, h->of, write->outcome.rc == BASE_OK);
     free_commit_write(h);
 }
@@ -392,12 +393,12 @@ static int write_parts(struct repl *repl, struct transaction *t, bool at_level)
         rc = base_buf_put_slice(&group, value.mutation);
         count++;
     }
-    struct commit *h = rc == BASE_OK && count ? calloc(1, sizeof *h) : NULL;
+    struct commit_write *h = rc == BASE_OK && count ? calloc(1, sizeof *h) : NULL;
     if (!h) {
         base_buf_fini(&group);
         return count ? BASE_E_NOMEM : BASE_E_NOTFOUND;
     }
-    *h = (struct commit){.repl = repl, .group = group, .of = t};
+    *h = (struct commit_write){.repl = repl, .group = group, .of = t};
     h->write.spec = (struct base_write){.mutations = base_buf_view(&h->group),
                                         .mutation_count = count,
                                         .consistency = at_level ? t->level : BASE_CL_QUORUM};
@@ -620,8 +621,8 @@ static void begin_resolution(struct repl *repl, struct transaction *t)
                 REPLI_PREPARE_DEEP | (t->client ? REPLI_PREPARE_OWN_TRANSACTION : 0u));
 }
 
-/* Sets the part's `found`, `holds_own_value` and `value` from the promises. Sets *is_written if an acceptor
- * has already written the part to its table. */
+/* Sets the part's `found`, `holds_own_value` and `value` from the promises. Sets *is_written if an
+ * acceptor has already written the part to its table. */
 static int classify_promises(struct transaction *t, struct part *part, bool *is_written)
 {
     uint64_t done;

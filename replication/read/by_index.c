@@ -44,8 +44,8 @@ static bool reserve_filters(struct repli_fetch *f)
                               sizeof *f->filters) == BASE_OK;
 }
 
-/* Returns whether the replicas may evaluate `filter` in addition to `index_filter`, the filter whose
- * index is used. */
+/* Returns whether the replicas may evaluate `filter` in addition to `index_filter`, the filter
+ * whose index is used. */
 static bool can_push_with(const struct repli_fetch *f, const struct base_filter *index_filter,
                           const struct base_filter *filter)
 {

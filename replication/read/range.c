@@ -555,9 +555,9 @@ static void range_step(struct repli_range *range)
             emit_head_slot(range);
         if (range->needs_step || !range->active)
             continue;
-        if (!range->head &&
-            range
-                ->is_fully_queued) { /* The range is exhausted or was empty, so this is the last page. */
+        if (!range->head && range
+                                /* The range is exhausted or was empty, so this is the last page. */
+                                ->is_fully_queued) {
             struct base_page_end end = {.rows = range->result.rows};
             int rc = base_page_put_end(&range->out, &end);
             page_end(range, rc, false);

@@ -5,9 +5,9 @@
 #include "base/row/merge.h"
 #include "replication/core/subsystem.h"
 
-/* Computes a read repair. Appends to `out` the mutations that `replica_version` lacks relative to `merged`,
- * and stores their number in *count. Both sources must come from the same command and keep
- * tombstones. Closes both. */
+/* Computes a read repair. Appends to `out` the mutations that `replica_version` lacks relative to
+ * `merged`, and stores their number in *count. Both sources must come from the same command and
+ * keep tombstones. Closes both. */
 BASE_MUST int repli_repair_compute_difference(struct base_uuid table_id, bool reversed,
                                               struct base_source *merged,
                                               struct base_source *replica_version,

@@ -177,7 +177,8 @@ struct repli_fetch {
     size_t row_keys_end_pkey_len;
     bool by_row_keys, row_keys_more; /* reading `row_keys`; more data follows `row_keys_end` */
     struct base_buf merged;          /* the merge of pages that differ */
-    /* Repair only. The request was narrowed to fewer tokens than the original, `original_request`. */
+    /* Repair only. The request was narrowed to fewer tokens than the original,
+     * `original_request`. */
     bool narrowed;
     struct base_command original_request;
     uint64_t compared_bytes;       /* estimated size of the data that is being compared */
@@ -246,8 +247,8 @@ BASE_MUST int repli_select_replica_filters(struct repli_fetch *fetch);
 bool repli_needs_index_choice(const struct repli_fetch *fetch);
 /* Encodes into `body` a request for the match count of each filter that has an index. */
 BASE_MUST int repli_index_choice_encode_request(struct repli_fetch *fetch);
-/* Sets fetch->choice to the filter with the fewest matches in `response`. If `response` is NULL, the
- * default filter is chosen. */
+/* Sets fetch->choice to the filter with the fewest matches in `response`. If `response` is NULL,
+ * the default filter is chosen. */
 void repli_index_choice_apply_counts(struct repli_fetch *fetch, const struct base_slice *response);
 /* Returns whether the replicas evaluate all of the command's filters. The result is an estimate,
  * used to decide how many rows to request. */
@@ -309,8 +310,8 @@ struct repli_range_page {
 };
 /* Creates a range read, or returns NULL if memory is exhausted. `read` must stay valid until
  * repli_range_free(). repli_range_page() requests the next page, once the previous request has
- * completed. `done` is called when the page is available from repli_range_get_page_bytes() or has failed,
- * possibly before repli_range_page() returns. */
+ * completed. `done` is called when the page is available from repli_range_get_page_bytes() or has
+ * failed, possibly before repli_range_page() returns. */
 struct repli_range *repli_range_new(struct repl *repl, const struct repl_read *read,
                                     void (*done)(struct repli_range *range, void *ctx), void *ctx);
 void repli_range_free(struct repli_range *range);

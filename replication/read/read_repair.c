@@ -73,8 +73,8 @@ static bool has_view_liveness_cell(const struct base_row *row)
     return base_cells_next(&cells, &first) > 0 && first.column == BASE_COLUMN_VIEW_LIVENESS;
 }
 
-/* Appends a row with the parts of `merged` that `replica_version` (which may be empty) lacks. Appends
- * nothing if there are none. */
+/* Appends a row with the parts of `merged` that `replica_version` (which may be empty) lacks.
+ * Appends nothing if there are none. */
 static int put_lacking_row(struct base_slice merged, struct base_slice replica_version,
                            struct base_buf *out)
 {
@@ -137,8 +137,8 @@ struct difference {
     struct base_arena arena;    /* holds copies of keys */
     /* Arrays of struct base_range_deletion and of struct part, and the encoded rows. */
     struct base_buf ranges, missing_rows, rows;
-    /* The range tombstone that `replica_version` lacks at the current position, and the key where that
-     * began. */
+    /* The range tombstone that `replica_version` lacks at the current position, and the key where
+     * that began. */
     struct base_deletion missing_tombstone;
     struct base_slice missing_since;
     struct base_err *err;
@@ -154,8 +154,8 @@ static int advance(struct difference *d, struct side *side)
     return side->source->ops->next(side->source, &side->item, d->err);
 }
 
-/* Updates the range tombstone that `replica_version` lacks, after either side has passed a marker at `at`.
- * Records the previous one if it ends here. */
+/* Updates the range tombstone that `replica_version` lacks, after either side has passed a marker
+ * at `at`. Records the previous one if it ends here. */
 static int track_missing_tombstone(struct difference *d, struct base_slice at)
 {
     struct base_deletion on_replica =
@@ -257,7 +257,8 @@ static int put_partition(struct difference *d, struct base_deletion deletion,
                              ranges, range_count, rows, n);
 }
 
-/* Appends the mutation that `replica_version` lacks for the current partition of `merged`, if any. */
+/* Appends the mutation that `replica_version` lacks for the current partition of `merged`, if
+ * any. */
 static int diff_partition(struct difference *d, struct base_buf *out, size_t *count)
 {
     const struct base_partition none = {.deletion = BASE_DELETION_NONE};

@@ -360,7 +360,8 @@ static void on_store_done(struct repl_store_op *op)
 
 static void on_paxos_wait_done(struct repl *repl, struct repli_paxos_waiter *wait);
 
-/* Starts the read unless it has to wait for Paxos (invariant 5). Returns the same as continue_read(). */
+/* Starts the read unless it has to wait for Paxos (invariant 5). Returns the same as
+ * continue_read(). */
 static bool begin_or_wait(struct repl *repl, struct repli_replica_read *r)
 {
     r->wait = (struct repli_paxos_waiter){.resume = on_paxos_wait_done};

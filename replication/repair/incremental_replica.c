@@ -2,7 +2,8 @@
  * peer or from the local coordinator into a store operation and returns the result. The request
  * format is in docs/formats/messages.md.
  *
- * Invariant: a `replica_step` belongs to the store until its response is built, and is then freed. */
+ * Invariant: a `replica_step` belongs to the store until its response is built, and is then
+ * freed. */
 #include "replication/repair/repair_private.h"
 
 #include "ring/members.h"

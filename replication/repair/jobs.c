@@ -37,8 +37,8 @@ struct job_keyspace { /* a keyspace with ranges to repair */
     bool is_durable; /* durable_writes; otherwise nothing is marked repaired, as it may be lost */
 };
 
-/* A token range (after, upto] of the job's keyspace with index `job_keyspace`. `done` means that it was
- * repaired successfully, and `is_reported` that a SYNC step has ended since. */
+/* A token range (after, upto] of the job's keyspace with index `job_keyspace`. `done` means that it
+ * was repaired successfully, and `is_reported` that a SYNC step has ended since. */
 struct job_range {
     size_t job_keyspace;
     int64_t after, upto;
@@ -120,8 +120,8 @@ static int add_range_members(struct repli_repair_job *job, const struct ring_ran
     return rc;
 }
 
-/* Adds the tokens (after, upto] of `range` to the job, for the keyspace that add_keyspace() adds next.
- * The range will not be marked repaired if it is moving or the repair is limited to some data
+/* Adds the tokens (after, upto] of `range` to the job, for the keyspace that add_keyspace() adds
+ * next. The range will not be marked repaired if it is moving or the repair is limited to some data
  * centres. */
 static int add_range(struct repli_repair_job *job, const struct ring_range *range, int64_t after,
                      int64_t upto)

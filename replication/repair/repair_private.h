@@ -68,8 +68,8 @@ bool repli_incremental_needs_full_comparison(const struct repli_incremental *ses
 void repli_incremental_begin(struct repli_incremental *session);
 /* Sends SYNC to the members that returned a watermark. */
 void repli_incremental_sync(struct repli_incremental *session);
-/* Appends the member's repaired ranges with repli_incremental_put_repaired(). If it appends nothing, the
- * member is not sent END. */
+/* Appends the member's repaired ranges with repli_incremental_put_repaired(). If it appends
+ * nothing, the member is not sent END. */
 typedef int (*repli_incremental_put)(void *ctx, size_t member, struct base_buf *out);
 /* Sends END, with the ranges from `put`, to the members that acknowledged SYNC. */
 void repli_incremental_end(struct repli_incremental *session, repli_incremental_put put, void *ctx);

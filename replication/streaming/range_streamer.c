@@ -59,7 +59,8 @@ enum state {
 /* The transfer of one token range of one keyspace. Its `state` is one of:
  *  - `QUEUED`: queued until fewer than ACTIVE_MAX transfers are running.
  *  - `STREAMING_BLOCKS`: part of a stream session.
- *  - `READING_ROWS`, `WRITING`: reading a page of rows from the replicas; writing to the local store.
+ *  - `READING_ROWS`, `WRITING`: reading a page of rows from the replicas; writing to the local
+ *    store.
  *  - `SYNCING`: making the rows durable.
  *  - `READING_PAXOS_RECORDS`: fetching the records of completed Paxos rounds.
  *  - `READY`: complete, and waiting to be announced in the metadata log. */

@@ -47,8 +47,8 @@ void repli_batchlog_on_written(struct repl *repl, struct repli_batchlog_entry *e
 /* Records that all of the entry's mutations were written locally in the same group, so they need
  * not be written here again until ownership changes. Call it before repli_batchlog_on_written(). */
 void repli_batchlog_mark_applied(struct repl *repl, struct repli_batchlog_entry *entry);
-/* Returns true if the entry is stored, was marked by repli_batchlog_mark_applied(), and ownership has
- * not changed since. */
+/* Returns true if the entry is stored, was marked by repli_batchlog_mark_applied(), and ownership
+ * has not changed since. */
 bool repli_batchlog_is_applied(const struct repl *repl, const uint8_t id[REPLI_BATCH_ID_LEN]);
 /* Works like repli_batchlog_record(), but appends only the entry and does not record an epoch in
  * the mutations. No entry with this id may exist yet. */

@@ -156,8 +156,8 @@ static int unit_append(struct planner *p, struct repli_replica_batch *unit, stru
     return BASE_OK;
 }
 
-/* Counts distinct partitions, stopping at two because choose_batchlog_location() needs no more. The same key in two
- * tables counts as two partitions, as a reader would see it. */
+/* Counts distinct partitions, stopping at two because choose_batchlog_location() needs no more. The
+ * same key in two tables counts as two partitions, as a reader would see it. */
 static void count_partition(struct planner *p, const struct base_mutation *m)
 {
     if (p->op->partition_count == 0) {
@@ -213,7 +213,8 @@ static unsigned get_replica_sets(const struct repli_replica_batch *unit,
 }
 
 /* Creates the unit's scopes, the sets of replicas whose acknowledgments are counted together. Each
- * set from get_replica_sets() has one, or one per data centre if the level counts them separately. */
+ * set from get_replica_sets() has one, or one per data centre if the level counts them
+ * separately. */
 static int add_scopes(struct planner *p, struct repli_replica_batch *unit,
                       const struct repli_requirement *need)
 {

@@ -138,8 +138,8 @@ static bool refuse(struct validation *out, int rc, const char *text)
 
 /* Returns whether the table was dropped, or was truncated after the mutation was accepted. This
  * checks only a TRUNCATE for which no epoch is recorded because some member did not support that;
- * the store does not know of one after a restart. `is_older_epoch` means that the message is from an earlier
- * epoch. */
+ * the store does not know of one after a restart. `is_older_epoch` means that the message is from
+ * an earlier epoch. */
 static bool is_obsolete(const struct base_table *table, const struct base_mutation *m,
                         bool is_older_epoch)
 {

@@ -32,10 +32,10 @@ bool repli_may_replay(struct repl *repl, const struct repl_write *write, int64_t
  * yet, they are dated as old as that data, so they are discarded if the purge horizon has passed
  * it. */
 int64_t repli_get_view_updates_time(struct repl *repl, struct base_slice updates);
-/* Writes mutations from hints or the batchlog as repli_write_deliver_or_hint() does. `deferred_us` is the
- * wall-clock time at which the oldest of them was first deferred. Hints that result from the write
- * inherit that time. If the write must be replanned and repli_deferred_next() no longer accepts all
- * of its mutations, it fails, and the caller filters them again at its next attempt. */
+/* Writes mutations from hints or the batchlog as repli_write_deliver_or_hint() does. `deferred_us`
+ * is the wall-clock time at which the oldest of them was first deferred. Hints that result from the
+ * write inherit that time. If the write must be replanned and repli_deferred_next() no longer
+ * accepts all of its mutations, it fails, and the caller filters them again at its next attempt. */
 void repli_write_replay(struct repl *repl, struct repl_write *write, int64_t deferred_us);
 /* Returns OK if this node accepts writes now, or CLOSED if it is closing. If `client` is true, the
  * write is a client's, and also fails if the node is drained (CLOSED), is too old for the cluster's

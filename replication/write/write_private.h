@@ -145,7 +145,8 @@ struct repli_write_op {
     int consistency;
     enum repl_write_type type;
     bool
-        deliver_or_hint; /* completes when every replica has acknowledged or has a hint, not at a level */
+        /* completes when every replica has acknowledged or has a hint, not at a level */
+        deliver_or_hint;
     bool is_counter_leader; /* counter write that the local replica has already applied */
     bool is_local;          /* this node is the only replica of all mutations */
     bool needs_timer;       /* an operation in flight has no timer of its own */

@@ -7,7 +7,8 @@
  *  1. Roles can log in only if CQL clients have to (PasswordAuthenticator), and by the same rules.
  *     Without password authentication, a role name proves nothing.
  *  2. Only this node's memory and the client hold a session token. It expires when the node stops,
- *     after SESSION_LIFETIME_NS, after SESSION_IDLE_NS without use, or when its principal becomes invalid.
+ *     after SESSION_LIFETIME_NS, after SESSION_IDLE_NS without use, or when its principal becomes
+ *     invalid.
  *  3. A new session evicts only a session of the same role. A role has at most ROLE_SESSIONS_MAX of
  *     the SESSIONS_MAX sessions.
  *  4. The password is wiped from the request. */

@@ -6,8 +6,9 @@
  *  2. One loop iteration writes at most about WRITE_SIZE bytes of a connection's responses.
  *  3. A client that does not read its responses is not read from (receive.c). It is disconnected if
  *     the pending output is not written by its deadline, even if a little of it keeps being read.
- *  4. Events are unsolicited, so a connection is ended once EVENT_BYTES_MAX bytes of them are unwritten.
- *     The driver then reconnects and refreshes its metadata. No event is dropped silently.
+ *  4. Events are unsolicited, so a connection is ended once EVENT_BYTES_MAX bytes of them are
+ *     unwritten. The driver then reconnects and refreshes its metadata. No event is dropped
+ *     silently.
  *  5. A connection's memory remains valid until its last request has ended (`refs`), even after the
  *     socket is closed. */
 #include "node/core/core.h"

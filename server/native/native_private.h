@@ -252,9 +252,10 @@ struct serveri_native_conn {
      * wait. */
     struct base_buf unread;
     size_t
-        input_charged_bytes; /* bytes charged to the request pool for buffered input or `reserved` */
-    size_t reserved;         /* bytes reserved for the incoming message, or 0 */
-    size_t need;             /* bytes of capacity that it waits for */
+        /* bytes charged to the request pool for buffered input or `reserved` */
+        input_charged_bytes;
+    size_t reserved; /* bytes reserved for the incoming message, or 0 */
+    size_t need;     /* bytes of capacity that it waits for */
     struct serveri_native_address *address;
     struct serveri_native_usage use;
     TAILQ_ENTRY(serveri_native_conn) waiting_link; /* in its address's wait queue */
@@ -266,8 +267,9 @@ struct serveri_native_conn {
     /* When the connection was opened, when the current incomplete message began to arrive (0 if
      * there is none), and when the socket was last read and last written. */
     uint64_t opened_ns, partial_since_ns, read_ns, written_ns;
-    /* `written_total` counts all bytes written. It must reach `write_deadline_total` by `write_deadline_ns`, or the
-     * client is disconnected as too slow. `write_deadline_ns` is 0 if no output is pending. */
+    /* `written_total` counts all bytes written. It must reach `write_deadline_total` by
+     * `write_deadline_ns`, or the client is disconnected as too slow. `write_deadline_ns` is 0 if
+     * no output is pending. */
     uint64_t written_total, write_deadline_total, write_deadline_ns;
     struct serveri_native_request *requests;
     uint32_t request_count;         /* requests in progress */

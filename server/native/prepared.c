@@ -12,9 +12,9 @@
  *     columns or the error. The invalidated entry stays cached without a plan, for invariant 4.
  *  4. The first client that prepares the statement again makes the id valid for all clients,
  *     including those with stale metadata. An entry therefore records whether its columns or bind
- *     markers have ever changed (`columns_changed`, `binds_changed`). If so, a connection may execute
- *     it only after preparing the current form (serveri_prepared_known()). Protocol v5 detects
- *     changed columns itself, by the result metadata id. */
+ *     markers have ever changed (`columns_changed`, `binds_changed`). If so, a connection may
+ *     execute it only after preparing the current form (serveri_prepared_known()). Protocol v5
+ *     detects changed columns itself, by the result metadata id. */
 #include "cql/cql.h"
 #include "cql/exec.h"
 #include "node/client.h"

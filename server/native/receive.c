@@ -398,8 +398,8 @@ static bool preallocate_assembly(struct serveri_native_conn *conn)
            base_buf_reserve(&conn->in.assembly, 2 * UNAUTHENTICATED_MESSAGE_MAX) == BASE_OK;
 }
 
-/* Saves the unconsumed rest of `bytes` in `unread`. `bytes` lies in `unread` if `in_unread` is set, and
- * otherwise in the receive buffer. Returns false if out of memory. */
+/* Saves the unconsumed rest of `bytes` in `unread`. `bytes` lies in `unread` if `in_unread` is set,
+ * and otherwise in the receive buffer. Returns false if out of memory. */
 static bool save_unconsumed(struct serveri_native_conn *conn, struct base_slice bytes, size_t used,
                             bool in_unread)
 {

@@ -159,8 +159,9 @@ static int raise_cells(struct raiser *r, const struct base_row *row, const struc
     return more < 0 ? BASE_E_CORRUPT : rc;
 }
 
-/* Replaces *encoded with the raised row, which is empty if `own_deletion`, the mutation's original tombstone
- * over the row, shadows all of it. `floor_us` is the newest tombstone over the row afterwards. */
+/* Replaces *encoded with the raised row, which is empty if `own_deletion`, the mutation's original
+ * tombstone over the row, shadows all of it. `floor_us` is the newest tombstone over the row
+ * afterwards. */
 static int raise_row(struct raiser *r, struct base_slice *encoded, struct base_slice stored_row,
                      struct base_deletion own_deletion, int64_t floor_us)
 {

@@ -11,8 +11,8 @@
 int raw_connect(uint16_t port);
 void raw_send(int fd, const void *bytes, size_t len);
 /* POSTs `body` to `path` on a new connection, and runs the loop until the server closes it. Returns
- * the HTTP status, or 0 if there was no response. Stores the response body in `response_body` unless that
- * is NULL. */
+ * the HTTP status, or 0 if there was no response. Stores the response body in `response_body`
+ * unless that is NULL. */
 unsigned raw_post(uint16_t port, const char *path, struct base_slice body,
                   struct base_buf *response_body);
 /* Formats the request line and headers that raw_post() sends. */

@@ -87,7 +87,8 @@ static int make_transactional(size_t node)
     return c->change.outcome.rc;
 }
 
-/* Creates a view of lab.t whose WHERE clause restricts c, and `extra_column_count` after it, by IN (). */
+/* Creates a view of lab.t whose WHERE clause restricts c, and `extra_column_count` after it, by IN
+ * (). */
 static int make_view(size_t node, const char *name, uint32_t extra_column_count)
 {
     const struct base_schema *schema = repl_schema(lw.w.nodes[node].repl);
