@@ -70,13 +70,13 @@ START_TEST(invalid_values_are_refused)
     refused("memtable_space", "1.5GiB", "like 64MiB");
     refused("memtable_space", "99999999999999999999TiB", "like 64MiB");
     refused("memtable_space", "20000000TiB", "like 64MiB");
-    refused("memtable_space", "0", "from 1MiB to 1TiB");
-    refused("memtable_space", "1B", "from 1MiB to 1TiB");
+    refused("memtable_space", "0", "between 1MiB and 1TiB");
+    refused("memtable_space", "1B", "between 1MiB and 1TiB");
     refused("compaction_throughput", "64MiB", "like 64MiB/s");
     refused("commitlog_sync_period", "10", "like 10ms");
     refused("commitlog_sync", "sometimes", "periodic, batch");
-    refused("storage_port", "0", "from 1 to 65535");
-    refused("storage_port", "70000", "from 1 to 65535");
+    refused("storage_port", "0", "between 1 and 65535");
+    refused("storage_port", "70000", "between 1 and 65535");
     refused("storage_port", "7000x", "a whole number");
     refused("cluster_name", "", "is empty");
     char longer[300];
