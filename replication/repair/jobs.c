@@ -556,10 +556,10 @@ void repl_repair_start(struct repl *repl, struct repl_repair *repair)
         int rc = plan_job(job);
         if (rc != BASE_OK) {
             note_failure(repair, rc, "repair: out of memory");
-            job->repairs_count = 0;
+            job->job_range_count = 0;
         }
-        repair->ranges = job->repairs_count;
-        if (job->repairs_count)
+        repair->ranges = job->job_range_count;
+        if (job->job_range_count)
             repli_incremental_begin(&job->session);
         else
             schedule_callback(job, 0, start_next_range);
