@@ -272,7 +272,7 @@ int lsmi_set_aside_corrupt(struct lsm_table *table, struct lsm_sstable *sst, str
     int rc = link_sstables(table, &sst, 1, err);
     if (rc == BASE_OK)
         base_logf(table->store->options.log, BASE_LOG_WARN,
-                  "moved corrupt SSTable %s to store/" LSM_SET_ASIDE_DIR
+                  "saved corrupt SSTable %s in store/" LSM_SET_ASIDE_DIR
                   " in the data directory, because it may hold the only copy of some rows",
                   sst->path);
     return rc;

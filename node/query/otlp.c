@@ -4,7 +4,7 @@
  * Invariants:
  *  1. No request waits for the collector. Spans are batched for BATCH_DELAY_NS, and one POST is in
  *     flight at a time. Spans beyond QUEUE_MAX bytes are dropped and counted.
- *  2. Literals do not leave the node. Quoted strings and numbers are replaced with "?". */
+ *  2. Literals do not leave the node. They are replaced with "?". */
 #include <ctype.h>
 #include <stdio.h>
 
@@ -175,6 +175,20 @@ static void put_attribute(struct base_json_writer *json, const char *key, struct
     base_json_close_object(json);
 }
 
+/* Returns whether `text` starts with a number, a blob, a duration, a UUID or a boolean. */
+static bool starts_unquoted_literal(const char *text)
+{
+    struct base_uuid uuid;
+    size_t len = 0;
+    while (isalnum((unsigned char)text[len]) || text[len] == '_')
+        len++;
+    const struct base_slice word = base_slice(text, len);
+    return isdigit((unsigned char)*text) ||
+           base_uuid_parse(base_slice(text, strnlen(text, 36)), &uuid) ||
+           base_slice_equal_nocase(word, BASE_SLICE_LIT("true")) ||
+           base_slice_equal_nocase(word, BASE_SLICE_LIT("false"));
+}
+
 /* Appends `text` with its literals replaced (invariant 2). */
 static int put_redacted_query(struct base_buf *out, const char *text)
 {
@@ -186,15 +200,14 @@ static int put_redacted_query(struct base_buf *out, const char *text)
             rc = base_buf_put_u8(out, '?');
             continue;
         }
-        const bool quoted = *text == '\'', number = isdigit((unsigned char)*text) &&
-                                                    !isalnum((unsigned char)before) &&
-                                                    before != '_' && before != '"';
-        if (!quoted && !number) {
+        const bool starts_word = !isalnum((unsigned char)before) && before != '_' && before != '"';
+        const bool quoted = *text == '\'', unquoted = starts_word && starts_unquoted_literal(text);
+        if (!quoted && !unquoted) {
             rc = base_buf_put_u8(out, (uint8_t)*text);
             continue;
         }
         rc = base_buf_put_u8(out, '?');
-        if (number)
+        if (unquoted)
             while (isalnum((unsigned char)text[1]) || text[1] == '.' || text[1] == '-')
                 text++;
         while (quoted && text[1] && (*++text != '\'' || text[1] == '\''))
