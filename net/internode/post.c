@@ -244,7 +244,7 @@ static int fill_post(struct neti_post *post, uint64_t now_ns, uint64_t *deadline
     base_buf_reset(&post->body);
     post->pending_replies = 0;
     int rc = base_buf_put(&post->body, header_space, sizeof header_space);
-    for (; rc == BASE_OK && left > 0 && count < FRAMES_PER_POST_MAX; left--) {
+    for (; rc == BASE_OK && left > 0 && lane->queue.first && count < FRAMES_PER_POST_MAX; left--) {
         struct neti_outbound_request *q = lane->queue.first;
         if (count > 0 && post->body.len + NETI_FRAME_HEADER + q->message.body.len >
                              internode->config.gather_bytes + NETI_BODY_HEADER)

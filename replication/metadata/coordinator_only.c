@@ -228,7 +228,7 @@ static void update_readiness(struct repl *repl)
         return;
     }
     node->ready = true;
-    set_status_text(repl, "ready as a coordinator-only node");
+    set_status_text(repl, "ready");
     base_logf(repl->ports.log, BASE_LOG_INFO, "cluster: coordinator-only node of \"%.*s\" %s",
               BASE_SLICE_ARG(repl->ring->cluster_name), node->text);
     if (repl->ports.changed)

@@ -175,6 +175,8 @@ void repli_join_schedule_monitor(struct repl *repl)
     for (size_t i = 0; i < ring->member_count; i++)
         joins |= ring->members[i].state == RING_MEMBER_JOINING && !ring->members[i].excluded;
     timer->fired = monitor_fired;
+    if (!joins) /* a node that joins again gets a new grace period */
+        repl->join->dead_joining_id = zero_id;
     if (self < 0 || ring->members[self].state != RING_MEMBER_NORMAL ||
         (!joins && ring_voter_count(ring) == ring->member_count)) {
         repli_timer_disarm(repl, timer);
