@@ -79,9 +79,11 @@ static int probe_token_range(struct lsm_table *table, int64_t after, int64_t upt
         rc = source->ops->partition(source, &partition, err);
         source->ops->close(source);
     }
-    /* A corrupt file may hold rows until it is salvaged (replaced by a copy of its readable
-     * blocks). After that, the range that was lost does not count as data, because the node may be
-     * unable to fetch it from other replicas before the rows are discarded. */
+    /* A read that reaches a corrupt SSTable fails with CORRUPT or BUSY. The file may hold rows of
+     * the range, so that counts as data. Once the file has been salvaged (replaced by a copy of its
+     * readable blocks), only the surviving rows count, and lsm_read_salvaged returns those. An
+     * ordinary read would keep failing until the lost range had been fetched from other replicas,
+     * which the node may be unable to do before it discards the rows. */
     *found = rc == BASE_E_CORRUPT || rc == BASE_E_BUSY || (rc == BASE_OK && partition.pkey.len > 0);
     return *found ? BASE_OK : rc;
 }
@@ -152,7 +154,9 @@ int lsm_cleanup(struct lsm_store *store, struct lsm_table *table, const struct l
 
 /* Discarding ranges. */
 
-/* A repair can move an SSTable into a group that the major compaction has already passed. */
+/* The number of major compactions that lsm_table_discard tries. One may not suffice: it handles the
+ * unrepaired, pending and repaired SSTables in turn, and misses a file that a concurrent repair
+ * moves into a group that is already done. It also skips corrupt files. */
 #define DISCARD_ATTEMPTS_MAX 4
 
 /* Sets *found to whether the table has data in any of these token ranges. */
@@ -181,6 +185,8 @@ static struct lsmi_owned *new_complement(const struct lsm_token_range *tokens, s
     return owned;
 }
 
+/* Temporarily declares everything outside `tokens` as the owned ranges, so that a major compaction
+ * drops the rows inside them. */
 int lsm_table_discard(struct lsm_table *table, const struct lsm_token_range *tokens, size_t count,
                       struct base_err *err)
 {
@@ -193,7 +199,9 @@ int lsm_table_discard(struct lsm_table *table, const struct lsm_token_range *tok
         return base_err_no_memory(err, "discard rows");
     struct lsmi_owned *owned = swap_owned(table, others);
     for (int attempt = 0; rc == BASE_OK && found && attempt < DISCARD_ATTEMPTS_MAX; attempt++) {
-        if (attempt > 0) /* A compaction leaves out corrupt files. It waits for their salvage. */
+        /* Corrupt files may have been skipped. Quarantine them and replace them by copies of their
+         * readable blocks, which precedes the next compaction. */
+        if (attempt > 0)
             lsm_fences_salvage(table->store, table->id, true);
         rc = lsm_flush(table->store, table, NULL, err);
         if (rc == BASE_OK)
@@ -290,7 +298,9 @@ void lsmi_report_set_aside(struct lsm_store *store, struct base_degraded *report
     char dir[LSMI_PATH_MAX];
     size_t tables = 0;
     struct base_err err = {0};
-    /* The flag is set first, so that a concurrent lsm_table_set_aside is not missed. */
+    /* The flag saves listing an empty directory on every call. It is set before the listing: if
+     * link_sstables() adds a file meanwhile, it clears the flag afterwards, and the next call lists
+     * the directory again. */
     if (atomic_exchange(&store->nothing_set_aside, true))
         return;
     get_set_aside_dir(store, dir);

@@ -82,7 +82,10 @@ static int64_t overlap_ts(void *ctx, struct base_slice pkey)
 {
     struct lsm_table *table = ctx;
     int64_t token = base_token_get(pkey.data);
-    /* Older data may come back from a replica, or be in a block that a salvage has yet to find. */
+    /* A tombstone may be purged only if all older data that it shadows is known, and in two cases
+     * it is not. During a salvage, the extent of the loss is still being determined. In a fenced
+     * range, the lost data will be fetched from other replicas, and may include rows that the
+     * tombstone must delete. */
     if (table->compact.salvage || lsm_is_fenced(table->store, table->id, token, token))
         return INT64_MIN;
     struct lsmi_version *version = lsmi_version_acquire(table);
@@ -117,8 +120,10 @@ static struct lsm_sstable *find_sstable_to_salvage(const struct lsmi_version *ve
     return NULL;
 }
 
-/* Fences the keys of an unreadable block. Abandons the salvage with INTERRUPTED unless
- * lsm_fences_salvage has permitted the loss of data. */
+/* Handles an unreadable block during a salvage: fences its keys and adds them to c->lost. The first
+ * rewrite of a suspect file must lose nothing, because this may be the only copy of the data.
+ * Unless lsm_fences_salvage has permitted the loss, the file therefore becomes LSMI_SALVAGE_BLOCKED
+ * and the rewrite is abandoned with INTERRUPTED. */
 static int record_loss(void *ctx, const struct base_key_range *keys, const struct base_err *cause,
                        struct base_err *err)
 {
@@ -329,7 +334,9 @@ static int compaction_open(struct lsm_table *table, struct base_err *err)
     for (size_t i = 0; i < c->input_count; i++) {
         const struct lsm_sstable_info *info = lsmi_sst_info(c->inputs[i]);
         c->input_bytes += info->file_size;
-        config.out.partition_count_hint += /* the placeholder for an unreadable file has no count */
+        /* An SSTable that could not be opened has no partition count, so estimate one from its
+         * size. */
+        config.out.partition_count_hint +=
             info->partition_count ? info->partition_count : info->file_size / 32;
         if (info->commitlog_from < config.out.commitlog_from)
             config.out.commitlog_from = info->commitlog_from;
@@ -364,7 +371,9 @@ static int compact_pick(struct lsm_table *table, struct base_err *err)
         return rc;
     c->version = lsmi_version_acquire(table);
     c->desc = lsmi_desc_acquire(table);
-    c->owned = lsmi_owned_acquire(table); /* must follow the version; see cleanup.c */
+    /* This must be read after the version. A range is declared as owned before its rows are
+     * written, so the set then covers every owned row of the inputs (cleanup.c). */
+    c->owned = lsmi_owned_acquire(table);
     pthread_mutex_lock(&table->lock);
     if (!c->major && c->job.requested > c->job.done)
         c->major = c->job.requested;
@@ -423,7 +432,8 @@ static int compact_copy(struct lsm_table *table, struct base_err *err)
         return rc;
     if (info.partition_count > 0)
         rc = lsmi_sstable_open(store, c->id, c->index, &c->sstable, err);
-    /* An unreadable output must not stop the job: the inputs are intact, so it can be retried. */
+    /* CORRUPT would stop the job until a restart, which is meant for corrupt inputs. Here only the
+     * new file is unreadable, so report IO and let the compaction be retried. */
     if (rc == BASE_E_CORRUPT)
         return base_err_wrap(err, BASE_E_IO, "open the compaction output");
     if (rc == BASE_OK)
@@ -485,7 +495,8 @@ static int commit_locked(struct lsm_table *table, struct lsmi_fences *salvaged,
     base_buf_init(&edit, (size_t)1 << 24);
     int rc = BASE_OK;
     if (lsmi_manifest_find(&store->manifest,
-                           lsmi_sst_info(c->inputs[0])->id)) { /* else already committed */
+                           /* absent if an earlier attempt committed the edit */
+                           lsmi_sst_info(c->inputs[0])->id)) {
         uint64_t added = 0;
         rc = build_edit(table, salvaged, &edit, &added);
         rc = rc == BASE_OK ? lsmi_manifest_commit(&store->manifest, base_buf_view(&edit), err)
@@ -502,7 +513,9 @@ static int commit_locked(struct lsm_table *table, struct lsmi_fences *salvaged,
         for (size_t i = 0; i < c->input_count; i++)
             lsmi_sst_mark_removed(c->inputs[i]);
         pthread_mutex_lock(&table->lock);
-        if (c->salvage) /* first, so that the table never counts as unfenced in between */
+        /* Removing the corrupt input from the version also removes its fences. Install their
+         * replacements first, so that the table never appears unfenced. */
+        if (c->salvage)
             lsmi_fences_replace(table, salvaged);
         *out = lsmi_version_swap(table, next);
         c->group += c->major && !c->salvage;

@@ -73,8 +73,9 @@ int lsm_export_open(struct lsm_store *store, struct base_uuid table_id,
     if (rc == BASE_OK)
         rc = lsm_flush(store, table, wait, err);
     struct lsmi_export *export = rc == BASE_OK ? export_new(table, tokens, count, out) : NULL;
-    /* A corrupt file may have been replaced meanwhile by a copy that lacks some data. The lost
-     * range is then recorded as a fence (lsm/fence.h), so check again. */
+    /* Check for fences (key ranges with lost data, lsm/fence.h) a second time. Since the first
+     * check, a corrupt SSTable may have been replaced by a copy of its readable blocks. The export
+     * would then have pinned that copy and would silently lack the lost rows. */
     if (export && (rc = lsmi_fences_check(table, tokens, count, err)) != BASE_OK) {
         release_export(export);
         *out = (struct lsm_export_info){0};

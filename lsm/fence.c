@@ -75,7 +75,8 @@ int lsmi_fences_add(struct lsm_store *store, struct lsmi_fences *fences, struct 
                                             measure_gap(&fences->items[nearest], &fence)))
                 nearest = i;
         absorb_fence(fences, nearest, &fence);
-        return lsmi_fences_add(store, fences, fence); /* It may now cover others of its token. */
+        /* The widened fence may now touch others, so merge again. */
+        return lsmi_fences_add(store, fences, fence);
     }
     fence.id = atomic_fetch_add(&store->last_fence_id, 1) + 1;
     fences->items[fences->count++] = fence;
@@ -215,7 +216,9 @@ static bool is_covered(const struct lsmi_fences *fences, const struct lsm_fence 
     return false;
 }
 
-/* Implements lsmi_fence_sstable, except that it starts no job. */
+/* Marks `sst` as suspect and adds a pending fence over the tokens [first, last], or no fence if
+ * first > last. Does nothing if the SSTable has left the table. Logs the first fault of each file.
+ * Unlike lsmi_fence_sstable, it does not schedule the rewrite. */
 static int add_pending_fence(struct lsm_table *table, struct lsm_sstable *sst, int64_t first,
                              int64_t last, const struct base_err *cause)
 {
@@ -301,7 +304,10 @@ static int fence_unreadable_block(void *ctx, const struct base_key_range *keys,
                                base_key_bound_get_token(&keys->last), cause, err);
 }
 
-/* Reads the blocks of a recorded pending fence again, since the file may have been restored. */
+/* Restores a pending fence from the manifest by reading its blocks again and fencing those that are
+ * still unreadable. The recorded fence is not simply copied, because an operator may have restored
+ * the file while the store was closed. A fault outside the data blocks marks the file as suspect
+ * without fencing any token. */
 static int recheck_pending_fence(struct lsm_table *table, const struct lsm_fence *fence,
                                  struct base_err *err)
 {
@@ -356,8 +362,9 @@ int lsmi_fences_append_edit(struct lsm_table *table, const struct lsmi_fences *s
     pthread_mutex_lock(&table->lock);
     for (size_t i = 0; i < table->pending.count && rc == BASE_OK; i++) {
         const struct lsm_fence *fence = &table->pending.items[i];
-        /* The placeholder for an unreadable file has no blocks. Its fence is not recorded, because
-         * the fault is found again when the table is opened. */
+        /* An SSTable that could not be opened is represented by a placeholder without blocks. Its
+         * fence need not be recorded, because the next attempt to open the file finds the same
+         * fault. */
         if (find_sstable(table->version, fence->sstable_id)->info.block_count)
             rc = lsmi_edit_fence(edit, fence);
     }
@@ -578,7 +585,9 @@ int lsm_fence_clear(struct lsm_store *store, struct base_uuid table_id, uint64_t
     int rc = lsmi_table_acquire_writable(store, table_id, "clear a fence", &table, err);
     if (rc != BASE_OK)
         return rc;
-    rc = lsm_flush(store, table, NULL, err); /* a log sync would miss unlogged writes */
+    /* The fetched rows must be durable before the fence goes. Syncing the commit log would not
+     * cover writes that bypass it, so flush. */
+    rc = lsm_flush(store, table, NULL, err);
     if (rc == BASE_OK) {
         pthread_mutex_lock(&store->manifest_lock);
         rc = clear_fence(table, id, keys, err);

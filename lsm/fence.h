@@ -35,7 +35,8 @@ enum { LSM_FENCES_MAX = 256 };
 
 struct lsm_fence {
     /* Nonzero, and unique until the store is closed. A fence gets a new id whenever further loss
-     * overlaps it, so an id stands for the loss that was known when it was listed. */
+     * overlaps it. A caller that has fetched the range of an old id therefore cannot clear, by
+     * accident, loss that occurred while it was fetching. */
     uint64_t id;
     struct base_uuid table_id;
     int64_t first, last; /* the tokens of `keys`; first > INT64_MIN, so first - 1 is valid */
@@ -117,10 +118,14 @@ BASE_MUST int lsm_scrub(struct lsm_store *store, struct base_uuid table_id,
                         struct base_err *err);
 
 /* Returns the position after the last write in the commit log, or 0 before the replay. The log is
- * durable up to it once lsm_close has succeeded. Positions never decrease over restarts. */
+ * durable up to it once lsm_close has succeeded. Positions never decrease over restarts. The caller
+ * saves the position outside the store and passes it to lsm_expect_log_end at the next start. */
 uint64_t lsm_get_log_end(struct lsm_store *store);
-/* Makes the replay treat the commit log as corrupt if it needs the segment of `position` and ends
- * before it. `position` is 0 or an earlier, durable result of lsm_get_log_end. */
+/* Tells the replay how far the commit log is known to reach. By itself, a replay cannot distinguish
+ * a last segment that was shortened or deleted from one that a crash left unfinished. After this
+ * call it reports CORRUPT if the log ends before `position`, unless that position's segment has
+ * been flushed and is no longer needed. `position` is 0 or an earlier, durable result of
+ * lsm_get_log_end. Call it before lsm_replay. */
 void lsm_expect_log_end(struct lsm_store *store, uint64_t position);
 
 /* Starts one pass of the background scrubber, which does what lsm_verify does for all tables at

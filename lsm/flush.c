@@ -390,7 +390,9 @@ static void install_version(struct lsm_table *table, struct lsmi_version *next)
     table->flush.job.done++;
     pthread_mutex_unlock(&table->lock);
     lsmi_version_release(old);
-    /* Readers may pin the memtable for a long time, and writers should not wait for them. */
+    /* Stop counting the memtable against the limit now instead of when it is freed. Readers may pin
+     * it for a long time, and writers that wait for memtable space would otherwise wait for those
+     * readers. */
     f->memtable->size_total = NULL;
     atomic_fetch_sub(&store->memtable_bytes, size);
     atomic_fetch_sub(&store->flushing_bytes, size);
@@ -417,9 +419,9 @@ static int commit_sstable(struct lsm_table *table, struct base_err *err)
     int rc = BASE_OK;
     uint64_t low = 0;
     struct lsmi_version *next = NULL;
-    /* A group may span tables, so the log must be synced before any part of the group becomes
-     * durable in an SSTable. Otherwise a power loss could leave a partial group, or a later group
-     * without an earlier one. */
+    /* One commit log record (a group) may hold mutations of several tables, and this flush makes
+     * only one table's part durable. The log is therefore synced first. Otherwise a power loss
+     * could leave a partial group, or a later group without an earlier one. */
     pthread_rwlock_rdlock(&store->switch_lock);
     bool replayed = store->replayed; /* records being replayed are already durable */
     pthread_rwlock_unlock(&store->switch_lock);
@@ -437,8 +439,9 @@ static int commit_sstable(struct lsm_table *table, struct base_err *err)
         lsmi_lock_exclusive(store);
         low = lsmi_find_oldest_needed_position(store, f->memtable, NULL);
         lsmi_unlock_exclusive(store);
-        /* A version's SSTables change only under manifest_lock, but memtables may be added until
-         * the swap, so the new version is built only then. */
+        /* The new version is built only after the commit, just before it is installed.
+         * manifest_lock keeps the table's SSTables from changing, but a memtable switch may add a
+         * memtable while the edit is being written. */
         rc = build_edit(table, low, &edit);
         if (rc != BASE_OK)
             base_err_set(err, rc, "flush: out of memory");

@@ -79,6 +79,8 @@ static struct lsmi_import **find_link(struct lsm_store *store, uint64_t number)
     return at;
 }
 
+/* Returns the open import with this number, or NULL with NOTFOUND in `err`. It takes no reference,
+ * because calls for one import never overlap. */
 static struct lsmi_import *get_import(struct lsm_store *store, uint64_t number,
                                       struct base_err *err)
 {

@@ -26,13 +26,15 @@ BASE_MUST int lsm_records_visit(struct base_fs *fs, const char *path,
 
 /* The kinds of change that make up a manifest edit, with the lsm_edit fields that each one sets. */
 enum lsm_edit_kind {
-    LSM_EDIT_ADD = 1,      /* number (SSTable id), table, file_size */
-    LSM_EDIT_REMOVE = 2,   /* number (SSTable id) */
-    LSM_EDIT_FLUSHED = 3,  /* number (commit log position), table */
-    LSM_EDIT_DROP = 4,     /* table */
-    LSM_EDIT_LOG_LOW = 5,  /* number (commit log position) */
-    LSM_EDIT_NEXT_ID = 6,  /* number (next SSTable id) */
-    LSM_EDIT_FENCE = 16,   /* number (SSTable id if pending, else 0), table, first, last, keys */
+    LSM_EDIT_ADD = 1,     /* number (SSTable id), table, file_size */
+    LSM_EDIT_REMOVE = 2,  /* number (SSTable id) */
+    LSM_EDIT_FLUSHED = 3, /* number (commit log position), table */
+    LSM_EDIT_DROP = 4,    /* table */
+    LSM_EDIT_LOG_LOW = 5, /* number (commit log position) */
+    LSM_EDIT_NEXT_ID = 6, /* number (next SSTable id) */
+    /* Records a fence, a key range in which data may have been lost (lsm/fence.h). Sets number (the
+     * corrupt SSTable while it is still part of the table, else 0), table, first, last and keys. */
+    LSM_EDIT_FENCE = 16,
     LSM_EDIT_UNFENCE = 17, /* table: all of its fences are removed */
     /* The kinds from here on carry a payload in `more`, so a reader can skip unknown ones. */
     LSM_EDIT_UNKNOWN = 64,  /* any unknown kind, written by a later release */

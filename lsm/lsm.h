@@ -109,13 +109,16 @@ BASE_MUST int lsm_table_drop(struct lsm_store *store, struct lsm_table *table,
  * flushing. The truncation is durable on return. Returns STOPPED if the commit log has stopped;
  * repeat the call after a restart. */
 BASE_MUST int lsm_table_truncate(struct lsm_table *table, struct base_err *err);
-/* Suspends a table whose truncation has failed, or resumes it. A suspended table reads as empty.
- * Writes, imports, exports and reads with extra sources fail with NOSPACE. The state is not
- * durable, and lsm_table_truncate does not change it. Any thread may call this. */
+/* Suspends a table whose truncation has failed, or resumes it. Its rows are logically deleted but
+ * still stored, so a suspended table reads as empty. Writes, imports, exports and reads with extra
+ * sources (see lsm_read) fail with NOSPACE. The state is not durable, and lsm_table_truncate does
+ * not change it. Any thread may call this. */
 void lsm_table_set_suspended(struct lsm_table *table, bool is_suspended);
-/* Makes every write to the table fail with the error code `rc`, because a schema change that would
- * remove it is waiting to be recorded; OK accepts writes again. On return no earlier write is in
- * progress. Reads are not affected, and the state is not durable. Any thread may call this. */
+/* Makes every write to the table fail with the error code `rc`; OK accepts writes again. The node
+ * uses this while it retries a schema change that removes data from the table but could not be
+ * recorded on disk. A write accepted meanwhile would be removed when the retry succeeds. On return
+ * no earlier write is in progress. Reads are not affected, and the state is not durable. Any thread
+ * may call this. */
 void lsm_table_set_write_error(struct lsm_table *table, int rc);
 /* Records that the table is truncated at the metadata epoch `epoch`; a smaller value than before
  * has no effect. On return, no write accepted under an earlier epoch enters the table any more (see
@@ -277,10 +280,11 @@ BASE_MUST int lsm_cleanup(struct lsm_store *store, struct lsm_table *table,
 /* Removes the table's rows and tombstones in these token ranges (sorted, disjoint), durably and
  * without leaving tombstones. If there are any, it flushes the table and waits for a major
  * compaction. The caller must keep writes to these ranges away, and must not call
- * lsm_table_set_owned_ranges meanwhile. If corrupt SSTables are in the way, each corrupt file of
- * the table is linked into LSM_SET_ASIDE_DIR and replaced by a copy of its readable blocks; the
- * lost key ranges stay recorded as fences (lsm/fence.h). After a failure some of the rows may
- * remain. */
+ * lsm_table_set_owned_ranges meanwhile. After a failure some of the rows may remain.
+ *
+ * Compaction skips corrupt SSTables. If rows remain for that reason, each corrupt file of the table
+ * is linked into the quarantine directory LSM_SET_ASIDE_DIR and replaced by a copy of its readable
+ * blocks. The key ranges of the unreadable blocks stay recorded as lost ("fences", lsm/fence.h). */
 BASE_MUST int lsm_table_discard(struct lsm_table *table, const struct lsm_token_range *tokens,
                                 size_t count, struct base_err *err);
 /* Quarantine. If the table has data in these token ranges, lsm_table_set_aside flushes it and makes

@@ -262,7 +262,9 @@ static int reserve_changes(struct lsmi_manifest *m, size_t more)
     if (rc == BASE_OK)
         rc = base_array_reserve((void **)&m->tables, &m->table_cap, m->table_count + more,
                                 sizeof *m->tables);
-    if (rc == BASE_OK) /* `more` assumes 2 bytes per change, but a fence takes over 32 */
+    /* Callers compute `more` as the edit's size divided by 2, the size of the smallest change. A
+     * fence takes over 32 bytes, so there are at most `more` / 16 of them. */
+    if (rc == BASE_OK)
         rc = base_array_reserve((void **)&m->fences, &m->fence_cap, m->fence_count + more / 16 + 1,
                                 sizeof *m->fences);
     return rc;
@@ -724,7 +726,9 @@ static int load_edits(struct lsmi_manifest *m, const char *path, struct base_sli
                             "node from its replicas",
                             path, (unsigned long long)offset);
     m->offset = m->live_size = offset;
-    m->synced = synced; /* the last mark itself may not be durable */
+    /* Trust only what the records report as synced. The mark record that follows the last edit is
+     * written without a sync, so the end of the file may not be durable. */
+    m->synced = synced;
     /* Never append after a torn tail or to a file of another format version. */
     m->rewrite |= offset != bytes.len || version != VERSION;
     m->unconfirmed = synced < edits_end;
@@ -777,7 +781,8 @@ int lsmi_manifest_check_unchanged(struct lsmi_manifest *m, struct base_err *err)
     return rc;
 }
 
-/* Makes the loaded edits durable without allocating space, by writing the file over itself. */
+/* Makes the loaded edits durable by writing the file over itself and syncing it. This replaces
+ * rewrite() on a full disk, because it needs no new space. */
 static int rewrite_in_place(struct lsmi_manifest *m, const char *path, struct base_err *err)
 {
     uint8_t *data;
@@ -810,8 +815,9 @@ int lsmi_manifest_open(struct base_fs *fs, struct base_random *random, const cha
     if (rc == BASE_OK)
         rc = base_fs_open(fs, path, BASE_OPEN_READ | BASE_OPEN_WRITE, &m->file, err);
     /* The last edit may exist only in the page cache, if its sync failed or the process died before
-     * it. Files are about to be removed on the strength of that edit, so it must survive a power
-     * loss. Syncing again would prove nothing, so the data is written again. */
+     * it. The store is about to delete the files that this edit made obsolete, so a power loss must
+     * not undo the edit. Another sync is not enough: after a failed sync the kernel may regard the
+     * pages as clean and never write them. The data is therefore written again. */
     if (rc == BASE_OK && m->unconfirmed && (rc = rewrite(m, err)) == BASE_E_NOSPACE)
         rc = rewrite_in_place(m, path, err);
     if (rc != BASE_OK)

@@ -60,7 +60,9 @@ struct lsmi_manifest {
     uint64_t number, seed, offset, synced;
     uint64_t loaded_size; /* file size when it was read, including a torn tail */
     uint64_t live_size;   /* file size after the last rewrite */
-    bool unconfirmed;     /* at load time, nothing proved that the last edit was synced */
+    /* Set at load time if no later record shows that the last edit was synced. The edit may then
+     * exist only in the page cache, so lsmi_manifest_open writes it again. */
+    bool unconfirmed;
     /* Number of rewrites that failed so late that CURRENT may name their file. Each retry therefore
      * uses a new file number. */
     uint64_t attempts;
@@ -80,8 +82,10 @@ BASE_MUST int lsmi_manifest_open_read_only(struct base_fs *fs, const char *dir,
                                            struct lsmi_manifest *m, struct base_err *err);
 /* Returns STALE if another process has written the manifest since it was read. */
 BASE_MUST int lsmi_manifest_check_unchanged(struct lsmi_manifest *m, struct base_err *err);
-/* Rewrites the file if it mentions cleared fences, which would keep older versions from reading it.
- * The next commit does this too. After an error the old file is still valid. */
+/* Rewrites the file if it still contains changes about fences (lost key ranges) although the last
+ * fence has been cleared. Releases that predate fences cannot decode those changes, so this makes a
+ * downgrade possible again. The next commit does this too. After an error the old file is still
+ * valid. */
 BASE_MUST int lsmi_manifest_remove_cleared_fences(struct lsmi_manifest *m, struct base_err *err);
 void lsmi_manifest_close(struct lsmi_manifest *m);
 
@@ -90,6 +94,7 @@ void lsmi_manifest_close(struct lsmi_manifest *m);
 BASE_MUST int lsmi_edit_add(struct base_buf *edit, const struct lsmi_manifest_sstable *sstable);
 /* Like lsmi_edit_add, for the SSTable with this metadata. */
 BASE_MUST int lsmi_edit_add_file(struct base_buf *edit, const struct lsm_sstable_info *info);
+/* Records a fence, that is, a key range of a table in which data may have been lost. */
 BASE_MUST int lsmi_edit_fence(struct base_buf *edit, const struct lsm_fence *fence);
 /* Removes all fences of the table. Appends nothing if `m` has none, so that older versions can read
  * the manifest of a store that was never corrupt. */

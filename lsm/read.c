@@ -193,7 +193,7 @@ static int open_matching_sources(struct lsmi_read *s, const struct base_read *cm
     }
     used = 0;
     if (cmd->pkey.len && version->sstable_count > 1)
-        /* overlaps the Bloom filters' cache misses */
+        /* Prefetch all Bloom filters first, so that their CPU cache misses overlap. */
         for (size_t i = 0; i < version->sstable_count; i++)
             lsmi_sst_prefetch_filter(version->sstables[i], cmd->pkey);
     for (size_t i = 0; i < version->sstable_count; i++) {

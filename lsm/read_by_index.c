@@ -60,7 +60,9 @@ static struct coverage measure_coverage(const struct lsmi_version *version, uint
         struct lsmi_memtable *mt = version->memtables[i];
         if (lsmi_indexer_has_index(mt->indexer, index_id))
             coverage.bytes += lsmi_memtable_size(mt);
-        else /* it is about to be flushed, so its rows are not worth counting */
+        /* The memtable predates the index. It is about to be flushed, so its rows are not counted
+         * as a cost. */
+        else
             coverage.missing_bytes += lsmi_memtable_size(mt);
     }
     for (size_t i = 0; i < version->sstable_count; i++) {
@@ -111,7 +113,7 @@ static int estimate_cost(const struct lsmi_term_config *config, const struct lsm
     struct coverage coverage = measure_coverage(version, id);
     *cost = UINT64_MAX;
     if (config->cmd->pkey.len && base_indexer_is_partition_level(config->indexer, config->index))
-        return BASE_OK; /* the partition is already known */
+        return BASE_OK; /* an index on partitions cannot narrow a single-partition read */
     if (coverage.missing_bytes > coverage.bytes)
         return BASE_OK;
     *cost = coverage.missing_rows / LSMI_INDEX_SCAN_MISSES_MAX;
@@ -339,7 +341,8 @@ static int gather_ranges(struct lsmi_index_read *r, struct base_err *err)
     return BASE_OK;
 }
 
-/* Skips the remaining row keys of the current partition or, with `token`, those of `of_token`. */
+/* Skips the remaining row keys of the current partition or, if `token` is true, all row keys whose
+ * token is `of_token`. */
 static int skip_row_keys(struct lsmi_index_read *r, bool token, int64_t of_token,
                          struct base_err *err)
 {
@@ -380,8 +383,10 @@ static int read_partition_header(struct lsmi_index_read *r, struct lsmi_read *s,
     return BASE_OK;
 }
 
-/* Returns whether the row key's partition is within the command. Matching the token is not enough,
- * because several partitions may share it. */
+/* Returns whether the row key's partition is within the command. The row keys are already
+ * restricted by token, but several partitions may share a token, so the partition key is compared
+ * too. A row key without a partition key stands for all partitions of its token, and always
+ * passes. */
 static bool is_in_range(const struct lsmi_index_read *r, const struct lsm_row_key *row_key)
 {
     const struct base_read *cmd = r->cmd;
@@ -485,7 +490,9 @@ int lsmi_index_read_next(struct lsmi_index_read *r, struct lsmi_read *s, struct 
         if (rc != BASE_OK)
             return rc;
         BASE_ASSERT(
-            !r->reads_whole_partition); /* a key for the whole partition would have come first */
+            /* A row key for the whole partition sorts first, so begin_partition() would have seen
+             * it. */
+            !r->reads_whole_partition);
         if (r->range_count == 0)
             break;
         struct base_partition head;

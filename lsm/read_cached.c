@@ -24,6 +24,9 @@ static bool is_path_cached(struct lsm_sstable *sst, struct base_slice target)
     return cached;
 }
 
+/* Returns whether reading one row from the SSTable may need the disk. `key` is the row's partition
+ * key followed by its clustering key. The read needs the Bloom filter and, if that matches, the
+ * blocks that hold the start of the partition and the row. */
 static bool sstable_may_wait(struct lsm_sstable *sst, struct base_slice pkey, struct base_slice key)
 {
     if (!sst->cache || !atomic_load_explicit(&sst->filter, memory_order_acquire))

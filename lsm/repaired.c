@@ -189,6 +189,8 @@ void lsmi_repair_state_publish(struct lsm_table *table)
     lsmi_repair_state_release(old);
 }
 
+/* Returns the entry of the SSTable with this id. Returns NULL if it has no repaired range and was
+ * added after the last repair began, or if `repair_state` is NULL. */
 static const struct mark *find_sstable_state(const struct lsmi_repair_state *repair_state,
                                              uint64_t id)
 {
@@ -510,7 +512,9 @@ void lsm_table_restrict_repaired(struct lsm_table *table, const struct lsm_token
                                      : restrict_repaired_ranges(table, tokens, count, &edit);
     if (rc == BASE_OK && edit.len)
         rc = lsmi_manifest_commit(&store->manifest, base_buf_view(&edit), NULL);
-    /* If the marks could not be restricted, all are ignored until a later call succeeds. */
+    /* The manifest may still mark ranges that this node no longer serves, which violates invariant
+     * 2. After a failure, the whole table therefore counts as unrepaired until a later call
+     * succeeds. */
     bool was_invalid = table->repair_state_invalid;
     table->repair_state_invalid = rc != BASE_OK;
     lsmi_owned_release(table->kept);

@@ -145,7 +145,10 @@ static int end_file(struct pass *pass, struct base_err *err)
         if (base_err_code(fault))
             lsmi_index_report_corrupt(pass->table, pass->sst, pass->file);
     } else {
-        /* The blocks may have become readable again since the last attempt at a rewrite. */
+        /* LSMI_SALVAGE_BLOCKED means that an earlier rewrite of this file was abandoned at an
+         * unreadable block. If this pass has read every block, that fault was transient or the file
+         * has been restored. Marking it as suspect again schedules another rewrite without loss,
+         * which removes its fences. */
         if (pass->walk.losses == 0 && pass->sst->file &&
             atomic_compare_exchange_strong(&pass->sst->health, &lossy, LSMI_SUSPECT))
             lsmi_compact_schedule(pass->table);
@@ -163,7 +166,8 @@ static int end_file(struct pass *pass, struct base_err *err)
 static int step_pass(struct pass *pass, bool *done, struct base_err *err)
 {
     *done = false;
-    /* compacted away or dropped; free its space */
+    /* If the SSTable has been compacted away or dropped, stop checking it. The pass's reference
+     * would keep the file on disk. */
     if (pass->sst && atomic_load(&pass->sst->removed))
         release_file(pass);
     else if (pass->sst && !pass->file && (pass->file = select_index_file(pass)))
@@ -257,7 +261,9 @@ static void log_loss(struct lsm_table *table, const struct lsm_fence *fence)
     lsmi_desc_release(desc);
 }
 
-/* Salvages until the table has no corrupt SSTable left. */
+/* Permits the salvage of the table's corrupt SSTables, and waits until none is left. The permission
+ * is renewed in every iteration to cover files that are found corrupt meanwhile. Fails if the
+ * compaction job, which does the salvage, fails. */
 static int await_salvage(struct lsm_table *table, const struct lsm_wait *wait, struct base_err *err)
 {
     struct lsm_store *store = table->store;

@@ -281,9 +281,12 @@ int lsm_open(const struct lsm_options *options, struct lsm_store **out, struct b
     struct lsm_store *store = store_new(options);
     if (!store)
         return base_err_no_memory(err, "open store");
-    /* Peers may still use the export numbers of an earlier process, which must not name another
-     * export now. A store opens far fewer than one transfer per microsecond. Neither clock suffices
-     * alone: the wall clock reads 0 until peers confirm it, and the other restarts at a reboot. */
+    /* Start the export and import numbers above those of any earlier process. After a restart, a
+     * peer may still request pieces of an old export, and must get NOTFOUND instead of the data of
+     * a new export with the same number. The numbers therefore start from the time, which grows
+     * faster than they do: a store opens far fewer than one transfer per microsecond. Both clocks
+     * are added, because the wall clock reads 0 until peers have confirmed it, and the monotonic
+     * clock restarts at a reboot. */
     store->last_transfer_number =
         (uint64_t)base_clock_wall(options->clock).us + base_clock_mono(options->clock).ns;
     int rc = options->read_only
@@ -336,7 +339,9 @@ static int wait_for_memtable_space(struct lsm_store *store, struct base_err *err
             pthread_mutex_unlock(&table->lock);
         }
         if (cause.code == BASE_E_NOSPACE)
-            return BASE_OK; /* exceed the limit to serve reads; the log's size bounds the excess */
+            /* The disk is full, so no flush can succeed. Let the replay exceed the memtable limit,
+             * so that the store can open and serve reads. The size of the log bounds the excess. */
+            return BASE_OK;
         if (stuck)
             return base_err_set(err, cause.code, "flush while replaying: %s", cause.text);
         if (lsmi_is_stopping(store))
@@ -465,8 +470,9 @@ static int fence_all_tables(struct lsm_store *store, struct base_err *err)
     return rc;
 }
 
-/* Replaces a corrupt log by an empty one. The fences come first and the log goes last, so after a
- * crash at any step the tables are still fenced or the log is found corrupt again. */
+/* Replaces a corrupt commit log by an empty one: fences all tables, applies and flushes the
+ * readable records, and then discards the log. Because of this order, a crash cannot hide the loss.
+ * Either the fences are durable already, or the next start finds the same corrupt log. */
 static int salvage_log(struct lsm_store *store, struct base_err *err)
 {
     const struct lsmi_log_sink sink = {replay_group, store};
@@ -513,7 +519,9 @@ int lsm_replay_salvaging(struct lsm_store *store, struct base_err *err)
                          : base_err_wrap(err, rc, "salvage the commit log");
 }
 
-/* The manifest is checked last: a segment is removed or reused only after the manifest says so. */
+/* The writing process may delete or reuse a segment while this one reads it, so records can be
+ * missed. It does so only after a manifest edit that makes the segment obsolete. If the manifest is
+ * still unchanged after the log has been read, nothing was missed. */
 int lsm_catch_up(struct lsm_store *store, struct base_err *err)
 {
     BASE_ASSERT(store->options.read_only && store->replayed);

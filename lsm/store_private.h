@@ -108,8 +108,8 @@ struct lsmi_table_job {
     bool stopped;             /* an input is corrupt */
     uint64_t requested, done; /* flushes or major compactions that were requested, and completed */
     double fraction;          /* progress of the current item */
-    uint64_t failures;
-    struct base_err err; /* the last failure */
+    uint64_t failures;        /* number of failed steps since the table was opened */
+    struct base_err err;      /* the last failure */
 };
 
 /* The job that writes a table's immutable memtables to SSTables (flush.c). */
@@ -152,9 +152,9 @@ struct lsmi_index_job {
     struct lsmi_table_job job;
     struct lsmi_version *version; /* pins the SSTable */
     struct lsmi_desc *desc;
-    struct lsm_sstable *sst;
+    struct lsm_sstable *sst; /* the SSTable being indexed */
     struct lsmi_index_build *build;
-    struct base_read cmd;
+    struct base_read cmd; /* selects all of the SSTable's data */
     struct lsmi_sst_source source;
     bool source_open, in_partition;
 };
@@ -190,8 +190,11 @@ struct lsm_table {
         /* lsm_table_restrict_repaired failed, so no data counts as repaired */
         repair_state_invalid;
     struct lsmi_owned
-        *kept; /* ranges that may be marked as repaired (lsm_table_restrict_repaired) */
-    /* Fences over data that is lost. They change under manifest_lock and `lock` together. */
+        /* The ranges for which this node serves reads; only they may be marked as repaired
+         * (lsm_table_restrict_repaired). NULL means all. */
+        *kept;
+    /* Fences over data that is lost: their corrupt file has been replaced, or the caller reported
+     * the loss (lsm_fence_add). They change under manifest_lock and `lock` together. */
     struct lsmi_fences salvaged;
     struct lsmi_fences pending; /* fences over unreadable blocks of SSTables not yet salvaged */
     bool fences_unsaved;        /* `salvaged` or `pending` has a change that the manifest lacks */
@@ -225,7 +228,7 @@ struct lsm_store {
     /* hash table by id with open addressing; table_cap is a power of two */
     struct lsm_table **tables;
     size_t table_count, table_cap;
-    atomic_bool replayed;
+    atomic_bool replayed;             /* the commit log has been replayed, so writes are accepted */
     _Atomic uint64_t replay_position; /* during replay, the end of the last applied group */
     atomic_bool closing;
     bool has_index_files;  /* index files were found when the store was opened */
@@ -234,7 +237,7 @@ struct lsm_store {
     /* The periodic sync of the commit log, and the preallocation of its next segment (write.c). */
     struct base_job sync_job, spare_job;
     atomic_bool sync_posted, spare_posted;
-    uint64_t sync_due_ns;
+    uint64_t sync_due_ns;        /* monotonic time of the next periodic sync */
     pthread_mutex_t choose_lock; /* lets one thread at a time choose memtables to flush */
     _Atomic uint64_t
         flush_threshold; /* memtable bytes that trigger a flush (lsmi_flush_randomize_threshold) */
@@ -247,12 +250,13 @@ struct lsm_store {
     /* The size of all memtables, and of those among them that await or undergo a flush. */
     _Atomic uint64_t memtable_bytes, flushing_bytes;
     _Atomic uint64_t flushed_bytes, flushes, compactions, compacted_read, compacted_written;
-    /* write.c: logged groups that memtables had no memory for, each as position le64, length le64
-     * and mutations. The lock is taken after switch_lock. */
+    /* Mutation groups that are in the commit log but were only partly applied, because a memtable
+     * allocation failed (write.c). lsmi_apply_unapplied completes them. Each is stored as its log
+     * position (le64), its length (le64) and its mutations. The lock is taken after switch_lock. */
     pthread_mutex_t unapplied_lock;
     struct base_buf unapplied;
     size_t unapplied_reserved; /* bytes of its capacity that large writes in progress may need */
-    atomic_bool has_unapplied;
+    atomic_bool has_unapplied; /* `unapplied` is not empty; read without the lock */
     /* Block streaming to and from other stores: */
     pthread_mutex_t transfers_lock; /* protects the lists; never held with another lock */
     struct lsmi_export *exports;
@@ -503,12 +507,14 @@ void lsmi_imports_close(struct lsm_store *store);
 
 /* write.c. */
 
-/* Allocated in advance for `unapplied`, which is needed exactly when memory has run out. */
+/* The capacity that `unapplied` gets when the store is opened. Groups are added to that buffer only
+ * after an allocation has failed, when growing it would probably fail too. */
 #define LSMI_UNAPPLIED_RESERVE ((1u << 20) + 4096)
 /* Applies the rest of the mutation groups that were logged but ran out of memory in the memtables.
  * It must succeed before a read, a write or a memtable switch. The caller holds switch_lock. After
  * NOMEM the next call tries again. */
 BASE_MUST int lsmi_apply_unapplied(struct lsm_store *store, struct base_err *err);
+/* Initializes the jobs that sync the commit log and preallocate its next segment. */
 void lsmi_sync_job_init(struct lsm_store *store);
 /* Applies one mutation that is logged at `position` (0 if it is not logged). The caller holds
  * switch_lock shared. */

@@ -273,14 +273,17 @@ static int open_sstable(struct lsm_store *store, const struct lsmi_manifest_ssta
     } else if (rc != BASE_E_NOTFOUND && rc != BASE_E_CORRUPT) {
         return base_err_set(err, rc, "%s", cause.text);
     }
-    /* Nothing is salvaged from an intact file that is not the expected one. The checksums of an
-     * SSTable's own index files would pass, and their entries would become rows. */
+    /* If the file is intact but is not the expected one, the placeholder treats it as missing, so
+     * that no blocks are recovered from it. It might, for example, be one of this SSTable's index
+     * files. Their blocks would pass the checksums, and the index entries would become rows of the
+     * table. */
     rc = lsmi_sst_open_placeholder(store->options.fs, path, &known, !is_intact, out, err);
     if (rc != BASE_OK)
         return rc;
     atomic_store(&(*out)->health, LSMI_SUSPECT);
     atomic_fetch_add(&store->corrupt_files, 1);
-    /* For a read-only store, the writer may just have compacted the file away. */
+    /* A read-only store logs this only at debug level. The writing process may have compacted the
+     * file away since the manifest was read, which is not a fault. */
     base_logf(store->options.log, store->options.read_only ? BASE_LOG_DEBUG : BASE_LOG_ERROR,
               "an SSTable is missing or corrupt, and its token range is fenced: %s", cause.text);
     return BASE_OK;
@@ -522,18 +525,21 @@ static int truncate_locked(struct lsm_table *table, struct base_buf *edit, struc
     uint64_t upto = lsmi_store_position(store), from = atomic_load(&table->memtable->log_from);
     if (version->memtable_count > 1)
         upto = version->memtables[1]->log_upto;
-    else if (from < upto) /* written since the call began */
+    else if (from < upto) /* Keep the writes that arrived after the truncation began. */
         upto = from;
     int rc = build_truncate_edit(table, version, upto, edit);
     struct lsmi_version *next = lsmi_version_new(version->memtables, 1, NULL, 0);
     lsmi_unlock_exclusive(store);
     if (rc != BASE_OK || !next)
         rc = base_err_set(err, rc != BASE_OK ? rc : BASE_E_NOMEM, "out of memory");
-    /* The write that stopped the log may lie at or after `upto`, where a replay would find it. */
+    /* Refuse to truncate if the commit log has stopped after a failed write. That write's record
+     * may have reached the disk at or after `upto`. A replay would then apply it, although it
+     * precedes the truncation. */
     if (rc == BASE_OK && store->replayed)
         rc = lsmi_log_check_usable(store->log, err);
-    /* After a power loss, positions beyond the log's durable end are reused for other records, so
-     * the log must be durable up to `upto`. */
+    /* The edit makes every later replay skip the table's records before `upto`, so the log must be
+     * durable up to there. Otherwise a power loss could shorten the log, new writes would reuse
+     * positions below `upto`, and a replay would skip them. */
     if (rc == BASE_OK && store->replayed)
         rc = lsmi_log_sync(store->log, upto, err);
     if (rc == BASE_OK)

@@ -21,7 +21,9 @@ static void note_failure(struct lsmi_table_job *job, const struct base_err *err)
                     : "will retry",
               base_err_text(err));
     lsmi_desc_release(desc);
-    /* A failed commit may have reached the disk, so its file must be kept and committed again. */
+    /* Discard the work item and start again, except in LSMI_COMMIT. A failed manifest edit may have
+     * reached the disk and then refers to the new file, so the file is kept and the commit is
+     * retried. */
     if (job->phase != LSMI_COMMIT)
         job->ops->reset(table);
     uint64_t delay_ns = job->retry_ns ? job->retry_ns * 2 : RETRY_MIN_NS;
@@ -97,8 +99,8 @@ static enum base_step job_step(struct base_job *base)
     if (!stop && (base->delay_ns = retry_delay_ns(job)) > 0)
         return BASE_STEP_WAIT;
     pthread_mutex_lock(&table->lock);
-    /* Only readers still use a dropped table's data, so the job can end. A pending commit still
-     * runs, because it removes its own file. */
+    /* A dropped table needs no more work, so the job ends. LSMI_COMMIT still runs, because that
+     * step notices the drop and removes the file that the job has written. */
     stop |= job->stopped || (table->dropped && job->phase != LSMI_COMMIT);
     pthread_mutex_unlock(&table->lock);
     if (stop)

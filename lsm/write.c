@@ -11,7 +11,9 @@
 #include "lsm/memtable/memtable.h"
 #include "lsm/store_private.h"
 
-/* Records that the table's memtable is about to get a mutation from the log at `position`. */
+/* Records that the table's active memtable depends on the commit log record at `position`, so that
+ * the log keeps the record until the memtable is flushed. Position 0 instead marks the memtable as
+ * holding unlogged writes. */
 static void retain_log_position(struct lsm_table *table, uint64_t position)
 {
     struct lsmi_memtable *mt = table->memtable;
@@ -167,9 +169,10 @@ static int wait_for_space(struct lsm_store *store, uint64_t timeout_ns, struct b
     }
 }
 
-/* An SQL transaction has one mutation per row, and a partition's mutations may lie anywhere in the
- * group. To publish them together, they are chained in buckets by the top bits of their token. A
- * bucket lies within one memtable shard, and usually holds few partitions. */
+/* A reader must see all of a group's mutations of one partition or none, but they may lie anywhere
+ * in the group (an SQL transaction has one mutation per row). The mutations are therefore chained
+ * in buckets by the top bits of their token, and each table's share of a bucket is published as one
+ * memtable batch. A bucket lies within one memtable shard, and usually holds few partitions. */
 enum { INLINE_ENTRIES = 32, BUCKET_BITS_MIN = 3, BUCKET_BITS_MAX = 16 };
 _Static_assert(1 << BUCKET_BITS_MIN >= LSMI_SHARDS_MAX, "a bucket must not span two shards");
 
@@ -347,7 +350,11 @@ int lsmi_apply_unapplied(struct lsm_store *store, struct base_err *err)
     return rc;
 }
 
-/* Groups up to this size share LSMI_UNAPPLIED_RESERVE: it suffices for 64 concurrent writers. */
+/* If a memtable runs out of memory halfway through a logged group, the group is "deferred":
+ * defer_group() copies it to store->unapplied, and it is completed before the next read or write.
+ * The space for the copy must exist beforehand. Groups up to this size share
+ * LSMI_UNAPPLIED_RESERVE, which suffices for 64 concurrent writers. Larger ones reserve their
+ * own. */
 enum { SMALL_GROUP_SIZE = 16 << 10 };
 
 /* Makes sure that defer_group will not have to allocate for a large group. Returns false if memory
@@ -366,6 +373,8 @@ static bool reserve_deferral_space(struct lsm_store *store, size_t group_len)
     return ok;
 }
 
+/* Undoes reserve_deferral_space(), and shrinks the buffer to its initial size if nothing needs it
+ * any more. */
 static void release_deferral_space(struct lsm_store *store, size_t group_len)
 {
     struct base_buf *all = &store->unapplied, smaller;
@@ -402,10 +411,14 @@ static bool defer_group(struct lsm_store *store, struct base_slice group, uint64
     return kept;
 }
 
-/* Handles a logged group that failed with `rc` after `applied` of its mutations, and returns the
- * write's result. If nothing was applied, the record is cancelled. Otherwise the write succeeds,
- * because the rest is applied before anything can be read. If even that cannot be arranged, the
- * store stops, and the replay after a restart makes the group whole. */
+/* Handles a group whose application to the memtables failed with `rc` after `applied` of its
+ * mutations, and returns the write's result. A group must take effect entirely or not at all:
+ *  1. If nothing was applied, its log record is cancelled so that a replay skips it, and the write
+ *     fails.
+ *  2. Otherwise, or if the cancellation fails, a group that ran out of memory is deferred and the
+ *     write succeeds. Every read first completes the deferred groups.
+ *  3. If that is impossible too, the store stops writing. The replay after a restart applies the
+ *     whole group. */
 static int recover_group(struct lsm_store *store, struct base_slice group, uint64_t position,
                          size_t applied, int rc, struct base_err *err)
 {
@@ -511,7 +524,8 @@ int lsm_write_at(struct lsm_store *store, uint64_t epoch, struct base_slice grou
         rc = lsmi_log_check_usable(store->log, err);
     const bool syncs_first = store->options.sync == LSM_SYNC_BATCH;
     if (rc == BASE_OK && position && syncs_first) {
-        /* The log must keep the record also if the sync fails and nothing is applied. */
+        /* Tie the record to the memtables before the sync. If the sync fails, nothing is applied,
+         * but the group may reappear after a restart, so the log must still keep its record. */
         for (size_t i = 0; i < mutation_count; i++)
             retain_log_position(index.entries[i].table, position);
         rc = lsmi_log_sync(store->log, position + 1, err);

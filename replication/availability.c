@@ -16,6 +16,8 @@ static bool all_members_alive(const struct repl *repl)
     return true;
 }
 
+/* Returns whether every token range of `placement` has enough live replicas for a write that must
+ * meet `need`. The caller has already found that one range has. */
 static bool all_ranges_available(const struct repl *repl, const struct repli_requirement *need,
                                  const struct ring_placement *placement)
 {
@@ -46,8 +48,9 @@ static int check_replicas(struct repl *repl, struct repl_availability *check)
     return rc;
 }
 
-/* Returns true while a coordinator-only node is fetching the members' liveness again. Sets
- * *since_ns to the current time if it is 0. */
+/* Returns true while a coordinator-only node is fetching the members' liveness again. Such a node
+ * does not gossip, and relies on reports from a member, so replicas that it regards as down may be
+ * back. Sets *since_ns to the current time if it is 0. */
 static bool await_liveness(struct repl *repl, uint64_t *since_ns)
 {
     if (*since_ns == 0)

@@ -27,7 +27,7 @@ static const char unsupported_item_format[] =
     "the message contains item %u, which this node does not support; upgrade this node";
 
 /* Returns true for the verbs that only carry addresses. Nodes still exchange these after their
- * metadata logs have diverged. */
+ * metadata logs have diverged, that is, when they have different entries for the same epoch. */
 static bool is_allowed_after_divergence(uint8_t verb)
 {
     return verb == REPL_VERB_META_SEED || verb == REPL_VERB_LOCATE;
@@ -46,7 +46,9 @@ void repl_on_reply(struct repl *repl, const struct base_message *message)
     struct repli_call *call = repli_call_find(repl, message->id);
     repl->stats.messages_received++;
     static const struct base_uuid any_host;
-    if (call && message->unknown) { /* the request may have been executed */
+    /* The reply contains a mandatory item that this version cannot decode. The peer may have
+     * executed the request, so the call ends as if it had timed out. */
+    if (call && message->unknown) {
         base_logf(repl->ports.log, BASE_LOG_WARN, unsupported_item_format, message->unknown);
         repli_call_end(repl, call, BASE_E_TIMEOUT, NULL);
         call = NULL;
@@ -55,7 +57,8 @@ void repl_on_reply(struct repl *repl, const struct base_message *message)
         call = NULL;
     bool diverged = call && repli_divergence_check(repl, message);
     if (diverged)
-        /* a node that gives up after divergence cancels its calls */
+        /* Look the call up again. On detecting divergence, this node may have given up and
+         * cancelled its calls, which may have freed this one. */
         call = repli_call_find(repl, message->id);
     if (call && diverged && !is_allowed_after_divergence(call->verb)) {
         if (repli_divergence_is_rejection(message))
@@ -162,11 +165,15 @@ static bool waits_for_epoch(uint8_t verb)
     return verb >= BASE_COUNT(verbs) || verbs[verb].waits;
 }
 
-/* Returns whether the request must be deferred until this node has caught up with the metadata log:
- * with the sender's epoch, or with the cluster's if it is a client's write that could be
- * acknowledged and lost. An ECHO confirms a schema change, so it also waits until the schema leases
- * for earlier epochs expire. A lease lets another node rely on its schema for a while without
- * asking. */
+/* Returns whether a peer's request must be deferred. There are four cases:
+ *  1. The sender is at a later metadata epoch, and the verb needs that epoch (`verbs`).
+ *  2. A LIVENESS reply grants the sender a schema lease, which lets it rely on this node's schema
+ *     for a while without asking. The request waits until this node knows that its own schema is
+ *     current.
+ *  3. The reply to an ECHO tells the sender that a schema change has taken effect here. It waits
+ *     until the leases that this node granted for earlier epochs have expired.
+ *  4. A node that has just started may have missed a TRUNCATE, and would discard the writes that it
+ *     has acknowledged once it learns of it. Writes wait until it has caught up with its peers. */
 static bool must_wait(struct repl *repl, const struct repl_inbound *in)
 {
     const uint8_t verb = in->message.verb;
@@ -188,7 +195,9 @@ static void arm_deferred_timer(struct repl *repl)
 {
     uint64_t first = UINT64_MAX;
     for (const struct repl_inbound *in = repl->deferred; in; in = in->next) {
-        /* A request that is not ahead of this node polls the other conditions of must_wait(). */
+        /* A request from a later epoch is examined again when the epoch changes, so only its
+         * deadline matters here. No event announces the other conditions of must_wait(), so they
+         * are polled. */
         const uint64_t due_ns = in->message.epoch > repl_epoch(repl)
                                     ? in->deadline_ns
                                     : repli_now(repl) + REPLI_CATCH_UP_POLL_NS;
@@ -475,7 +484,8 @@ void repl_peer_get(const struct repl *repl, size_t member, struct repl_peer_info
     *out = (struct repl_peer_info){.host_id = host_id};
     if (repli_is_coordinator_only(repl))
         out->alive = repl_is_alive(repl, host_id);
-    /* gossip's verdict, which is stricter than repl_is_alive() for members not yet contacted */
+    /* For a member that has not responded yet, gossip reports DOWN here, whereas repl_is_alive()
+     * presumes it alive for a while. */
     else
         repli_gossip_get(repl, host_id, out);
     out->latency_ms = repli_snitch_latency_ms(repl, host_id);

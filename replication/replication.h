@@ -39,9 +39,10 @@ struct repl;
 extern const struct base_uuid repl_hints_table_id, repl_batches_table_id, repl_paxos_table_id,
     repl_paxos_done_table_id, repl_views_table_id;
 
-/* Frees a materialized view's build progress and zeroes it. The progress is stored in
- * repl_views_table_id, by standalone nodes too. In the functions below, `bounds` holds `count`
- * pairs of tokens, as in struct repl_view_progress. */
+/* Frees a materialized view's build progress and zeroes it. The progress is the set of token ranges
+ * whose base rows have been written to the view. It is stored in repl_views_table_id, by standalone
+ * nodes too. In the functions below, `bounds` holds `count` pairs of tokens, as in struct
+ * repl_view_progress. */
 void repl_view_progress_fini(struct repl_view_progress *p);
 /* Marks the tokens (after, upto] as built. Returns NOMEM on failure. */
 BASE_MUST int repl_view_progress_add(struct repl_view_progress *p, int64_t after, int64_t upto);
@@ -75,8 +76,10 @@ BASE_MUST int repl_view_progress_read(struct base_source *source, int64_t now_s,
 BASE_MUST int repl_entry_put(struct base_buf *out, uint64_t epoch, struct base_slice entry);
 BASE_MUST bool repl_entry_get(struct base_reader *in, uint64_t *epoch, struct base_slice *entry);
 
-/* Records `entry`, which led from `before` to the new snapshot `after`, in the history of `after`.
- * The history is shared once all members support that. Returns NOMEM on failure. */
+/* Adds `entry`, which led from the ring snapshot `before` to the new snapshot `after`, to the log
+ * history of `after`. The history holds hashes of log entries, by which nodes detect that their
+ * metadata logs have diverged. It is passed on in checkpoints once all members support that.
+ * Returns NOMEM on failure. */
 BASE_MUST int repl_entry_record(const struct ring_state *before, struct base_slice entry,
                                 struct ring_state *after);
 
@@ -116,8 +119,9 @@ void repl_on_unanswered(struct repl *repl, uint64_t id);
  * itself. */
 void repl_on_fences(struct repl *repl);
 
-/* Seeds that are host names. The transport connects to one address of a name, which may be the
- * wrong one, so the owner resolves the names for as long as repl_needs_seeds returns true. */
+/* Seeds that are host names. A name may have several addresses, but the transport connects to only
+ * one of them, which may not be that of a running member. The owner therefore resolves the names
+ * itself and supplies all their addresses, for as long as repl_needs_seeds() returns true. */
 
 /* Returns true while this node is in no cluster or has no contact with some member. */
 bool repl_needs_seeds(const struct repl *repl);
@@ -139,7 +143,9 @@ void repl_get_degraded(struct repl *repl, struct base_degraded *report);
 /* Returns this node's data centre. It is empty until a coordinator-only node has learnt it. */
 struct base_slice repl_dc(const struct repl *repl);
 /* Returns false after a start until every reachable member has marked this node UP, but for half a
- * second at most. Until then, stopping another node could make a quorum seem unavailable. */
+ * second at most. This matters in a rolling restart: if the next node were stopped while the peers
+ * still regard this one as DOWN, they would count two replicas as down and reject QUORUM
+ * requests. */
 bool repl_is_seen_by_peers(struct repl *repl);
 /* Returns whether the host is considered alive, according to gossip or, on a coordinator-only node,
  * to its contact. */
@@ -172,7 +178,8 @@ BASE_MUST int repl_require_feature(const struct repl *repl, enum repl_feature fe
 size_t repl_list_members_below_version(const struct ring_state *ring, unsigned version, char *text,
                                        size_t size);
 
-/* Returns how far the local clock is ahead of the cluster time, in microseconds. */
+/* Returns how far the local clock is ahead of the cluster time (the median of the live members'
+ * clocks), in microseconds. */
 int64_t repl_clock_ahead_us(const struct repl *repl);
 
 /* Fills `out` with the status of the member at index `member` of repl_ring(). */
@@ -195,7 +202,9 @@ struct repl_availability {
     int64_t token;
     int consistency;       /* a write's level, or SERIAL for a transaction */
     bool check_all_ranges; /* also check every other token range of the keyspace */
-    uint64_t since_ns;     /* 0 at first; keep it when the check is repeated for liveness_pending */
+    /* 0 in the first call, which sets it to the current time. Leave it unchanged when repeating the
+     * check because `liveness_pending` was set. */
+    uint64_t since_ns;
     /* Results: */
     struct repl_outcome outcome; /* the error with which the write would be rejected, or BASE_OK */
     bool all_ranges;             /* check_all_ranges was set, and every token range passes too */
@@ -218,9 +227,11 @@ struct repl_schema_check {
     bool pending;        /* a contact is being queried or the schema fetched; call again */
     uint64_t recheck_ns; /* if not pending: statements that begin before this need no check */
 };
-/* Checks that this node has every schema change that returned before since_ns, and renews its
- * schema lease (the period in which it may rely on its schema without asking) as needed. Does not
- * block. The check also ends if no contact responds. */
+/* Checks that this node has every schema change that completed before `check->since_ns`. A node may
+ * assume so without asking another node while it holds a schema lease, because schema changes wait
+ * for such leases to expire. This function renews the lease as needed. It does not block: call it
+ * again while `check->pending` is set. If no other node responds, the check ends anyway, and the
+ * statement runs with the schema that this node has. */
 void repl_check_schema(struct repl *repl, struct repl_schema_check *check);
 
 void repl_read_start(struct repl *repl, struct repl_read *read);

@@ -1,15 +1,18 @@
 /* Replication-aware token allocation for a joining node, after the idea of Cassandra's
  * ReplicationAwareTokenAllocator.
  *
- * Tokens are chosen greedily, one at a time. A new token displaces known members from the replica
- * lists of the ranges that it affects, so within one range the cost is a quadratic function of the
- * token's position. The token goes to the range whose best position has the lowest cost. The cost
- * is the sum of the squares of:
+ * A member's load is the share of the ring for which it is a replica. Tokens are chosen greedily,
+ * one at a time, to minimize a cost that is the sum of the squares of:
  *  - each member's deviation from its target load at the replication factor, which is the goal;
  *  - each member's deviation from its target primary ownership. This is the load at factor 1, and
  *    the only thing to balance while there are no more members than replicas;
- *  - the range widths, because one more token could not later fix a wide range whose primary
- *    replica is overloaded.
+ *  - the range widths. This term prevents very wide ranges, because one more token could not later
+ *    fix a wide range whose primary replica is overloaded.
+ *
+ * Wherever a new token lies within a given range, it displaces the same members from the same
+ * replica lists. Only the amount of load that moves depends on its position, and does so linearly.
+ * The cost is therefore a quadratic function of the position, whose minimum can be computed
+ * directly. The token goes to the range with the lowest minimum.
  *
  * As in Cassandra, a member's target is proportional to its number of tokens. Replicas are spread
  * over racks as in placement.c. "Token allocation" in docs/performance.md has the results, also
@@ -21,8 +24,8 @@
  *  2. After each token is placed, the replica lists match the new ring, and so do the loads to
  *     within one unit per range.
  *  3. The scoring work is bounded: in a large ring only a sample of ranges, spread over the whole
- *     ring, is scored. Setup and placement are not bounded, because walks are long if one rack has
- *     few of many members. */
+ *     ring, is scored. Setup and token insertion are not bounded. If one rack has only a few of
+ *     many members, each search for replicas must follow the ring a long way to reach that rack. */
 #include "ring/members.h"
 #include "ring/ring.h"
 #include "ring/ring_private.h"
@@ -32,8 +35,9 @@ enum {
     AFFECTED_RANGES_MAX = 64, /* most ranges that a token can affect and still be scored exactly */
     WORK_MAX = 6000000,       /* budget of ring walk steps for scoring all tokens */
     SCORED_MAX = 2048,        /* most ranges scored per token */
-    MARGIN_DIVISOR = 4, /* a token is at least 1/EDGE of its range's width away from both ends */
-    UNIT_SHIFT = 24,    /* a load unit is 2^UNIT_SHIFT tokens */
+    /* A token keeps a distance of at least its range's width / MARGIN_DIVISOR from both ends. */
+    MARGIN_DIVISOR = 4,
+    UNIT_SHIFT = 24, /* a load unit is 2^UNIT_SHIFT tokens */
 };
 #define RING_UNITS (INT64_C(1) << (64 - UNIT_SHIFT)) /* the whole ring, in load units */
 
@@ -203,7 +207,10 @@ static struct candidate score_range(struct allocator *a, size_t entry)
     uint16_t new_member = (uint16_t)(a->member_count - 1), owner = a->owners[entry];
     score_preceding_ranges(a, entry, &j);
     find_replicas(a, entry, entry, &list);
-    /* cost(x) = square * x² + 2 * slope * x */
+    /* Let x be the token's distance from the start of the range. The first x units of the range
+     * change replicas, so each member that gains or loses them has its deviation d changed to d ±
+     * x, which adds x² ± 2dx to the cost. The same holds for primary ownership. The sum of these
+     * terms is `square` * x² + 2 * `slope` * x, which is lowest at x = -`slope` / `square`. */
     __int128 square = 0, slope = 0;
     for (uint16_t i = 0; i < list.count; i++)
         if (!list_contains(&a->replica_lists[entry], list.members[i])) {
@@ -328,8 +335,9 @@ static void choose_token(struct allocator *a, const struct ring_state *state, si
            k = index % entries;
     uint64_t begin = a->work, width_min = UINT64_MAX / entries / 2;
     for (size_t i = 0; i < entries; i++, k = (k + step) % entries) {
-        /* Skip narrow ranges. A token does the least harm there, so they would be split
-         * repeatedly. */
+        /* Skip ranges narrower than half the mean. A token in a narrow range moves little load, so
+         * it often has the lowest cost without improving the balance, and the same narrow ranges
+         * would be split again and again. */
         if (range_width(a, k) < width_min)
             continue;
         struct candidate c = score_range(a, k);
@@ -364,6 +372,8 @@ static void allocator_fini(struct allocator *a)
     free(a->rack_seen);
 }
 
+/* Allocates the arrays for `entries` tokens and `members` members, both counts including the new
+ * member. Returns NOMEM on failure, with nothing left to free. */
 static int allocator_init(struct allocator *a, size_t entries, size_t members)
 {
     *a = (struct allocator){.member_count = members};

@@ -1,9 +1,10 @@
 /* Topology changes: encoding (docs/formats/catalog.md), validation, and application to a snapshot.
  *
  * A voter is a member that acts as a Paxos acceptor of the metadata log. A `gone` member has left
- * and the cluster does not wait for its data. An `excluded` member is excluded from repair and must
- * stream its data again. A snapshot's `fence` is the last epoch at which a read set or write set
- * changed.
+ * and the cluster does not wait for its data. An `excluded` member is excluded from repair: the
+ * others purge tombstones without it, so it must stream its data again. A move is a pending range,
+ * and a span is a token range of one keyspace. A snapshot's `fence` is the last epoch at which a
+ * read set or write set changed.
  *
  * Invariants:
  *  1. A decoded change is well-formed. ring_state_apply() decides whether it is valid for a given
@@ -19,17 +20,15 @@
 
 enum { FORMAT_VERSION = 2, FORMAT_WITHOUT_HOST_VERSION = 1, KIND_COUNT = RING_CHANGE_REBUILD + 1 };
 
-/* The fields that each kind of change carries in addition to the host id. In order, the flags stand
- * for: address, data centre, rack and version; tokens; cluster id and name; the id of the replaced
- * member or voter; token ranges; the repair's start time and epoch; the lost hosts and the new
- * epoch of a quorum recovery. */
+/* Flags for the fields that a kind of change carries in addition to the host id. */
 enum {
-    HAS_LOCATION = 1,
+    HAS_LOCATION = 1, /* address, data centre, rack and version */
     HAS_TOKENS = 2,
-    HAS_CLUSTER = 4,
-    HAS_OTHER_HOST = 8,
-    HAS_SPANS = 16,
-    HAS_REPAIR = 32,
+    HAS_CLUSTER = 4,    /* cluster id and name */
+    HAS_OTHER_HOST = 8, /* the id of the replaced member or voter */
+    HAS_SPANS = 16,     /* token ranges */
+    HAS_REPAIR = 32,    /* the repair's start time and epoch */
+    /* the lost hosts and the new epoch of a quorum recovery */
     HAS_LOST_HOSTS = 128
 };
 static const uint8_t fields_by_kind[KIND_COUNT] = {
@@ -358,6 +357,8 @@ static int check_leave(const struct ring_state *state, const struct ring_change 
     return check_not_last_member(state, member, err);
 }
 
+/* Checks the preconditions of ADDRESS: the new address is free, the version is not below the
+ * cluster's, and the data centre and rack are unchanged. */
 static int check_address_change(const struct ring_state *state, const struct ring_change *c,
                                 struct base_err *err)
 {
@@ -382,6 +383,9 @@ static int check_address_change(const struct ring_state *state, const struct rin
     return BASE_OK;
 }
 
+/* Checks the preconditions of REPAIRED. The record states that all current replicas of the member's
+ * primary ranges were repaired. That may be untrue if any replicas changed after the repair began
+ * at epoch `since`, or if ranges are still moving, so both cases return BUSY. */
 static int check_repair_record(const struct ring_state *state, const struct ring_change *c,
                                struct base_err *err)
 {
@@ -394,6 +398,9 @@ static int check_repair_record(const struct ring_state *state, const struct ring
     return rc;
 }
 
+/* Checks the preconditions of EXCLUDE and REBUILD: the member is NORMAL and is not the last such
+ * member. EXCLUDE also requires that the other replicas can do without the member's data. REBUILD
+ * skips that check, because the member itself has found its data too old to use. */
 static int check_exclusion(const struct ring_state *state, const struct ring_change *c,
                            struct base_err *err)
 {
@@ -507,8 +514,10 @@ static struct ring_member *mutable_members(struct ring_state *next)
     return (struct ring_member *)next->members;
 }
 
-/* Makes the member NORMAL. A member that was excluded from repair has streamed some or all of its
- * data by now, and takes part in repair again. */
+/* Makes the member NORMAL. A member that was excluded from repair takes part in repair again, so
+ * its repaired_s counts towards the cluster's minimum once more. It has replaced its old data with
+ * data streamed from the others, so it adopts their minimum instead of lowering it to the time of
+ * its own last repair. */
 static void set_member_normal(struct ring_state *next, struct ring_member *m)
 {
     if (m->excluded)
@@ -534,7 +543,9 @@ static void apply_member_change(struct ring_state *next, const struct ring_chang
     } else if (ringi_is_exclusion(c->kind)) {
         m->state = RING_MEMBER_JOINING;
         m->excluded = true;
-        /* A member that rebuilds is up, and the majority may depend on its vote. */
+        /* EXCLUDE concerns a member that is down, so it stops being a voter. REBUILD is proposed by
+         * a running member, which remains a voter because the metadata log may need its vote for a
+         * majority. */
         m->voter = m->voter && c->kind == RING_CHANGE_REBUILD;
     } else if (c->kind == RING_CHANGE_READY && m->excluded) {
         set_member_normal(next, m);
@@ -583,8 +594,10 @@ static void remap_set(const struct ring_set *set, const uint16_t *map)
         members[i] = map[members[i]];
 }
 
-/* Resets every member's repaired_s to the cluster's minimum after an ownership change, because a
- * different member may now be responsible for repairing a range. */
+/* Resets every member's repaired_s to the cluster's minimum if the transition may have changed
+ * range ownership. A member's repaired_s covers the primary ranges that it had when it repaired. It
+ * may now be the primary replica of a range that another member repaired longer ago, and only the
+ * minimum is certain to hold for every range. */
 static void reset_repair_times(const struct ringi_transition *step)
 {
     struct ring_state *next = step->next;
@@ -594,7 +607,9 @@ static void reset_repair_times(const struct ringi_transition *step)
             mutable_members(next)[i].repaired_s = least;
 }
 
-/* Drops the `gone` members that are not part of any pending range, and renumbers the others. */
+/* Drops the `gone` members that are not part of any pending range, and renumbers the others.
+ * `involved[i]` is true if member i is part of one. `map` is scratch space with an element per
+ * member. */
 static void drop_members(struct ring_state *next, const bool *involved, uint16_t *map)
 {
     struct ring_member *members = mutable_members(next);

@@ -8,7 +8,12 @@
  * The replicas of a range follow from the tokens and the replication options. When these change,
  * data must be streamed. Until that is complete the range is a pending range, listed in the
  * snapshot's `moves` with its old and new replicas. A placement therefore has a read set and a
- * write set for each token range, each with the nearest replica on the ring first. */
+ * write set for each token range, each with the nearest replica on the ring first.
+ *
+ * A tombstone is purged only after a repair has brought it to all replicas, so a member that stays
+ * down blocks purging on the others. An operator can exclude such a member from repair: it keeps
+ * its tokens, but the others purge without it. Its old rows could then resurrect deleted data, so
+ * it must discard them and stream its ranges again. */
 #ifndef RING_MEMBERS_H
 #define RING_MEMBERS_H
 
@@ -41,9 +46,9 @@ struct ring_member {
      * cluster does not wait for the data that it stores for other members. */
     bool gone;
     bool voter; /* an acceptor for the next metadata log entry */
-    /* Set on a JOINING member that was excluded from repair while it was down, so that the others
-     * could purge tombstones without it (RING_CHANGE_EXCLUDE). At each start, its data in the
-     * ranges that it still has to stream counts as stale. */
+    /* Set on a member that was excluded from repair (RING_CHANGE_EXCLUDE or RING_CHANGE_REBUILD),
+     * which also makes it JOINING. Cleared when it reports its first streamed ranges. Until then,
+     * its data in the ranges that it still has to stream counts as stale at each start. */
     bool excluded;
     struct base_slice address; /* HOST:PORT of its HTTP listener */
     struct base_slice dc, rack;
@@ -67,17 +72,21 @@ struct ring_state {
     const struct ring_owner *ring; /* all members' tokens, ascending */
     const uint16_t *ring_members;  /* for each entry of `ring`, its member's index */
     size_t ring_count;
-    const struct ring_moves *moves; /* pending ranges, sorted by each group's first keyspace */
+    /* The pending ranges. Each element serves the keyspaces whose pending ranges are identical, and
+     * the elements are sorted by their first keyspace. */
+    const struct ring_moves *moves;
     size_t moves_count;
     /* The last epoch at which any read set or write set changed. Replicas reject requests planned
      * at an earlier epoch, and the coordinator plans them again. */
     uint64_t fence;
-    /* The hashes of the last log entries, oldest first; the last one is of entry `epoch`. At most
-     * RING_HISTORY_MAX, none of them 0. */
+    /* The hashes of the last log entries, oldest first; the last one is of entry `epoch`. Nodes
+     * compare them to detect logs that have diverged. There are at most RING_HISTORY_MAX, none of
+     * them 0. */
     const uint32_t *history;
     size_t history_count;
-    /* True if all members have this same history, which is then part of the encoded snapshot.
-     * Otherwise the history comes from this node's own log only. */
+    /* True once the cluster version is high enough that all members record this same history, which
+     * is then part of the encoded snapshot. Otherwise the history comes from this node's own log
+     * only. */
     bool history_is_shared;
     int refs; /* atomic */
 };
@@ -111,8 +120,9 @@ static inline uint32_t ring_history_get_hash(const struct ring_state *state, uin
 }
 /* Returns the hash, never 0, of an encoded log entry. */
 uint32_t ring_hash_entry(struct base_slice entry);
-/* Gives `after`, a new snapshot with a single reference, the history of `before` followed by
- * `entry`. The history restarts after a quorum recovery and when it becomes `shared`. Returns NOMEM
+/* Gives `after`, a new snapshot with a single reference, the history of `before` followed by the
+ * hash of `entry`. `shared` becomes its `history_is_shared`. The earlier hashes are dropped if that
+ * flag changes, or if the two epochs are not consecutive, as after a quorum recovery. Returns NOMEM
  * on failure. */
 BASE_MUST int ring_history_extend(const struct ring_state *before, struct base_slice entry,
                                   bool shared, struct ring_state *after);
@@ -151,8 +161,10 @@ static inline bool ring_set_has(const struct ring_set *set, int member)
  * while no member is available to take the range over.
  *
  * Writes go to both sets and must meet the consistency level in each. Reads go to `from` while any
- * member of `to` lacks data, and then to `to`. The move ends once a quorum of `from` is known to
- * have learned of that switch (RING_CHANGE_FINALIZED). */
+ * member of `to` lacks data, and then to `to`. A coordinator that has not learned of that switch
+ * still reads from `from`, so writes must keep going there for a while. The move ends
+ * (RING_CHANGE_FINALIZED) once a quorum of `from` is known to have learned of the switch, because
+ * those replicas reject such outdated reads. */
 struct ring_move {
     int64_t after, upto; /* (after, upto] */
     struct ring_set from, to;
@@ -170,22 +182,25 @@ const struct ring_moves *ring_find_keyspace_moves(const struct ring_state *state
                                                   struct base_slice keyspace);
 /* Returns the index of the single replica from which `member` can stream the range: the only old
  * replica, or the one that `member` replaces in its data centre while all others stay. Returns -1
- * if `member` must stream from a quorum of `from` in each data centre. (If two new replicas both
- * streamed from one departing replica, rows that only the other departing replica had would be
- * lost.) */
+ * if `member` must stream from a quorum of `from` in each data centre.
+ *
+ * A single source is not enough when several replicas change. Suppose that {A, B, C} becomes {A, D,
+ * E} and that a QUORUM write reached only A and C. If D and E both streamed from B, they would form
+ * a majority that lacks the write. */
 int ring_move_find_source(const struct ring_state *state, const struct ring_move *move,
                           uint16_t member);
 /* Returns true if all pending ranges, if any, only wait for members that are excluded from repair.
  * A completed repair is recorded only in this state. */
 bool ring_is_stable(const struct ring_state *state);
-/* Returns true if the member's local data in the keyspace is stale after the transition from
- * `before` to `after`. `before` is NULL if the member was down and may have missed any change. The
- * data is stale in two cases:
+/* Returns true if the member must discard its local data in the keyspace after the transition from
+ * `before` to `after`, because the data may include rows that the other replicas have deleted and
+ * whose tombstones they have purged. `before` is NULL if the member was down and may have missed
+ * any change. The data is stale in two cases:
  *  - The member joins an existing cluster with this change. It may have rows from an earlier
  *    attempt.
  *  - It is excluded from repair and still has to stream ranges of the keyspace, and either the
  *    exclusion is new, `before` is NULL, or the others have advanced the tombstone purge threshold
- *    without it. */
+ *    (ring_repaired_s()) without it. */
 bool ring_is_data_stale(const struct ring_state *before, const struct ring_state *after,
                         struct base_uuid host_id, struct base_slice keyspace);
 
@@ -198,8 +213,8 @@ enum ring_change_kind {
     RING_CHANGE_JOIN = 2, /* adds a member with its tokens */
     /* Kind 3 is retired. It completed a join when only empty clusters could be joined. */
     /* Starts a decommission by removing the member's tokens. The member stays until its data has
-     * been streamed and it proposes REMOVE itself. The cluster does not wait for a member that is
-     * still JOINING. */
+     * been streamed and it proposes REMOVE itself. A member that leaves while still JOINING is
+     * marked `gone` at once, so the cluster does not wait for its data. */
     RING_CHANGE_LEAVE = 4,
     /* Updates a member's address or version. Rejected if the data centre or rack differs, because
      * data would have to move. */
@@ -211,8 +226,9 @@ enum ring_change_kind {
      * is lost. */
     RING_CHANGE_REMOVE = 9,
     /* Records a completed repair in the member's repaired_s. Rejected with BUSY if ownership has
-     * changed since the repair began. An ownership change also resets all members to
-     * ring_repaired_s(), because a range may then have a different primary replica. */
+     * changed since the repair began. Each member repairs only its primary ranges, and an ownership
+     * change may give it ranges that its last repair did not cover. Such a change therefore resets
+     * every member's repaired_s to the minimum, ring_repaired_s(). */
     RING_CHANGE_REPAIRED = 10,
     RING_CHANGE_VOTER = 11, /* the member replaces `other` as a voter */
     /* Quorum recovery. `hosts`, which include a majority of the voters, are permanently lost. The
@@ -222,9 +238,9 @@ enum ring_change_kind {
      * keeps its tokens and streams all its data again when it returns. Rejected with BUSY if it
      * shares ranges with another excluded member, or is the only source of a pending range. */
     RING_CHANGE_EXCLUDE = 14,
-    /* Like RING_CHANGE_EXCLUDE, but proposed by the member itself because its data is too old to
-     * be served. It is accepted even if another replica of the same ranges is excluded, since their
-     * data is unusable. */
+    /* Like RING_CHANGE_EXCLUDE, but proposed by the member itself because its data is too old to be
+     * served. It is accepted even if another replica of the same ranges is already excluded: the
+     * member's data is unusable either way, so a rejection would preserve nothing. */
     RING_CHANGE_REBUILD = 15,
 };
 #define RING_LOST_MAX (RING_MEMBERS_MAX - 1)
@@ -336,9 +352,12 @@ struct ring_placement {
         unsigned rf;
     } * dcs;
     size_t dc_count;
-    bool per_dc;        /* NetworkTopologyStrategy */
-    int64_t repaired_s; /* ring_repaired_s(), or INT64_MAX with one replica and no moves */
-    int refs;           /* atomic */
+    bool per_dc; /* NetworkTopologyStrategy */
+    /* The time, in seconds, before which all replicas have all tombstones. This is
+     * ring_repaired_s(), or INT64_MAX with one replica and no pending ranges, when there is nothing
+     * to repair. */
+    int64_t repaired_s;
+    int refs; /* atomic */
 };
 /* Sets *out to a new placement with one reference. It includes the pending ranges of `keyspace`;
  * with an empty name it is the placement after all movements have finished.

@@ -1,9 +1,12 @@
 /* Range movements: computes the pending ranges after a change of membership, replication or
- * streaming progress.
+ * streaming progress (docs/decisions/0023-range-movements.md).
  *
  * A move is a pending range, whose replicas change from the set `from` to the set `to`. Its set
- * `lacking` holds the members of `to` that have yet to stream the data. A member that is excluded
- * from repair counts as lacking the data of its ranges.
+ * `lacking` holds the members of `to` that have yet to stream the data. Each reports the token
+ * ranges (spans) that it has streamed with RING_CHANGE_READY. When `lacking` is empty, reads switch
+ * to `to`, and RING_CHANGE_FINALIZED then ends the move. A member that is excluded from repair (the
+ * others purge tombstones without it) must discard its data, and so counts as lacking the data of
+ * its ranges.
  *
  * A range's current replicas are those of its move, if it has one, or else those of the placement.
  * If the new placement names other replicas (the target) and the range already holds data, a move
@@ -11,21 +14,24 @@
  * streamed is first finalized at its original target, because reads already go there.
  *
  * Invariants:
- *  1. Every majority of a range's replicas has seen every QUORUM write. This holds for `from`, and
- *     for `to` once no member lacks data. It also holds per data centre, for LOCAL_QUORUM. If the
- *     replica set shrinks so that a majority could consist of replicas that missed a write, those
- *     replicas count as lacking data too.
+ *  1. Every majority of a range's replicas includes one that has seen any given QUORUM write. This
+ *     holds for `from`, and for `to` once no member lacks data. It also holds per data centre, for
+ *     LOCAL_QUORUM. If the replica set shrinks so that a majority could consist of replicas that
+ *     missed a write, those replicas count as lacking data too.
  *  2. A range whose replicas are all gone has no move, because there is nothing to stream.
  *  3. If a range has no target replicas (its data centre has no members), the current replicas keep
- *     it. It moves from them to themselves until a target exists.
+ *     it. It has a move with `to` equal to `from` until a target exists.
  *  4. Moves depend only on the snapshots and the change, so all nodes compute the same moves.
- *  5. If replicas leave a range without a successor, every remaining replica lacks data, because a
- *     write may have been acknowledged only by the departing replicas. */
+ *  5. If replicas leave a range and no new ones take their place, every remaining replica lacks
+ *     data. A write at ONE, or at LOCAL_QUORUM in a data centre that is being removed, may exist
+ *     only on the departing replicas. */
 #include "base/schema/schema.h"
 #include "ring/members.h"
 #include "ring/ring_private.h"
 
-/* Invariant 5 applies only once all members support this version, to preserve invariant 4. */
+/* The message version that introduced invariant 5. Older releases compute moves without that rule.
+ * It therefore applies only once all members have this version; otherwise old and new members would
+ * derive different moves from the same log, against invariant 4. */
 #define VERSION_WITH_HANDOVER 3u
 
 const struct ring_moves *ring_find_keyspace_moves(const struct ring_state *state,
@@ -249,8 +255,11 @@ static unsigned count_in_dc(const struct ring_state *state, const struct ring_se
     return n;
 }
 
-/* Returns true if a majority of `to` could consist of members of `from` that missed a write
- * (invariant 1), either overall or within the data centre of `member`. */
+/* Returns true if a majority of `to` could consist of members of `from` that missed a QUORUM write
+ * (invariant 1), either overall or within the data centre of `member`. Up to n / 2 of n replicas
+ * may have missed the write, and a majority of m replicas is m / 2 + 1, so this is possible if m /
+ * 2 < n / 2. For example, when three replicas shrink to one, that one may be the replica that
+ * missed the write. */
 static bool may_miss_quorum_write(const struct ring_state *state, const struct ring_set *from,
                                   const struct ring_set *to, uint16_t member)
 {
@@ -259,8 +268,9 @@ static bool may_miss_quorum_write(const struct ring_state *state, const struct r
            count_in_dc(state, to, dc) / 2 < count_in_dc(state, from, dc) / 2;
 }
 
-/* Returns true if the range loses replicas without a successor (invariant 5): there will be fewer
- * replicas, or a data centre will have none. */
+/* Returns true if the range loses replicas that no new ones replace, so that all remaining replicas
+ * must stream from them (invariant 5). That is the case if there will be fewer replicas, or if a
+ * data centre will have none. */
 static bool needs_handover(const struct move_builder *m, const struct ring_set *target)
 {
     const struct ring_state *state = m->step->next;
@@ -272,12 +282,16 @@ static bool needs_handover(const struct move_builder *m, const struct ring_set *
 }
 
 /* Sets m->lacking to the members of `target` that must stream the range. `retargets` is true if a
- * move in progress is being redirected.
+ * move in progress is being redirected. Overwrites m->to, which the caller then sets to `target`.
  *
- * Two groups may already have the data: the members of `from`, and the members of `to` that lack
- * none. Within each group, at most a minority missed any write, but the two minorities combined
- * could form a majority of `target`. So if `target` has members that are only in the first group
- * and members that are only in the second, the less numerous kind streams. */
+ * Two groups may already have the data: the members of `from`, and the members of the previous `to`
+ * that do not lack it. Within each group, at most a minority missed any QUORUM write, but the two
+ * minorities combined could form a majority of `target`. Only one group can therefore be trusted.
+ * If `target` has members that are only in the first group and members that are only in the second,
+ * the less numerous kind streams.
+ *
+ * Members of the trusted group stream too if the replica set shrinks too far (invariants 1 and
+ * 5). */
 static void find_lacking(struct move_builder *m, const struct ring_set *target, bool retargets)
 {
     const struct ring_state *state = m->step->next;
@@ -305,8 +319,10 @@ static void find_lacking(struct move_builder *m, const struct ring_set *target, 
     }
 }
 
-/* Removes the excluded member from `from` and marks it as lacking data. This is safe because it was
- * only one member of any write's majority. A sole replica keeps its data. */
+/* Removes the member that is being excluded from repair from `from`, and marks it as lacking data.
+ * No QUORUM write is lost: the member was only one of the majority that acknowledged it, so another
+ * replica has it too. If the member is the only replica, there is no other to stream from, so it
+ * stays in `from` and keeps its data. */
 static void exclude_member(struct move_builder *m)
 {
     if (m->from.set.count > 1)
@@ -317,7 +333,13 @@ static void exclude_member(struct move_builder *m)
 }
 
 /* Computes the next move of a range into m->from, m->to and m->lacking. Returns false if the range
- * has no move. `kind` is the kind of the change if one of its spans covers the range, or else 0. */
+ * has no move. `old` is the range in the previous placement, and `target` holds the replicas that
+ * the new placement assigns to it. `kind` is the kind of the change if one of its spans covers the
+ * range, or else 0.
+ *
+ * The change is first applied to the existing move, if any. If that move is then fully streamed, it
+ * either stays until FINALIZED or ends, which makes `to` the current replicas. Finally, a move
+ * towards `target` is continued, redirected or started. */
 static bool compute_range_move(struct move_builder *m, const struct ring_range *old,
                                const struct ring_set *target, enum ring_change_kind kind)
 {
@@ -337,7 +359,9 @@ static bool compute_range_move(struct move_builder *m, const struct ring_range *
                      (move->lacking.count == 0 || kind == RING_CHANGE_READY),
          is_finalized = finalizes && kind == RING_CHANGE_FINALIZED && move->lacking.count == 0;
     if (finalizes && !is_finalized && m->from.set.count && !same_set(&m->from.set, &m->to.set))
-        return true; /* awaits FINALIZED, which is unnecessary without old replicas */
+        /* All data is streamed, but the old replicas must receive writes until FINALIZED. There is
+         * no such wait if none of them remain, or if they are the same as the new ones. */
+        return true;
     if (finalizes) {
         set_assign(&m->from, &m->to.set);
         move = NULL;
@@ -454,7 +478,8 @@ static int compute_keyspace_moves(struct move_builder *m, const struct base_keys
 {
     static const struct base_uuid zero_id;
     struct ring_placement *old, *new;
-    /* Invalid replication options have no replicas and therefore no data to move. */
+    /* If the replication options are invalid, the keyspace has no replicas and therefore no data to
+     * move, so INVALID is not an error here. */
     int rc = ring_placement_new((struct ring_state *)m->step->before, before->name,
                                 &before->replication, zero_id, &old, NULL);
     if (rc != BASE_OK)
@@ -514,6 +539,8 @@ struct move_inputs {
     bool needs_recompute; /* the moves must be recomputed rather than copied */
 };
 
+/* Collects the inputs for the moves of the keyspace `after`, and decides whether the transition can
+ * affect those moves. */
 static struct move_inputs get_move_inputs(const struct ringi_transition *step,
                                           const struct base_keyspace *after)
 {
@@ -536,6 +563,8 @@ static struct move_inputs get_move_inputs(const struct ringi_transition *step,
     return c;
 }
 
+/* Returns true if two keyspaces are certain to get the same moves. Keyspaces for which the change
+ * names spans never count as equal. */
 static bool are_inputs_equal(const struct move_inputs *a, const struct move_inputs *b)
 {
     return a->old == b->old && a->needs_recompute == b->needs_recompute && !a->span_count &&

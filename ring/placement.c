@@ -174,7 +174,9 @@ static int build_ranges(struct ring_placement *p, struct walk *w)
 {
     const struct ring_state *state = p->state;
     size_t count = state->ring_count, replicas = 0;
-    /* If the first range wraps around, its other part becomes the last range. */
+    /* Unless the last token is INT64_MAX, the first token's range wraps around the end of the ring.
+     * Ranges in a placement do not wrap, so the part above the last token becomes an extra range
+     * with the same replicas. */
     bool wraps = count == 0 || state->ring[count - 1].token != INT64_MAX;
     for (size_t d = 0; d < w->dc_count; d++)
         replicas += w->dcs[d].rf < w->dcs[d].members ? w->dcs[d].rf : w->dcs[d].members;
@@ -198,6 +200,7 @@ static int build_ranges(struct ring_placement *p, struct walk *w)
 
 /* Strategies. */
 
+/* SimpleStrategy: `replication_factor` replicas per range, regardless of data centre and rack. */
 static int build_simple(struct ring_placement *p, const struct base_options *options,
                         struct base_uuid local, struct base_err *err)
 {
@@ -301,6 +304,7 @@ static int build_single_range(struct ring_placement *p, const uint16_t *members,
     return BASE_OK;
 }
 
+/* LocalStrategy: the member `local` is the only replica. There is none if it is not a member. */
 static int build_local(struct ring_placement *p, const struct base_options *options,
                        struct base_uuid local, struct base_err *err)
 {
@@ -315,6 +319,7 @@ static int build_local(struct ring_placement *p, const struct base_options *opti
     return build_single_range(p, members, member >= 0);
 }
 
+/* EverywhereStrategy: every member that owns tokens is a replica of all tokens. */
 static int build_everywhere(struct ring_placement *p, const struct base_options *options,
                             struct base_uuid local, struct base_err *err)
 {
@@ -420,7 +425,9 @@ int ring_placement_new(struct ring_state *state, struct base_slice keyspace,
         rc = overlay_moves(p, moves);
     if (rc == BASE_E_NOMEM)
         base_err_set(err, rc, "replication: out of memory");
-    /* While ranges move, even a factor of 1 has former replicas, which may lack tombstones. */
+    /* `repaired_s` limits the purging of tombstones to those that a repair has brought to all
+     * replicas. A keyspace with one replica needs no limit, unless ranges are moving: a moving
+     * range has an old and a new replica even at factor 1, and one of them may lack a tombstone. */
     p->repaired_s = p->rf_total > 1 || moves ? ring_repaired_s(state) : INT64_MAX;
     if (rc == BASE_OK)
         *out = p;

@@ -86,7 +86,9 @@ int ringi_apply_recovery(const struct ring_state *state, const struct ring_chang
         ring_state_release(before);
         return rc;
     }
-    before->fence = c->since; /* the snapshot is not shared yet */
+    /* The last removal created this snapshot and no other thread has seen it, so it may still be
+     * modified. */
+    before->fence = c->since;
     *out = before;
     return BASE_OK;
 }

@@ -2,11 +2,12 @@
  * does. */
 #include "ring/ring.h"
 
+/* Divides the 2^64 tokens into `count` equal parts and takes the last token of each. Flipping the
+ * top bit converts an unsigned distance from the start of the ring into a signed token. */
 void ring_allocate_first(size_t count, int64_t *tokens)
 {
     BASE_ASSERT(count >= 1 && count <= RING_TOKENS_MAX);
-    for (size_t i = 0; i < count;
-         i++) { /* last token of part i + 1 of `count` equal parts of 2^64 */
+    for (size_t i = 0; i < count; i++) {
         unsigned __int128 end = ((unsigned __int128)(i + 1) << 64) / count;
         tokens[i] = (int64_t)((uint64_t)(end - 1) ^ (UINT64_C(1) << 63));
     }

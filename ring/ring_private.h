@@ -72,7 +72,9 @@ struct ringi_transition { /* the transition from one snapshot to the next */
     const uint16_t *map;              /* the index in `next` of each member of `before` */
     const struct ring_change *change; /* NULL for a schema change */
     const struct base_schema *schema_before, *schema_after;
-    bool may_change_placement; /* placements may change even where the replication does not */
+    /* True if the change may alter tokens or members, so that placements must be recomputed even
+     * for keyspaces whose replication options are unchanged. */
+    bool may_change_placement;
 };
 /* Computes the pending ranges of step->next, and its `fence`: the last epoch at which a read set or
  * write set changed. Returns NOMEM on failure. */

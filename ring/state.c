@@ -1,6 +1,10 @@
 /* Cluster membership snapshots: reference counting, lookups, validation and serialization
  * (docs/formats/catalog.md).
  *
+ * A move is a pending range, whose replicas change from the set `from` to the set `to`; `lacking`
+ * holds those that have yet to stream its data. Keyspaces with identical moves share one group of
+ * moves. A voter is a Paxos acceptor of the metadata log.
+ *
  * ring_state_decode() verifies these invariants, because its input comes from disk or a peer.
  * ring_state_check() verifies them too, except that it does not detect duplicates within a set.
  *  1. Members are in strictly ascending order of host id, and no id is zero. Members that are not
@@ -81,7 +85,9 @@ int ring_member_find(const struct ring_state *state, struct base_uuid host_id)
 
 int ring_member_find_address(const struct ring_state *state, struct base_slice address)
 {
-    int leaving = -1; /* its replacement may now have the same address */
+    /* A LEAVING member is only the fallback, because the node that replaces it may have the same
+     * address. */
+    int leaving = -1;
     for (size_t i = 0; i < state->member_count; i++) {
         if (!base_slice_equal(state->members[i].address, address))
             continue;
@@ -263,7 +269,7 @@ static int compare_slices(const void *a, const void *b)
     return base_slice_compare(*(const struct base_slice *)a, *(const struct base_slice *)b);
 }
 
-/* Checks the invariants that span members. Sets *fault to an error message, or to NULL if they
+/* Checks the invariants that span members. Sets *problem to an error message, or to NULL if they
  * hold. Returns NOMEM on failure. */
 static int validate_membership(const struct ring_state *state, const char **problem)
 {

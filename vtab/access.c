@@ -17,8 +17,9 @@
 
 #define ALLOW_LIST "~/.config/ringlet/allowed_hosts"
 
-/* Returns the link whose ringlet_connect() covers this link's location, or NULL. It prefers one
- * that names the same user. */
+/* Returns the link on which the application has called ringlet_connect() with a URL that covers
+ * this link's location, or NULL. That call grants access to the cluster. A link that names the same
+ * user is preferred. */
 static const struct vtabi_link *find_grant(const struct vtabi_link *link)
 {
     const struct vtabi_link *found = NULL;
@@ -81,9 +82,10 @@ static bool is_ringlet_table(struct vtabi_host *host, const char *schema, const 
             vtabi_table_find(host, schema, name));
 }
 
-/* Tests whether SQLITE_VTAB_DIRECTONLY keeps everything that is stored in a database away from a
- * table. The flag governs views and, since SQLite 3.40, all statements of triggers. We cannot tell
- * what the virtual tables of other modules do, so a database that has any does not qualify. */
+/* Tests whether SQLITE_VTAB_DIRECTONLY is enough to keep all SQL that is stored in the database
+ * `schema` away from a table. The flag covers views and, since SQLite 3.40, all statements of
+ * triggers. A virtual table of another module might run SQL of its own, so a database that has any
+ * does not qualify. */
 static bool is_direct_only_enforced(struct vtabi_host *host, const char *schema)
 {
     enum { COLUMN_NAME = 1, COLUMN_TYPE = 2 };
@@ -92,7 +94,9 @@ static bool is_direct_only_enforced(struct vtabi_host *host, const char *schema)
         return true;
     if (sqlite3_libversion_number() < 3040000 || host->is_listing_tables)
         return false;
-    host->is_listing_tables = true; /* The pragma plans a query on each table, which binds it. */
+    /* The pragma below plans a query on each virtual table. That binds the table, which checks
+     * access and would call this function again. */
+    host->is_listing_tables = true;
     bool enforced =
         vtabi_prepare(host->db, &list, NULL, "PRAGMA \"%w\".table_list", schema) == BASE_OK;
     int rc = SQLITE_OK, count = 0;
@@ -104,7 +108,8 @@ static bool is_direct_only_enforced(struct vtabi_host *host, const char *schema)
     }
     sqlite3_finalize(list);
     host->is_listing_tables = false;
-    return enforced && rc == SQLITE_DONE && count > 0; /* An authorizer can empty the list. */
+    /* The list is never really empty. If it seems so, an authorizer has suppressed the pragma. */
+    return enforced && rc == SQLITE_DONE && count > 0;
 }
 
 int vtabi_check_access(const struct vtabi_table *table, const struct vtabi_link *link,
@@ -126,15 +131,17 @@ static bool contains_name(const char *text, const char *name)
     return *text != 0;
 }
 
-/* SQLITE_DIRECTONLY is specified for views and triggers, so SQLite refuses their calls itself. */
+/* Tests whether `sql` defines a view or a trigger. These need no search, because SQLite itself
+ * refuses their calls of SQLITE_DIRECTONLY functions. */
 static bool is_view_or_trigger(const char *sql)
 {
     return sqlite3_strglob("CREATE VIEW *", sql) == 0 ||
            sqlite3_strglob("CREATE TRIGGER *", sql) == 0;
 }
 
-/* Returns UNAUTHORIZED if the definition of a table or an index in the database contains `name`. A
- * search for the substring cannot disagree with SQLite about quoting. */
+/* Returns UNAUTHORIZED if the definition of a table or an index in the database contains `name`,
+ * the name of a function. The text is searched for the substring instead of being parsed, so no
+ * unusual quoting can hide a call. */
 static int check_schema_text(sqlite3 *db, const char *schema, const char *name,
                              struct base_err *err)
 {
@@ -164,9 +171,12 @@ static int check_schema_text(sqlite3 *db, const char *schema, const char *name,
         name, schema);
 }
 
-/* We do not rely on SQLITE_DIRECTONLY alone, because what it covers depends on SQLite's version.
- * Stored SQL runs only while its database is in a transaction, and can call only a function that it
- * names. The usual call, a SELECT without a table, needs no search. */
+/* Returns UNAUTHORIZED if the current call of the SQL function `name` may come from SQL that is
+ * stored in a database, such as a column default or a CHECK constraint. SQLITE_DIRECTONLY is meant
+ * to prevent that, but what it covers depends on SQLite's version. Stored SQL runs only while its
+ * database is in a transaction, and can call only a function that it names. The schema of each such
+ * database is therefore searched for `name`. The usual call, a SELECT without a table, needs no
+ * search. */
 int vtabi_check_caller(sqlite3 *db, const char *name, struct base_err *err)
 {
     const char *schema;
@@ -192,7 +202,8 @@ struct node_credentials vtabi_get_credentials(const struct vtabi_link *link)
                                          .certificate = grant->options[VTABI_CONNECT_CERTIFICATE],
                                          .key = grant->options[VTABI_CONNECT_KEY],
                                          .uses_environment = true};
-    /* The CA certificate is not secret, and other users of the same server need it too. */
+    /* The application has not connected as this user, so it passes on no secrets. The CA
+     * certificate is not secret, and other users of the same server need it too. */
     return (struct node_credentials){.ca = grant ? grant->options[VTABI_CONNECT_CA] : NULL,
                                      .uses_environment = link->origin == VTABI_ORIGIN_CREATE ||
                                                          node_allow_list_has_login(link->location)};

@@ -141,9 +141,10 @@ static uint64_t get_old_counter_value(const struct vtabi_write *w, int column)
     return 0;
 }
 
-/* Every row of a partition passes its static counters to UPDATE, and the last row must win. For
- * such a counter, subtracts from *increment what the statement's earlier rows have added. Returns
- * NOMEM on failure. */
+/* Subtracts from *increment what the statement's earlier rows have already added to a static
+ * counter. All rows of a partition share that counter, and SQLite computes each row's new value
+ * from the same old one. Without this, `SET s = s + 1` on three rows would add 3, whereas SQL
+ * requires the value of the last row. Does nothing for other counters. Returns NOMEM on failure. */
 static int deduct_earlier_rows(struct vtabi_write *w, int column, uint64_t *increment)
 {
     if (w->insert || vtabi_write_get_column(w, column)->kind != BASE_COLUMN_STATIC)
@@ -179,6 +180,9 @@ int vtabi_check_counter_insert(const struct vtabi_table *table, sqlite3_value **
 
 /* Rows. */
 
+/* Returns true if the statement gives the column a value. In UPDATE ... FROM, older versions of
+ * SQLite pass every column as if SET had assigned it. The value is then compared with `w->image`, a
+ * digest of what the scan read, and counts as assigned only if it differs. */
 bool vtabi_is_assigned(const struct vtabi_write *w, int column)
 {
     struct base_sql_value value;
@@ -251,7 +255,8 @@ static int put_counter(struct vtabi_write *w, struct base_row_builder *row, int 
     uint8_t host[16];
     uint64_t increment = count - get_old_counter_value(w, column);
     int rc = deduct_earlier_rows(w, column, &increment);
-    /* A NULL counter counts as 0, and only a write gives it that value. */
+    /* An increment of 0 is normally skipped. But a counter that was NULL also reads as 0 here, and
+     * only a write turns it into 0. It is therefore written for an INSERT or an assignment of 0. */
     const bool may_create = w->insert || (count == 0 && vtabi_is_assigned(w, column));
     if (rc != BASE_OK || (increment == 0 && !may_create))
         return rc;
@@ -269,7 +274,9 @@ static int put_counter(struct vtabi_write *w, struct base_row_builder *row, int 
 /* Writes a tombstone for a counter that the statement sets to NULL. */
 static int delete_counter(struct vtabi_write *w, struct base_row_builder *row, int column)
 {
-    uint64_t increment = 0 - get_old_counter_value(w, column); /* a later row counts from zero */
+    /* Record that the counter has dropped to zero, so that a later row of the statement computes
+     * its increment of a static counter from there. */
+    uint64_t increment = 0 - get_old_counter_value(w, column);
     int rc = deduct_earlier_rows(w, column, &increment);
     return rc == BASE_OK ? put_null(w, row, vtabi_write_get_column(w, column)) : rc;
 }
@@ -282,7 +289,9 @@ static int put_column(struct vtabi_write *w, struct base_row_builder *row, int c
     struct base_sql_value sql;
     struct base_slice value = {0};
     const bool is_counter = c->type->kind == BASE_TYPE_COUNTER;
-    /* UPDATE ... FROM may assign a static counter its old value, which overrides earlier rows. */
+    /* In UPDATE ... FROM, a counter that is assigned its old value looks unassigned. If it is
+     * static, earlier rows of the partition may have changed it, and this row must then change it
+     * back. In all other cases put_counter() finds an increment of 0 and writes nothing. */
     if (!vtabi_is_assigned(w, column))
         return is_counter && !sqlite3_value_nochange(w->argv[column])
                    ? put_counter(w, row, column, get_old_counter_value(w, column), wrote)
@@ -335,8 +344,9 @@ static int put_moved_columns(struct vtabi_write *w, struct base_row_builder *row
     return rc;
 }
 
-/* Returns true if the backend did not report the row marker of the row being moved. A CQL query
- * cannot report it. */
+/* Returns true if the backend did not report the row marker (the liveness of the primary key, with
+ * its TTL) of the row being moved. Rows that come from Apache Cassandra lack it, because a CQL
+ * query cannot select it. */
 static bool has_unknown_marker(const struct vtabi_write *w)
 {
     struct base_row head;
@@ -344,6 +354,9 @@ static bool has_unknown_marker(const struct vtabi_write *w)
            base_row_liveness_ts(&head) == BASE_TS_UNKNOWN;
 }
 
+/* Returns INVALID if a row whose primary key changes cannot be given the right lifetime. If the old
+ * row marker's expiry is unknown, the new marker never expires. That is right if some cell is
+ * permanent too, but could otherwise keep a row that should have expired. */
 int vtabi_check_moved_lifetime(const struct vtabi_write *w)
 {
     struct base_row head;

@@ -47,7 +47,9 @@ struct cursor {
     struct base_read cmd; /* the read command that all parts share */
     uint32_t *columns;    /* storage for cmd.columns, sized for all columns of the binding */
     uint64_t *
-        fetched_row_numbers; /* by declared column: the number of the last row it was fetched for */
+        /* By declared column: the number of the last row for which SQLite fetched it.
+         * result_row_image() uses this. */
+        fetched_row_numbers;
     struct vtabi_plan plan;
     struct vtabi_request request;
     size_t next_part; /* index of the next part whose read is to be opened */
@@ -176,7 +178,9 @@ int vtabi_cursor_close(sqlite3_vtab_cursor *cursor)
     struct vtabi_table *table = table_of(c);
     struct cursor *next = table->newest_cursor;
     cursor_reset(c);
-    /* SQLite reopens a subquery's cursor for each row, so pass the state to the new cursor. */
+    /* SQLite reopens the cursor of a correlated subquery for each outer row, and opens the new
+     * cursor before it closes the old one. Swap their contents, so that the new cursor inherits the
+     * prefetched rows, the key search and the count of xFilter calls. */
     if (next && next != c && next->filter_calls == 0) {
         struct cursor fresh = *next;
         *next = *c;
@@ -257,8 +261,8 @@ static int fail_missing_key(const struct cursor *c, const char *missing, struct 
                         BASE_SLICE_ARG(table->allow_filtering_name));
 }
 
-/* Returns STALE for a plan that was made for another primary key or without a schema, and asks
- * SQLite to prepare its statements again. */
+/* Returns STALE for a plan that was made while the table had another primary key or its schema was
+ * unavailable, and asks SQLite to prepare its statements again. */
 static int fail_stale_plan(const struct cursor *c, struct base_err *err)
 {
     struct vtabi_host *host = table_of(c)->host;
@@ -332,15 +336,17 @@ static int read_filters(struct cursor *c, const char *idx_str, sqlite3_value **a
                                                c->filters[i].op == '~' ? NULL : argv[first + i],
                                                first + i, err);
         if (rc == BASE_OK && column && c->filters[i].op == '=' && c->filters[i].ignored)
-            /* a number compared with a text column */
+            /* The filter compares a text column with a number, and is left to SQLite. SQLite gets
+             * that wrong if the term is part of a row-value IN. */
             rc = vtabi_request_check_row_value(&c->request, column, err);
     }
     return rc == BASE_OK ? push_down_indexed_equalities(c, err) : rc;
 }
 
-/* Verifies the planner's assumption that a term has the collation of another type only because it
- * is part of a row-value IN, (a, b) IN (SELECT ...). Returns INVALID if the statement has no such
- * IN, because the term then really compares under that collation. */
+/* Verifies an assumption of the planner. For every column of a row-value IN, (a, b) IN (SELECT
+ * ...), SQLite reports the collation of the first. The planner has therefore used a term whose
+ * reported collation belongs to another type. Returns INVALID if the statement has no such IN,
+ * because the term then really compares under that collation, which the cursor does not do. */
 static int check_assumed_row_value(struct cursor *c, const char *idx_str, struct base_err *err)
 {
     const struct vtabi_table *table = table_of(c);
@@ -438,8 +444,9 @@ static int open_parts(struct cursor *c, unsigned ahead, struct base_err *err)
 }
 
 /* Opens the reads of rows that are looked up by their whole primary key in a transactional table.
- * They are validated together before any row is returned, so if they are the first reads of an
- * autocommit SELECT, a conflict among them can be retried here. */
+ * The session checks that these reads all see the same moment, and fails with CONFLICT if a
+ * concurrent write came between them. If they are the first reads of an autocommit SELECT, SQLite
+ * has received no row that depends on them yet, so they can simply be repeated here. */
 static int open_transactional_lookups(struct cursor *c, struct base_err *err)
 {
     struct vtabi_link *link = c->link;
@@ -469,8 +476,9 @@ static int open_next_reads(struct cursor *c, struct base_err *err)
         c, c->expected_rows == UINT64_MAX ? node_max_concurrent_reads(c->link->session) : 1, err);
 }
 
-/* Returns false for a row that a KEY plan must skip. A ringlet_key without a clustering key selects
- * only the row of a partition that has nothing but static values. */
+/* Returns false for a row that a KEY plan must skip. A partition that has nothing but static values
+ * appears as one row, whose ringlet_key has no clustering key. Looking up such a key reads the
+ * whole partition, so any ordinary row that it yields is not the requested one. */
 static bool is_requested_row(const struct cursor *c, const struct part_read *part,
                              const struct base_live_row *live)
 {
@@ -559,14 +567,15 @@ static int advance(struct cursor *c, struct base_err *err)
     return rc;
 }
 
-/* Restricts a remote read to the columns that the statement uses. Computing a row's TTL or write
- * time needs all columns. */
+/* Restricts a remote read to the columns that the statement uses. All columns are read if the
+ * statement needs a row's TTL or write time, which are computed from all cells, or if the table has
+ * counters, whose values are part of ringlet_key. */
 static void choose_columns(struct cursor *c)
 {
     uint64_t used = c->request.notes.columns_used;
     if (c->plan.times || used == UINT64_MAX || vtabi_counters_len(c->binding) ||
         node_max_concurrent_reads(c->link->session) == 1)
-        return; /* the ringlet_key of a counter table needs every counter */
+        return;
     c->cmd.columns = c->columns;
     for (uint32_t id = 0; id < c->binding->id_count; id++) {
         int column = c->binding->declared_by_id[id];
@@ -750,8 +759,10 @@ static int get_value(struct cursor *c, int column, struct base_sql_value *out, s
 }
 
 /* Sets SQLite's result to the row image: a digest of each value that SQLite has fetched from this
- * row, by which UPDATE ... FROM recognizes unchanged columns (vtab/sqlite/update_from.h). SQLite
- * fetches this column after all the columns that it describes. */
+ * row. In UPDATE ... FROM, older versions of SQLite pass every column to xUpdate as if SET had
+ * assigned it, and xUpdate uses the image to recognize the unchanged ones
+ * (vtab/sqlite/update_from.h). SQLite fetches this column after all the columns that it
+ * describes. */
 static int result_row_image(struct cursor *c, sqlite3_context *context, struct base_err *err)
 {
     const int count = table_of(c)->row_image_column;

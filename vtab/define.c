@@ -334,8 +334,9 @@ static int set_allow_filtering_name(struct vtabi_table *table,
     return copy ? BASE_OK : base_err_no_memory(err, NULL);
 }
 
-/* With more user columns than this, the hidden columns are declared first, because colUsed could
- * not otherwise distinguish allow_filtering. */
+/* With more user columns than this, the hidden columns are declared first. The planner detects a
+ * use of allow_filtering in SQLite's colUsed mask, which has separate bits only for the first 63
+ * columns. */
 #define WIDE_COLUMNS (61 - VTABI_HIDDEN_KINDS * VTABI_HIDDEN_NAMES)
 
 int vtabi_declare_table(struct vtabi_table *table, const struct vtabi_declared_column *columns,

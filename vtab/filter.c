@@ -49,6 +49,10 @@ bool vtabi_is_valid_text(const struct base_type *type, sqlite3_value *in)
            base_value_validate(type, text_of(in), NULL) == BASE_OK;
 }
 
+/* Returns true if SQLite may compare the text column with `in` numerically, so that 5 equals '05'.
+ * It does so if `in` is a number with numeric affinity, which SQLite does not report. A literal has
+ * no affinity. A parameter has one only if SQLite has substituted it for a joined column, as in
+ * `t.a = l.b AND l.b = ?`. */
 bool vtabi_may_compare_as_number(const struct vtabi_table *table, const struct base_column *column,
                                  sqlite3_value *in, bool is_literal, bool is_equality)
 {
@@ -60,6 +64,8 @@ bool vtabi_may_compare_as_number(const struct vtabi_table *table, const struct b
             vtabi_is_join_column(table->host->db, column->name));
 }
 
+/* Returns the storage class of a second SQL form that the type accepts for its values, such as TEXT
+ * 'true' for a boolean or a BLOB for a UUID. Returns 0 if there is none. */
 int vtabi_alternative_storage_class(const struct base_type *type)
 {
     if (type->kind == BASE_TYPE_UUID || type->kind == BASE_TYPE_TIMEUUID)
@@ -80,9 +86,10 @@ static void apply_affinity(const struct base_type *type, sqlite3_value *in,
 }
 
 /* Converts a text operand that is not a number for comparison with a float or double column. SQLite
- * sorts such a text after every number, and compares it as text with 'Infinity' and 'NaN'. Unless
- * it sorts after both, this appends the greatest value below it to `out` and sets *operand to
- * BASE_OPERAND_ROUNDED_DOWN. */
+ * sorts such a text after every number. The column's values Infinity and NaN, however, appear in
+ * SQL as the texts 'Infinity' and 'NaN', so SQLite compares the operand with those as text. If the
+ * operand sorts after both, nothing changes. Otherwise this appends the greatest column value below
+ * it to `out` and sets *operand to BASE_OPERAND_ROUNDED_DOWN. */
 static int convert_text_for_float_column(const struct base_type *type, struct base_slice text,
                                          enum base_operand *operand, struct base_buf *out,
                                          struct base_err *err)
@@ -208,8 +215,9 @@ static void adjust_filter(struct vtabi_filter *filter, enum base_operand operand
     filter->never = !filter->always;
 }
 
-/* Sets the filter's only operand. A <> filter is left to SQLite unless the operand is an
- * alternative spelling of a value, such as 'true' for a boolean. */
+/* Sets the filter's only operand. A <> filter is left to SQLite, unless the operand is an
+ * alternative form of a value, such as 'true' for a boolean. SQLite would find that unequal to
+ * every value, so the cursor must evaluate it. */
 static int set_single_operand(const struct vtabi_table *table, struct vtabi_filter *filter,
                               const struct base_column *column, sqlite3_value *in,
                               struct base_err *err)

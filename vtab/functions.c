@@ -202,7 +202,9 @@ static int parse_connect_options(int argc, sqlite3_value **argv,
             return base_err_set(err, BASE_E_INVALID,
                                 "argument %d of ringlet_connect is not a valid option; expected "
                                 "secret_file=, cacert=, cert= or key=",
-                                i + 1); /* not quoted, because it may be a password */
+                                /* The message omits the argument's text, which may be a
+                                 * password. */
+                                i + 1);
         options[at] = text + strlen(names[at]);
     }
     return BASE_OK;
@@ -544,8 +546,10 @@ static const struct function {
     {"ringlet_import", 1, SQLITE_DIRECTONLY, vtabi_import_function, ANY_SQL},
 };
 
-/* Checks the caller once for each run of a statement. SQLite keeps auxiliary data with a negative
- * index until the statement ends; if it did not, the check would merely be repeated. */
+/* Checks that the function is not being called from SQL that is stored in a database
+ * (vtabi_check_caller()). That check may read the schema, so its success is cached as auxiliary
+ * data for this run of the statement. SQLite keeps auxiliary data with a negative index until the
+ * statement ends; if it did not, the check would merely be repeated. */
 static int check_caller_once(sqlite3_context *context, struct registration *registration,
                              struct base_err *err)
 {

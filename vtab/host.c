@@ -99,9 +99,10 @@ bool vtabi_host_is_utf8(struct vtabi_host *host)
     return host->encoding != SQLITE_UTF16;
 }
 
-/* SQLite has no call that expires prepared statements, but changing a flag of the connection has
- * that effect. It could also abort a running statement, which is why the caller's must be the only
- * one. */
+/* Makes SQLite prepare all statements again if one of them may have a stale plan. SQLite has no
+ * call for that, but changing a flag of the connection has this effect, so a flag is toggled and
+ * restored. That could also abort a running statement, so nothing is done while any statement but
+ * the caller's is running. */
 void vtabi_host_expire_plans(struct vtabi_host *host)
 {
     int flag = 0;
@@ -235,10 +236,10 @@ int vtabi_host_resolve_link(struct vtabi_host *host, const char *schema,
     return rc;
 }
 
-/* Returns true if the connection was interrupted. SQLite checks that between rows, so a scan that
- * filters out every row must check it too. Before 3.41 there is no API for this, but a statement
- * that starts inside another fails at once after an interrupt. That probe costs microseconds, so it
- * runs at most once every INTERRUPT_CHECK_US. */
+/* Returns true if the connection was interrupted. SQLite checks that only between rows, so a long
+ * scan that filters out every row must check it itself. Before SQLite 3.41 there is no API for
+ * this. The function then runs a trivial statement as a probe, which fails at once if an interrupt
+ * is pending. The probe costs microseconds, so it runs at most once every INTERRUPT_CHECK_US. */
 static bool is_interrupted(void *arg)
 {
     struct vtabi_host *host = arg;
@@ -291,7 +292,8 @@ static bool is_store_of(const struct vtabi_link *link, const char *schema)
     return vtabi_is_same_directory(path, link->dir);
 }
 
-/* Applies rules 1 and 2. Returns the database that makes the link read-only, or NULL. */
+/* Returns the name of the database that makes the link read-only, or NULL (rules 1 and 2 above).
+ * The store of a writable database file is writable even if the main database is not. */
 static const char *find_read_only_schema(const struct vtabi_link *link)
 {
     sqlite3 *db = link->host->db;
@@ -357,10 +359,11 @@ static void report_wait(const char *reason)
     sqlite3_log(SQLITE_WARNING, "ringlet: %s", reason);
 }
 
-/* Waits until the node can serve requests. SQLite clears a pending interrupt whenever a statement
- * starts while no other is running. None is running during planning, so the probe in
- * is_interrupted() would clear the interrupt that it checks for. A statement is therefore kept
- * running during the wait for a cluster. */
+/* Waits until the node can serve requests, and keeps a dummy statement running meanwhile if the
+ * link is a cluster. The wait polls is_interrupted(), which may run a probe statement. SQLite
+ * clears a pending interrupt whenever a statement starts while no other is running, as is the case
+ * during planning. Without the dummy, the probe would therefore clear the interrupt that it checks
+ * for. */
 static int wait_until_ready(struct vtabi_link *link, struct node_session *session,
                             struct base_err *err)
 {

@@ -5,9 +5,10 @@
  *    equals '5', '05' and '5.0'.
  *  - With IN (SELECT x COLLATE NOCASE), SQLite uses a collation that it does not report.
  *
- * The search reads the column's values once per statement and scope. The candidates then serve as
- * an IN list, and SQLite tests the original term on each row, so too many candidates are
- * harmless. */
+ * The search reads the column's values from the whole table for a partition key column, and from
+ * the requested partitions for a clustering column. It caches them for the statement. The
+ * candidates then serve as an IN list, and SQLite tests the original term on each row, so too many
+ * candidates are harmless. */
 #include "vtab/vtab_private.h"
 
 #include <math.h>

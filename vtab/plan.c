@@ -4,11 +4,13 @@
  * hidden column that holds a row's encoded partition key and clustering key. A plan is REFUSED if
  * the query has neither a usable key, an indexed equality nor allow_filtering.
  *
- * 1. Planning rejects no query, because SQLite offers the terms of an OR one at a time. A query
- *    that cannot be served gets a plan that costs 1e50 and fails in xFilter.
- * 2. A term is used only if SQLite would compare as the column's type does. SQLite does not report
- *    the collation of <>, and version 3.40 offers that operator even from the ON clause of an outer
- *    join. The cursor evaluates it only for operands that SQLite would not understand (filter.c).
+ * 1. Planning rejects no query. SQLite also calls xBestIndex with subsets of the terms, such as
+ *    each arm of an OR, so a call that lacks the key does not mean that the final plan will. Such a
+ *    call gets a plan that costs 1e50, and fails in xFilter if SQLite chooses it nevertheless.
+ * 2. A term is used only if SQLite would compare as the column's type does. A <> term is normally
+ *    left to SQLite, which does not report its collation and, in version 3.40, offers it even from
+ *    the ON clause of an outer join. The cursor evaluates it only for operands that SQLite would
+ *    not understand, such as 'true' for a boolean (filter.c).
  * 3. A used term is omitted from SQLite's own tests only if the cursor evaluates it exactly. On a
  *    text column that depends on the affinity of the other operand, which is not reported, so only
  *    terms with a text literal are omitted there. SQLite also retests terms past the 16th.
@@ -164,13 +166,15 @@ static bool compares_by_type(const struct planner *p, int i)
         return false;
     const char *collation = sqlite3_vtab_collation(p->info, i);
     if (vtabi_has_signed_zeros(column->type) && !is_equality(p->info->aConstraint[i].op))
-        return sqlite3_stricmp(collation, "BINARY") == 0; /* 'NaN' and 'Infinity' are text */
+        /* NaN and Infinity appear in SQL as text, so the collation affects their order. */
+        return sqlite3_stricmp(collation, "BINARY") == 0;
     if (strcmp(vtabi_sql_type(column->type), "TEXT") != 0 ||
         sqlite3_stricmp(collation, vtabi_collation_name(column->type)) == 0)
         return true;
-    /* BINARY usually comes from another table's column on the left of a join condition. An equality
-     * is then still compared by type (docs/sql.md), so that the join can look the key up. xFilter
-     * detects the other cause, an explicit COLLATE BINARY. */
+    /* The column's type has its own collation, yet SQLite reports BINARY. That usually comes from
+     * another table's column on the left of a join condition. Such an equality is still compared by
+     * type (docs/sql.md), so that the join can look the key up. The other possible cause is an
+     * explicit COLLATE BINARY, which xFilter finds in the statement's text and refuses. */
     if (sqlite3_stricmp(collation, "BINARY") == 0)
         return is_equality(p->info->aConstraint[i].op) && !literal_operand(p, i);
     return has_collation_of_row_value(p, i, collation);
@@ -301,9 +305,13 @@ static void use_range_bounds(struct planner *p, int column)
     }
 }
 
-/* Returns true if the plan may set SQLITE_INDEX_SCAN_UNIQUE. A number can equal several text keys,
- * and SQLite skips a LEFT JOIN that promises one row. With an inexact term, only UPDATE, which uses
- * all columns, still makes the promise, for speed; xFilter fails if it is broken. */
+/* Returns true if a lookup by the whole primary key may set SQLITE_INDEX_SCAN_UNIQUE, which
+ * promises at most one row. If a text key is compared with an operand that turns out to be a
+ * number, several keys may match (5 equals '5' and '05'). The promise would then change results,
+ * because SQLite omits a LEFT JOIN that yields one row and whose columns are unused. It is
+ * therefore made only if all terms are evaluated exactly, or for an UPDATE, which runs faster with
+ * it. An UPDATE is recognized by having all bits of colUsed set, and its xFilter fails if several
+ * keys match. */
 static bool may_promise_one_row(const struct planner *p)
 {
     for (int i = 0; i < p->info->nConstraint; i++)
@@ -416,12 +424,14 @@ static const char *filter_op(unsigned char op, bool in)
     }
 }
 
-/* Returns true if constraint i may be a column of a row-value IN that SQLite has already tested.
+/* Returns true if using constraint i as a filter could duplicate rows, because it may be a column
+ * of a row-value IN that SQLite has already tested.
  *
  * Given a = 1 AND (a, b) IN (SELECT ...), SQLite substitutes the constant for a and may test the IN
- * in an outer loop. It still offers the IN as an equality on a. If we use that, version 3.40 calls
- * xFilter once for each row of the subquery instead of once for each distinct value, which
- * duplicates rows. The constant's own term always comes first, so a key lookup is not affected. */
+ * in an outer loop. It still offers the IN as a second equality on a. If we use that, version 3.40
+ * calls xFilter once for each row of the subquery instead of once for each distinct value, which
+ * duplicates rows. The term a = 1 always comes first, so any later equality on the same column is
+ * suspect. A key lookup takes the first, and is not affected. */
 static bool may_repeat_rows(const struct planner *p, int i)
 {
     const struct sqlite3_index_constraint *all = p->info->aConstraint;
@@ -452,10 +462,12 @@ static const char *choose_filter_op(const struct planner *p, int i)
     if (!can_use_constraint(p, i) || may_repeat_rows(p, i))
         return NULL;
     const bool in = sqlite3_vtab_in(p->info, i, -1);
-    /* SQLite looks a value up in an IN list, whereas we would convert the list in each xFilter. */
+    /* Outside a scan, leave an IN list to SQLite unless the type has a collation. SQLite looks each
+     * value up in the list, whereas we would convert the whole list again in every xFilter call. */
     if (in && p->plan.kind != VTABI_PLAN_SCAN && !vtabi_has_collation(column->type))
         return NULL;
-    /* A filter that SQLite has to repeat is worthwhile only if an index serves it. */
+    /* If the cursor cannot evaluate the term exactly, SQLite tests it again anyway. A filter is
+     * then worthwhile only for an equality that a secondary index can serve. */
     if (!is_evaluated_exactly(p, i) && (in || op != SQLITE_INDEX_CONSTRAINT_EQ ||
                                         !vtabi_has_value_index(p->binding->table, column)))
         return NULL;
@@ -497,8 +509,9 @@ static void use_filters(struct planner *p)
 
 /* ORDER BY and LIMIT. */
 
-/* Returns true if the key column has the same value in all rows of this plan. For a text column
- * xFilter verifies this (request.c). */
+/* Returns true if the column has the same value in all rows of this plan, because the plan uses a
+ * single equality on it. A number may equal several values of a text key column; xFilter fails in
+ * that case (request.c). */
 static bool is_constant_column(const struct planner *p, int column)
 {
     for (int i = 0; i < p->info->nConstraint; i++) {
@@ -602,7 +615,9 @@ static void append_missing_columns(struct planner *p)
     const char *separator = "refused: ";
     for (int i = 0; i < p->info->nConstraint; i++) {
         const struct sqlite3_index_constraint *c = &p->info->aConstraint[i];
-        if (c->iColumn < 0 && is_equality(c->op)) { /* see VTABI_PLAN_RECOMPILE in cursor.c */
+        /* An equality on the rowid, which this table lacks. SQLite 3.40 produces one for a DELETE
+         * or UPDATE with LIMIT that it compiled before it connected the table. */
+        if (c->iColumn < 0 && is_equality(c->op)) {
             append_text(p, "refused: " VTABI_PLAN_RECOMPILE);
             return;
         }
@@ -640,10 +655,10 @@ static bool compute_literal_token(const struct planner *p, int64_t *token)
     return vtabi_compute_partition_token(schema, (int)count, values, token, NULL) == BASE_OK;
 }
 
-/* Appends the replicas to the description, for EXPLAIN QUERY PLAN. xBestIndex cannot distinguish
- * that from other statements, so this costs one request to the node per schema version and, in a
- * cluster, one replica lookup per plan. Nothing is appended if the statement specifies a
- * consistency level, because its value is not known yet. */
+/* Appends the replicas to the description, for EXPLAIN QUERY PLAN. xBestIndex cannot tell whether
+ * the statement is an EXPLAIN, so every statement pays for this: one request to the node per schema
+ * version and, in a cluster, one replica lookup per plan. Nothing is appended if the statement
+ * specifies a consistency level, because its value is not known yet. */
 static void append_replicas(struct planner *p)
 {
     struct vtabi_binding *binding = p->table->binding;

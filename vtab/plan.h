@@ -41,24 +41,31 @@ struct vtabi_plan {
 #define VTABI_PLAN_PREFIX_MAX 2047u
 #define VTABI_PLAN_FILTERS_MAX 63u
 
-/* Replaces the list of missing columns in idxStr when the statement must be compiled again. */
+/* Replaces the list of missing key columns in the idxStr of a REFUSED plan if SQLite has compiled
+ * the statement as if the table had a rowid. SQLite 3.40 does that for a DELETE or UPDATE with
+ * LIMIT that is the connection's first statement on the table. xFilter then tells the user to run
+ * the statement again. */
 #define VTABI_PLAN_RECOMPILE "rowid"
 
 /* The rest of the plan, which is stored after idxStr's terminating NUL. */
 struct vtabi_plan_notes {
-    /* Identifies the primary key that the table had during planning. It is 0 if the table's schema
-     * was not available. */
+    /* Identifies the primary key that the table had during planning, so that xFilter can refuse the
+     * plan if the table has been recreated with another. It is 0 if the table's schema was not
+     * available. */
     uint64_t key_layout;
     uint64_t columns_used;      /* the statement's colUsed */
     uint64_t literal_arguments; /* bit i is set if argument i is a literal in the statement */
     /* Bit i is set if SQLite reported the collation BINARY for argument i, although the column's
-     * type has its own collation. */
+     * type has its own collation. The plan compares by type, which is wrong if the statement says
+     * COLLATE BINARY explicitly, so xFilter checks the statement's text for that. */
     uint64_t binary_arguments;
     bool is_unconstrained; /* there are no terms, so the plan is REFUSED whatever the key is */
     bool allows_filtering; /* the statement enables allow_filtering */
     bool ordered, unique;  /* the plan guarantees a row order, or at most one row */
-    /* A term was used although it has the collation of another type, on the assumption that it is
-     * part of a row-value IN, (a, b) IN (SELECT ...). xFilter verifies this. */
+    /* The plan uses a term for which SQLite reported the collation of another type. For every
+     * column of a row-value IN, (a, b) IN (SELECT ...), SQLite reports the collation of the first,
+     * so the planner assumed that this is the cause. xFilter verifies that the statement has such
+     * an IN. */
     bool assumes_row_value;
     /* xFilter sets these after it has searched the statement's text and found no COLLATE that
      * SQLite does not report, or no row-value IN. The text is then not searched again. */

@@ -317,7 +317,9 @@ static int collect_read(struct batch *batch, struct read *read, struct base_err 
             if (++i < end)
                 batch->results[i].at = batch->results[i].end = batch->rows.len;
         }
-        if (c) /* the end, or a row that this transaction wrote to another partition */
+        /* Skip the end marker, and rows that no lookup asked for. The read can include such rows if
+         * this transaction has written them to other partitions. */
+        if (c)
             continue;
         if (store_row(batch, &row) != BASE_OK)
             break;
@@ -407,8 +409,9 @@ static uint64_t elapsed_us(int64_t from_us, int64_t to_us)
     return to_us > from_us ? (uint64_t)(to_us - from_us) : 0;
 }
 
-/* Runs ahead to predict the next lookups, unless less time has passed since the previous runahead
- * than that runahead took. */
+/* Runs ahead to predict the next lookups. Does nothing if less time has passed since the previous
+ * runahead than that runahead took, so that predicting takes at most about half of the statement's
+ * time. */
 static void predict_lookups(struct vtabi_prefetch *prefetch,
                             const struct vtabi_filter_call *filter_call,
                             const struct vtabi_lookup *lookup)

@@ -55,8 +55,10 @@ struct vtabi_runahead {
     size_t wanted;                 /* the runahead stops after recording this many lookups */
     struct vtabi_lookups *lookups; /* receives the recorded lookups; not owned */
 };
-/* Returns true if this xFilter call must be recorded instead of executed. *ordinal is the cursor's
- * number among those with the same plan. It is assigned on the cursor's `first` call. */
+/* Returns true if this xFilter call must be recorded instead of executed. Several cursors of a
+ * statement may have the same table and plan, so they are numbered in the order of their first
+ * calls. If `first` is set, this function assigns the cursor's number to *ordinal, which the caller
+ * keeps for later calls. */
 bool vtabi_runahead_is_target(struct vtabi_runahead *runahead, const struct vtabi_table *table,
                               int idx_num, const char *idx_str, bool first, unsigned *ordinal);
 /* Records the request's lookup. Returns SQLITE_OK, or SQLITE_INTERRUPT to end the runahead when

@@ -325,7 +325,9 @@ static int query_filter(sqlite3_vtab_cursor *cursor, int idx_num, const char *id
     c->number = 0;
     base_buf_reset(&c->paging_state);
     struct vtabi_host *host = ((struct query_table *)c->base.pVtab)->host;
-    if (host->runahead) /* the statement may write, so it must not run twice */
+    /* This is a runahead, a second execution of the SQL statement that predicts the lookups of a
+     * join (prefetch.h). The CQL statement may write, so it must not run twice. */
+    if (host->runahead)
         return SQLITE_INTERRUPT;
     host->write_count++;
     return vtabi_report_status(c->base.pVtab, start_query(c, argc, argv, &err), &err);

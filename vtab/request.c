@@ -175,7 +175,9 @@ static int add_matching_keys(struct list_builder *to, const struct base_column *
     return rc == BASE_OK ? add_operand(to->request, to->lists, to->list, column, in, to->err) : rc;
 }
 
-/* Returns true if the statement uses COLLATE in one of the ways in `kinds` (VTABI_COLLATED_*). */
+/* Returns true if the statement's text uses COLLATE in one of the ways in `kinds`
+ * (VTABI_COLLATED_*), which SQLite does not report to a virtual table. If it uses none at all,
+ * notes that in the plan, so that the text is not searched again. */
 static bool has_hidden_collation(struct vtabi_request *request, unsigned kinds)
 {
     if (request->notes.has_no_hidden_collation || !kinds)
@@ -186,6 +188,8 @@ static bool has_hidden_collation(struct vtabi_request *request, unsigned kinds)
     return (found & kinds) != 0;
 }
 
+/* Returns INVALID if the statement may compare this operand under a collation that SQLite has not
+ * reported, so that the lookup could return the wrong rows. `in` is NULL for a whole IN list. */
 int vtabi_request_check_collation(struct vtabi_request *request, const struct base_column *column,
                                   sqlite3_value *in, size_t argument, struct base_err *err)
 {
@@ -209,6 +213,9 @@ int vtabi_request_check_collation(struct vtabi_request *request, const struct ba
                         BASE_SLICE_ARG(column->name));
 }
 
+/* Returns INVALID if the statement may contain a row-value IN, (a, b) IN (SELECT ...). The caller
+ * has found a comparison of the text column with a number that would go wrong in such an IN, and
+ * SQLite does not report which term an operand comes from. */
 int vtabi_request_check_row_value(struct vtabi_request *request, const struct base_column *column,
                                   struct base_err *err)
 {
@@ -235,8 +242,12 @@ static bool has_other_spelling(const struct list_builder *to, sqlite3_value *in)
     return false;
 }
 
-/* Refuses a lookup of a text key that would go wrong in a row-value IN. There, SQLite would drop
- * the key '01' for the number 1, and would return the key '1' twice for the operands 1 and '1'. */
+/* Refuses a lookup of a text key whose result would be wrong if the operand came from a row-value
+ * IN, provided that the statement has one. There are two such cases:
+ *  - The operand is the number 1 and the key '01' matches. SQLite retests the term with the number
+ *    converted to text, and would drop the row.
+ *  - The column has been looked up both by a number and by a text. SQLite treats 1 and '1' as
+ *    distinct operands, and would return the row with the key '1' twice. */
 static int check_text_lookup(const struct list_builder *to, const struct base_column *column,
                              sqlite3_value *in, size_t argument)
 {
@@ -263,8 +274,9 @@ static int add_single_operand(struct list_builder *to, const struct base_column 
         rc = add_matching_keys(to, column, in, is_literal(request, argument));
     if (rc == BASE_OK && base_type_is_textual(column->type))
         rc = check_text_lookup(to, column, in, argument);
-    /* The plan assumed a single value. SQLite relies on that to skip sorting, and to stop an UPDATE
-     * or DELETE after the first row. */
+    /* The number equals several keys, such as '5' and '05', but the plan promised a single value.
+     * SQLite relies on that to skip sorting, and to stop an UPDATE or DELETE after the first
+     * row. */
     if (rc == BASE_OK && to->list->found_count > 1 &&
         (request->notes.ordered || (request->notes.unique && request->table->joined)))
         return base_err_set(to->err, BASE_E_INVALID,
@@ -413,7 +425,9 @@ struct bound {
     struct base_buf bytes; /* in clustering key encoding */
 };
 
-/* Returns true if a bound on a text column has no position among the stored keys. */
+/* Returns true if a bound on a text column cannot be placed in the stored order of the keys: SQLite
+ * may compare it as a number, or it is not valid text for the type. Such a bound is ignored, and
+ * SQLite filters the rows. */
 static bool is_unusable_bound(const struct vtabi_table *table, const struct base_column *column,
                               sqlite3_value *in, bool literal)
 {
@@ -422,7 +436,7 @@ static bool is_unusable_bound(const struct vtabi_table *table, const struct base
             !vtabi_is_valid_text(column->type, in));
 }
 
-/* Converts argv[argument]. Sets *nothing if no value satisfies the bound. */
+/* Converts argv[argument] to *bound. Sets *matches_nothing if no value satisfies the bound. */
 static int convert_bound(const struct vtabi_request *request, struct bound *bound, bool is_lower,
                          bool strict, const struct base_column *column, sqlite3_value **argv,
                          size_t argument, bool *matches_nothing, struct base_err *err)
@@ -627,7 +641,9 @@ static int build_partition_request(struct vtabi_request *request, const struct b
     for (size_t i = 0; rc == BASE_OK && i < keys && !matches_nothing; i++) {
         rc = fill_value_list(request, &lists, schema, i, argv[i], err);
         if (rc == BASE_OK && i + 1 == schema->partition_key_count)
-            rc = build_partition_keys(request, &lists, i + 1, err); /* a key search reads them */
+            /* Build the partition keys now, because a key search on a clustering column reads these
+             * partitions. */
+            rc = build_partition_keys(request, &lists, i + 1, err);
     }
     request->whole_partitions = plan->prefix_count == 0 && !plan->lower && !plan->upper;
     if (rc == BASE_OK && !matches_nothing && !request->whole_partitions)

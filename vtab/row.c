@@ -332,7 +332,9 @@ bool vtabi_row_try_fast_result(struct vtabi_row *row, const struct base_column *
         sqlite3_result_int64(context, value.integer);
         return true;
     }
-    if (column->kind == BASE_COLUMN_PARTITION_KEY) { /* SQLite retests a text key on each row */
+    /* This case is common: SQLite retests a term on a text key for each row, and so fetches the key
+     * each time. */
+    if (column->kind == BASE_COLUMN_PARTITION_KEY) {
         if (get_partition_key_value(row, column->position, &bytes, NULL) != BASE_OK ||
             !base_value_to_sql_quick(column->type, bytes, &value))
             return false;

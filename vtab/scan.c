@@ -176,7 +176,8 @@ static int scan_filter(sqlite3_vtab_cursor *cursor, int idx_num, const char *idx
     struct base_err err = {0};
     (void)idx_str;
     scan_reset(c);
-    /* too expensive to repeat in a runahead (prefetch.h) */
+    /* Abort a runahead, the second execution of a statement that predicts the lookups of a join
+     * (prefetch.h). The scan is too expensive to repeat. */
     if (((struct scan_table *)cursor->pVtab)->host->runahead)
         return SQLITE_INTERRUPT;
     for (int column = COLUMN_TABLE, i = 0; column < COLUMNS && i < argc; column++) {

@@ -184,10 +184,11 @@ static int look_up_table(const struct vtabi_table *table, struct base_schema **s
     return *found ? BASE_OK : fail_table_not_found(table, err);
 }
 
-/* Finds the table's link again and checks access to it: ringlet_open or ringlet_connect may have
- * changed the default link. A table that was declared SQLITE_VTAB_INNOCUOUS must not follow the
- * default while the schema is untrusted, because the views and triggers of the database file would
- * then reach data that do not belong to that file. */
+/* Finds the table's link again and checks access to it, because ringlet_open or ringlet_connect may
+ * have changed the default link. A table that used its database's own data directory was declared
+ * SQLITE_VTAB_INNOCUOUS, so the views and triggers of that file may use it even when PRAGMA
+ * trusted_schema is off. In that mode the table must not switch to another link, or they would
+ * reach data that do not belong to the file. */
 static int resolve_link(struct vtabi_table *table, struct base_err *err)
 {
     struct vtabi_link *link;
@@ -203,7 +204,9 @@ static int resolve_link(struct vtabi_table *table, struct base_err *err)
                             "table %s was connected to %s and cannot move to %s while PRAGMA "
                             "trusted_schema is off: open the database again",
                             table->name, table->innocuous_link->dir, link->dir);
-    if (link != table->link) { /* Epochs of different stores cannot be compared. */
+    /* Drop the binding. bind_table() checks only its epoch, and another store may have a different
+     * schema at the same epoch. */
+    if (link != table->link) {
         vtabi_binding_release(table->binding);
         table->binding = NULL;
     }
@@ -220,8 +223,10 @@ struct vtabi_table *vtabi_table_find(struct vtabi_host *host, const char *schema
     return table;
 }
 
-/* Opens the link. SQLite calls xBestIndex, often several times, and then xBegin or xFilter. Only
- * the first of these calls waits for a cluster; the others repeat its error. */
+/* Opens the link, waiting at most once per statement for a cluster that is unreachable. SQLite
+ * calls xBestIndex, often several times, and then xBegin or xFilter. The first of these calls saves
+ * its error in the link, and the others repeat it. The saved error is discarded by the call that
+ * reports it to the user, or after OPEN_ERROR_LIFETIME_US. */
 static int open_link_once(struct vtabi_link *link, bool is_planning, struct base_err *err)
 {
     if (BASE_LIKELY(link->node || !link->location))
@@ -369,9 +374,10 @@ static int create_in_node(struct vtabi_table *table, const struct vtabi_definiti
                              definition->columns, definition->with, &attached, err);
 }
 
-/* xConnect does no network I/O: it uses a cluster's schema only if this connection is connected to
- * the cluster already. The exception is a shadow table that lacks the collations, because only the
- * cluster can supply them. */
+/* Opens the link for xConnect. If the link is a cluster that is not connected yet and the shadow
+ * table records the columns, returns CLOSED instead, so that the caller declares the recorded
+ * columns without any network I/O. A shadow table that lacks the collations is not enough, because
+ * only the cluster can supply them. */
 static int connect_to_node(struct vtabi_table *table, const struct vtabi_shadow *shadow,
                            struct base_err *err)
 {
@@ -498,8 +504,9 @@ static int find_columns(struct vtabi_table *table, const struct vtabi_definition
     return rc;
 }
 
-/* Tests whether the table uses the store that belongs to its own database. Like an FTS5 table, it
- * then gives the schema no access to anything else. */
+/* Tests whether the table uses the data directory that belongs to its own database. Like an FTS5
+ * table, it then gives that database's views and triggers no access to anything outside it, and can
+ * be declared SQLITE_VTAB_INNOCUOUS. */
 static bool is_self_contained(const struct vtabi_table *table)
 {
     const char *file = sqlite3_db_filename(table->host->db, table->schema);
@@ -648,7 +655,8 @@ static int module_begin(sqlite3_vtab *vtab)
     return rc == SQLITE_OK ? vtabi_txn_begin(vtab) : rc;
 }
 
-/* A table that was created in the current transaction is written without a call of xBegin. */
+/* Implements xUpdate. SQLite does not call xBegin for a table that was created in the current
+ * transaction, so the first write to such a table does that work here. */
 static int module_update(sqlite3_vtab *vtab, int argc, sqlite3_value **argv, sqlite3_int64 *rowid)
 {
     struct vtabi_table *table = (struct vtabi_table *)vtab;

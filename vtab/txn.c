@@ -1,7 +1,8 @@
 /* SQL transactions. All tables of a link share one transaction of its session.
  *
  * A link is a data directory or cluster as one SQLite connection uses it. A table "joins" when it
- * becomes a participant of the transaction.
+ * becomes a participant of the transaction. The session buffers the transaction's writes as one
+ * batch. It also records reads of transactional tables, to validate them at COMMIT.
  *
  * The code relies on these facts about SQLite, which tests/sql/cases/transactions.sql and
  * late_busy.sql demonstrate:
@@ -15,8 +16,9 @@
  *    and a joining table is notified only of the innermost one. A level at or below a known one
  *    must not be set again. xRollbackTo may name a level that was never announced; the session then
  *    undoes everything since the next lower savepoint.
- * 5. No table is notified of a read-only transaction. Its end matters for transactional tables,
- *    whose reads the session records, and is detected by a marker (vtab/sqlite/boundary.h). */
+ * 5. No table is notified of a read-only transaction, but its recorded reads must be discarded when
+ *    it ends. A marker detects that: a lock on a private database, which SQLite releases at the end
+ *    (vtab/sqlite/boundary.h). */
 #include "vtab/vtab_private.h"
 
 #include <unistd.h>
@@ -75,6 +77,9 @@ static int check_single_store(const struct vtabi_link *link, bool is_transaction
     return BASE_OK;
 }
 
+/* Returns INVALID if the open transaction has written the same CQL table through another URL of the
+ * cluster. Each URL has its own link, which buffers its own writes, so this table would not see
+ * them. */
 int vtabi_txn_check_alias(const struct vtabi_table *table, struct base_err *err)
 {
     if (!table->link->location || sqlite3_get_autocommit(table->host->db))
@@ -131,8 +136,9 @@ void vtabi_txn_leave(struct vtabi_table *table)
     }
 }
 
-/* Joins the link to SQLite's transaction with a write that changes nothing. This locks the main
- * database and resets changes(), so it is the last resort. */
+/* Joins the link to SQLite's transaction although none of its tables is written, so that it
+ * receives xSync and xCommit. It does so with an INSERT of no rows into the internal table
+ * ringlet_enlist. This locks the main database and resets changes(), so it is the last resort. */
 static int enlist_link(struct vtabi_link *link, struct base_err *err)
 {
     const unsigned joined_before = link->joined_count;
@@ -146,6 +152,10 @@ static int enlist_link(struct vtabi_link *link, struct base_err *err)
     return rc == BASE_OK ? rc : base_err_wrap(err, rc, "join the SQL transaction");
 }
 
+/* The session calls this before it reads or, if `writes` is set, writes a transactional table. It
+ * chooses which reads the session records for validation. An autocommit SELECT records only its
+ * lookups by whole primary key. An explicit transaction records all reads, so its end must be
+ * detected: by xCommit or xRollback if the link has joined, and otherwise by a marker (fact 5). */
 int vtabi_txn_prepare_access(void *arg, bool writes, struct base_err *err)
 {
     struct vtabi_link *link = arg;
@@ -166,7 +176,9 @@ int vtabi_txn_prepare_access(void *arg, bool writes, struct base_err *err)
     if (rc != BASE_OK)
         return rc;
     if (!link->joined_count && vtabi_txn_marker_is_ambiguous(host->db))
-        (void)!enlist_link(link, NULL); /* if this fails, the marker is not exact */
+        /* After BEGIN IMMEDIATE, SQLite locks every database, so a marker cannot tell this
+         * transaction from the next. Join instead. If that fails, an inexact marker is used. */
+        (void)!enlist_link(link, NULL);
     if (!link->joined_count)
         vtabi_txn_marker_set(&host->marker, host->db);
     link->recorded_scope = link->joined_count || host->marker.is_exact ? NODE_READS_TRANSACTION
@@ -184,6 +196,9 @@ int vtabi_txn_prepare_cql_write(struct vtabi_link *link, struct base_err *err)
     return rc;
 }
 
+/* Keeps the link in the transaction if `table`, which is about to be dropped, is its only
+ * participant and the session holds reads or ringlet_cql writes. SQLite sends no xSync to a dropped
+ * table, so they would otherwise never be committed. */
 int vtabi_txn_prepare_drop(const struct vtabi_table *table, struct base_err *err)
 {
     struct vtabi_link *link = table->link;
@@ -209,7 +224,9 @@ int vtabi_txn_begin_created(sqlite3_vtab *vtab)
     struct base_err err = {0};
     if (sqlite3_get_autocommit(table->host->db))
         return SQLITE_OK;
-    /* INSERT ... SELECT opens a statement savepoint, which is announced to the table (fact 3). */
+    /* SQLite sends a table that this transaction has created no xRollbackTo until it has had an
+     * xSavepoint (fact 3). An INSERT ... SELECT of no rows opens a statement savepoint, and so
+     * causes that call. */
     return vtabi_report_status(
         vtab,
         vtabi_exec(table->host->db, &err, "INSERT INTO \"%w\".\"%w\"(\"%.*w\") SELECT NULL WHERE 0",
@@ -296,8 +313,8 @@ int vtabi_txn_rollback_to(sqlite3_vtab *vtab, int level)
     return SQLITE_OK;
 }
 
-/* ringlet_enlist: an empty eponymous table. A write to it joins host->enlisting to the transaction,
- * for which it uses the transaction fields of a struct vtabi_table. */
+/* ringlet_enlist: an empty eponymous table. A write to it joins host->enlisting_link to the
+ * transaction. It uses only the transaction fields of its struct vtabi_table. */
 
 static int enlist_connect(sqlite3 *db, void *host, int argc, const char *const *argv,
                           sqlite3_vtab **out, char **message)

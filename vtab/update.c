@@ -43,8 +43,10 @@ static int fail_constraint(struct vtabi_write *w, int rc)
 
 /* Hidden columns. */
 
-/* Returns true if the statement assigns the hidden column. `SET ttl = ttl` changes no value, yet it
- * determines the lifetime of the other columns, so it is looked for in the statement's text. */
+/* Returns true if the statement assigns the hidden column under its long (`name` is 0) or short
+ * name. In UPDATE ... FROM, a column counts as assigned only if its value differs from the one read
+ * (`w->image`). `SET ttl = ttl` would be missed, although it determines the lifetime of the other
+ * assigned columns. For ttl and writetime, the statement's text is therefore searched too. */
 static bool assigns_hidden(const struct vtabi_write *w, enum vtabi_hidden_column kind, int name)
 {
     return vtabi_is_assigned(w, w->table->hidden[kind][name]) ||
@@ -160,7 +162,7 @@ static int probe(struct vtabi_write *w, struct base_slice pkey, struct base_slic
     struct base_read *cmd = &link->probe_cmd; /* the command and range must outlive this call */
     link->probe_range = (struct base_range){ckey, ckey};
     *cmd = BASE_READ_INIT;
-    cmd->times = true; /* a row that moves keeps its expiry times */
+    cmd->times = true; /* if the row moves, its cells keep their expiry times */
     cmd->table_id = w->schema->id;
     cmd->epoch = w->binding->schema->epoch;
     cmd->pkey = pkey;
@@ -531,8 +533,9 @@ static int remember_replaced(struct vtabi_write *w)
                          : rc;
 }
 
-/* Returns INVALID if the statement has replaced the row. SQLite computed the new values from the
- * row that was there before, so applying them would mix the two rows. */
+/* Returns INVALID if this UPDATE OR REPLACE has already moved another row to `key`, replacing the
+ * row that it is now about to update. SQLite computed the new values from the replaced row, so
+ * applying them would mix the two rows. */
 static int check_not_replaced(struct vtabi_write *w, struct base_slice key)
 {
     bool is_new = true;
@@ -585,8 +588,9 @@ static int update_cells(struct vtabi_write *w, struct base_slice pkey, struct ba
         rc = base_err_set(w->err, BASE_E_INVALID,
                           "%s: cannot set regular columns of a row that has only static values",
                           w->table->name);
-    /* Older versions of SQLite pass every column to UPDATE ... FROM, so SET v = v looks the same as
-     * not assigning v. */
+    /* The statement sets a TTL or write time, but no column seems to be assigned. Older versions of
+     * SQLite pass every column to UPDATE ... FROM, so `SET v = v, ttl = 60` does not reveal which
+     * column is to be rewritten. */
     if (rc == BASE_OK && !wrote && !wrote_static && w->image.len &&
         (w->has_ttl || w->has_writetime))
         rc = base_err_set(w->err, BASE_E_INVALID,
@@ -651,8 +655,10 @@ static int update_after_read(struct vtabi_write *w, struct base_slice pkey, stru
     return rc;
 }
 
-/* Prepares one row of an UPDATE ... FROM. Sets *is_repeated if the statement has passed the row
- * before and it must not be updated twice. */
+/* Prepares one row of an UPDATE ... FROM: sets `w->image`, the digest of the row as the scan read
+ * it, and opens the statement's savepoint at the first row. SQLite passes a row once for each row
+ * that it joins with. Incrementing its counters or changing its key twice would be wrong, so in
+ * those cases *is_repeated is set if the row has been passed before. */
 static int prepare_update_from(struct vtabi_write *w, sqlite3_value *old_key, struct base_slice key,
                                bool *is_repeated)
 {
@@ -723,7 +729,8 @@ int vtabi_update(sqlite3_vtab *vtab, int argc, sqlite3_value **argv, sqlite3_int
 {
     struct vtabi_table *table = (struct vtabi_table *)vtab;
     struct base_err err;
-    *rowid = sqlite3_last_insert_rowid(table->host->db); /* SQLite stores it after an INSERT */
+    /* SQLite stores this as last_insert_rowid() after an INSERT, so keep the old value. */
+    *rowid = sqlite3_last_insert_rowid(table->host->db);
     base_err_clear(&err);
     table->host->write_count++;
     int rc = vtabi_table_bind(table, &err);

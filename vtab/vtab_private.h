@@ -68,7 +68,9 @@ struct vtabi_link {
     bool temporary;                       /* for ":memory:"; deleted when the connection closes */
     struct node *node;                    /* NULL while the link is closed */
     struct node_session *session;
-    /* Why the planner could not open the cluster, and when; 0 once a statement has reported it. */
+    /* Why the planner could not open the cluster, and when. The rest of the statement gets this
+     * error without waiting for the cluster again. The time is 0 once a statement has reported
+     * it. */
     struct base_err open_error;
     int64_t open_failed_us;
     struct node_read *probe; /* xUpdate's single-row read; reused to avoid allocation */
@@ -86,7 +88,8 @@ struct vtabi_link {
     bool has_cql_write;  /* ringlet_cql may have buffered a write in it */
     /* Reads of transactional tables (txn.c). */
     enum node_read_scope
-        recorded_scope;      /* the scope of the reads that the session may have recorded */
+        /* how long the reads that the session has recorded for validation must be kept */
+        recorded_scope;
     bool is_looking_up_rows; /* a cursor is opening a read by whole primary key */
 };
 
@@ -129,7 +132,7 @@ struct vtabi_binding {
     bool has_static; /* one of the declared columns is static */
     /* Identifies the primary key's columns, types and order; never 0. Plans depend on these. */
     uint64_t key_layout;
-    struct node_replicas *replicas; /* for plan descriptions; NULL if not fetched or unavailable */
+    struct node_replicas *replicas; /* for EXPLAIN QUERY PLAN; NULL if not fetched or unavailable */
     bool replicas_requested;        /* fetching `replicas` has been tried */
 };
 
@@ -165,7 +168,8 @@ struct vtabi_table {
     struct vtabi_link *link; /* resolved at first use */
     bool may_use_link;       /* vtabi_check_access has passed */
     bool is_direct_only;     /* declared SQLITE_VTAB_DIRECTONLY; `link` is then never NULL */
-    /* The link for which the table was declared SQLITE_VTAB_INNOCUOUS, or NULL. */
+    /* The link for which the table was declared SQLITE_VTAB_INNOCUOUS, which lets an untrusted
+     * schema's views and triggers use it, or NULL. */
     const struct vtabi_link *innocuous_link;
     struct vtabi_binding *binding;
     char *schema, *name;     /* the SQLite database and table names */
@@ -181,7 +185,8 @@ struct vtabi_table {
         *declared;         /* the same columns with their types and collations */
     int column_count;      /* number of user columns */
     int first_user_column; /* declared index of the first user column */
-    /* the row as it was read, for UPDATE ... FROM (vtab/sqlite/update_from.h) */
+    /* declared index of the hidden column that tells UPDATE ... FROM what the scan read
+     * (vtab/sqlite/update_from.h) */
     int row_image_column;
     int row_key_column;                                 /* declared index of ringlet_key */
     int hidden[VTABI_HIDDEN_KINDS][VTABI_HIDDEN_NAMES]; /* declared indexes; -1 if absent */
@@ -237,8 +242,9 @@ BASE_MUST int vtabi_host_open(struct vtabi_host *host, const char *path,
 BASE_MUST int vtabi_host_connect(struct vtabi_host *host, const struct node_location *location,
                                  const char *const options[VTABI_CONNECT_OPTIONS],
                                  struct base_err *err);
-/* If has_stale_plans is set, makes SQLite prepare every statement again before its next run. The
- * calling statement must be about to fail, or use no table. Does nothing while others run. */
+/* If `has_stale_plans` is set, makes SQLite prepare every statement again before its next run. That
+ * could abort a running statement, so the calling statement must be about to fail or use no table,
+ * and nothing is done while others run. */
 void vtabi_host_expire_plans(struct vtabi_host *host);
 /* Returns true if the connection stores and compares text as UTF-8. */
 bool vtabi_host_is_utf8(struct vtabi_host *host);
@@ -400,13 +406,16 @@ void vtabi_set_zero_sign(struct base_buf *buf, size_t at, bool negative);
 bool vtabi_has_value_index(const struct base_table *table, const struct base_column *column);
 /* Returns true if `in` is TEXT that a column of this textual type can hold. */
 bool vtabi_is_valid_text(const struct base_type *type, sqlite3_value *in);
-/* Returns true if the column is textual and `in` is a number that may have numeric affinity. SQLite
- * then converts the column's values to numbers. A literal has no affinity. A parameter has one only
- * if SQLite substitutes it for a column, as in `t.a = l.b AND l.b = ?`. */
+/* Returns true if SQLite may compare the text column with `in` numerically, so that 5 equals '05'.
+ * It does so if `in` is a number with numeric affinity, as the value of an INTEGER column has.
+ * SQLite does not report affinities, so any number counts unless it cannot have one. A literal has
+ * none. A parameter has one only if SQLite substitutes it for a column, as in `t.a = l.b AND l.b =
+ * ?`. */
 bool vtabi_may_compare_as_number(const struct vtabi_table *table, const struct base_column *column,
                                  sqlite3_value *in, bool is_literal, bool is_equality);
-/* Returns the storage class (SQLITE_*) of a second way to write the type's values, which SQLite
- * cannot compare with the first: TEXT 'true' for a boolean. Returns 0 if there is none. */
+/* Some types accept a second SQL form of their values, such as TEXT 'true' for a boolean, which is
+ * normally INTEGER 1. SQLite's own comparison never finds the two forms equal. Returns the storage
+ * class (SQLITE_*) of that second form, or 0 if the type has none. */
 int vtabi_alternative_storage_class(const struct base_type *type);
 /* Converts a comparison's operand to the column's type, after applying the column's affinity to
  * `in`. As with base_operand_from_sql(), *operand tells whether the operand is a value of the type,
@@ -463,9 +472,11 @@ BASE_MUST int vtabi_request_build(struct vtabi_request *request, const struct vt
 BASE_MUST int vtabi_request_check_collation(struct vtabi_request *request,
                                             const struct base_column *column, sqlite3_value *in,
                                             size_t argument, struct base_err *err);
-/* Returns INVALID if the statement may contain a row-value IN. Call it when the result for the text
- * column `column` would be wrong if a numeric operand came from such an IN: SQLite converts that
- * operand to text when it retests the term, although the IN itself does not. */
+/* Returns INVALID if the statement may contain a row-value IN, (a, b) IN (SELECT ...). Call it when
+ * the text column `column` is compared with a number, and the result would be wrong if the number
+ * came from such an IN. The IN itself compares numerically, so that 1 equals '01'. But SQLite
+ * converts the number to text when it retests the term on the returned rows, and would drop
+ * '01'. */
 BASE_MUST int vtabi_request_check_row_value(struct vtabi_request *request,
                                             const struct base_column *column, struct base_err *err);
 
@@ -595,9 +606,10 @@ int vtabi_wrap_write_error(const struct vtabi_write *w, int column, int rc);
  * with a row marker (its primary key liveness): that of an INSERT, or w->old under a new key. */
 BASE_MUST int vtabi_build_row(struct vtabi_write *w, bool marker, bool *wrote);
 BASE_MUST int vtabi_build_static_row(struct vtabi_write *w, bool *wrote);
-/* Checks the row that vtabi_build_row() has built from w->old for an UPDATE of the primary key.
- * Returns INVALID if its lifetime depends on an expiry time that the backend did not report, and
- * CORRUPT if it is malformed. */
+/* Checks the row that vtabi_build_row() has built from w->old for an UPDATE of the primary key. The
+ * new row must expire when the old one would have. Returns INVALID if that depends on the expiry
+ * time of the row marker, which an Apache Cassandra backend cannot report, and CORRUPT if the row
+ * is malformed. */
 BASE_MUST int vtabi_check_moved_lifetime(const struct vtabi_write *w);
 /* These build the tombstones for a row, and for a partition's static values. */
 BASE_MUST int vtabi_build_row_deletion(struct vtabi_write *w);
@@ -634,17 +646,20 @@ BASE_MUST int vtabi_txn_prepare_access(void *link, bool writes, struct base_err 
 void vtabi_txn_end_statement(struct vtabi_link *link);
 /* Returns true if the current SQL transaction has read a transactional table of the link. */
 bool vtabi_txn_has_reads(struct vtabi_link *link);
-/* Returns INVALID if the open transaction has written the same table of a cluster through another
- * address, whose buffered writes this table would not see. The table must be bound. */
+/* Returns INVALID if the open transaction has written the same CQL table through another URL of the
+ * same cluster. Each URL has its own link, which buffers its own writes, so this table would not
+ * see them. The table must be bound. */
 BASE_MUST int vtabi_txn_check_alias(const struct vtabi_table *table, struct base_err *err);
-/* Keeps the link in the SQL transaction if the table, which is being dropped, was its only member
- * and the session holds reads or CQL writes. */
+/* Call it before dropping the table. SQLite sends no xSync or xCommit to a dropped table. If this
+ * is the link's only table in the transaction, the reads and ringlet_cql writes that the session
+ * holds would never be committed, so the link joins the transaction through ringlet_enlist. */
 BASE_MUST int vtabi_txn_prepare_drop(const struct vtabi_table *table, struct base_err *err);
 /* Prepares for a write by ringlet_cql. The write is deferred until COMMIT if the transaction has
  * reads to validate. */
 BASE_MUST int vtabi_txn_prepare_cql_write(struct vtabi_link *link, struct base_err *err);
-/* Stands in for xBegin before the first write to a table that the transaction has created. Returns
- * an SQLite result code. */
+/* Call it before the first write to a table that the current transaction has created. SQLite sends
+ * such a table no xBegin, and no xRollbackTo until it has been told of a savepoint, which this
+ * function brings about. Returns an SQLite result code. */
 int vtabi_txn_begin_created(sqlite3_vtab *vtab);
 /* Registers ringlet_enlist, an internal table through which a link joins the SQL transaction when
  * none of its tables is written. Returns an SQLite result code. */

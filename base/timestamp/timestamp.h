@@ -1,13 +1,16 @@
 /* Server-assigned write timestamps: microseconds since 1970 that strictly increase on one node,
  * also across restarts and when the clock steps back (docs/decisions/0043).
  *
- * Before a node issues a timestamp it records a limit above it in two places:
+ * Before a node issues a timestamp, it reserves a range of time by recording a limit above the
+ * timestamp in two places:
  *  - The short limit is at most BASE_TIMESTAMP_SHORT_US ahead. It is not synced, so it is valid
  *    after a crash of the process, but not after one of the machine.
  *  - The durable limit is at most BASE_TIMESTAMP_DURABLE_US beyond the short one, and is synced.
- * A start waits until the clock has passed the tightest valid limit, so a reservation never shows
- * in a timestamp. A limit that is further ahead than its reservation proves that the clock has
- * stepped back. Timestamps then continue from the limit at once.
+ *
+ * After a restart, timestamps must continue above the lowest valid limit. That limit may still be
+ * in the future, so the node waits until the clock has passed it rather than issue timestamps that
+ * are ahead of the clock. If the limit is further in the future than a reservation can reach, the
+ * clock must have stepped back. The node then does not wait, and continues from the limit at once.
  *
  * These functions only decide. The caller stores the limits and waits (node/core/timestamp.c). */
 #ifndef BASE_TIMESTAMP_TIMESTAMP_H
@@ -61,8 +64,9 @@ struct base_timestamp_start {
 static inline struct base_timestamp_start base_timestamp_resume(struct base_timestamp_limits limits,
                                                                 int64_t wall_us)
 {
-    /* Ignore the short limit if the durable one is too far ahead of it: an older release, which
-     * writes no short limit, may have run since. */
+    /* An older release advances only the durable limit. If that limit is further ahead of the short
+     * one than a reservation allows, such a release may have run since the short limit was written,
+     * so the short limit is ignored. */
     const bool is_short =
         limits.has_short && limits.durable_us <= limits.short_us + BASE_TIMESTAMP_DURABLE_US;
     const int64_t limit_us = is_short ? limits.short_us : limits.durable_us;

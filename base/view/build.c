@@ -4,8 +4,8 @@
 #include "base/type/key.h"
 #include "base/view/view_private.h"
 
-/* The limit on rows, and on partitions, per read. A size limit is not enough, because none of them
- * may belong in the view. */
+/* The limit on rows, and on partitions, per read. The limit on the output size alone would not end
+ * a read whose rows are all filtered out by the view. */
 #define ROWS_MAX 4096u
 
 void base_view_scan_fini(struct base_view_scan *scan)

@@ -49,8 +49,8 @@ struct comparison {
     struct basei_view_location expected; /* where the base row belongs in the view */
     bool is_misplaced; /* the base row belongs under another key of the view, or under none */
     struct base_row_builder out; /* builds the row of tombstones */
-    /* Results: `out` deletes something; the view has a newer version of some data than the base
-     * row. */
+    /* The results. `deletes` is set if `out` deletes something, and `is_ahead` if the view has a
+     * newer version of some data than the base row. */
     bool deletes, is_ahead;
 };
 
@@ -82,7 +82,10 @@ static bool find_cell(struct base_cells *cells, const struct base_cell *wanted,
     return false;
 }
 
-/* Returns whether data with the timestamp `ts`, which the base row lacks, may be deleted. */
+/* Returns whether view data with the timestamp `ts`, which the base row lacks, may be deleted. That
+ * is safe if the base table has superseded the data, by a deletion or by a write that put the row
+ * elsewhere in the view. Otherwise the write may still be on its way to the base table, and the
+ * data is deleted only if `deletes_unmatched` is set. */
 static bool may_delete(const struct comparison *c, int64_t ts)
 {
     return c->check->deletes_unmatched || ts <= (c->is_misplaced ? c->expected.ts : c->deletion.ts);
@@ -136,8 +139,11 @@ static int compare_without_moving_column(struct comparison *c, struct base_buf *
     const int64_t now_s = c->check->writer.now_s, marker_ts = base_row_liveness_ts(&c->found);
     c->deletes = (c->found.flags & BASE_ROW_LIVENESS) && may_delete(c, marker_ts) &&
                  (c->is_misplaced || !(c->base.flags & BASE_ROW_LIVENESS));
-    /* Only a row deletion removes a marker that has a TTL. Where that could also hide cells of the
-     * base row, an expired marker is written instead, which wins against one without a TTL. */
+    /* There are two ways to remove the view row's marker. A row deletion removes any marker, but
+     * also hides all cells up to its timestamp. It is used if the whole view row is misplaced, or
+     * if the base row has a deletion that is at least as new. Otherwise it could hide cells that
+     * the base row still has, so an expired marker is written instead. That wins against a marker
+     * without a TTL, but does not remove one with a TTL. */
     const bool deletes_row = c->deletes && (c->is_misplaced || marker_ts <= c->deletion.ts);
     int rc = base_row_begin(&c->out, out, c->found.row_ts);
     if (rc == BASE_OK && deletes_row)

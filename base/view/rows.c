@@ -31,7 +31,8 @@
  * remove the same row at about the same time write identical bytes. */
 #define REMOVAL_GRANULARITY_S 64
 
-/* The key of a row in a view. */
+/* The primary key of a row in a view. `originals` holds the clustering values as they were written,
+ * and is empty if `ckey` preserves them. */
 struct place {
     bool exists; /* the row satisfies the view's WHERE clause and its key is within the limits */
     struct base_slice pkey, ckey, originals;
@@ -209,8 +210,10 @@ static int find_version_view_key(struct change *c, struct base_slice version,
     return rc == BASE_OK ? find_view_key(&other, moving, out) : rc;
 }
 
-/* Returns whether the view's partition key includes a clustering column of the table whose values
- * have several spellings. Any write to a row can then move it to another partition. */
+/* Returns whether the view's partition key includes a clustering column of the base table whose
+ * values have several spellings, which is true of decimals. 1.5 and 1.50 are the same base row, but
+ * different partitions of the view. Any write to the row can change its spelling, and so move it to
+ * another partition. */
 static bool is_partitioned_by_spelling(const struct change *c)
 {
     for (size_t i = 0; i < c->view->partition_key_count; i++) {
@@ -336,6 +339,8 @@ static int put_view_row(struct change *c, const struct place *to, const struct b
                                         base_err_describe(rc));
 }
 
+/* Appends a mutation that writes the encoded `row` under the view key `at`. Does nothing if `row`
+ * is empty. */
 static int put_mutation(struct change *c, const struct place *at, struct base_slice row)
 {
     if (row.len == 0)
@@ -394,9 +399,13 @@ static int encode_tie_breakers(struct change *c, const struct base_cell *cell,
     return BASE_OK;
 }
 
-/* Ranks the liveness cell of a row in a view that is partitioned by spelling. The latest write
- * decides the spelling, so the liveness cell gets its timestamp. The timestamp and the order of the
- * moving column, which *ts and *order hold on entry, become the path and break ties. */
+/* Adjusts the timestamp and path of the liveness cell for a view that is partitioned by spelling.
+ *
+ * In such a view the latest write to any column decides the spelling, and thus the row's partition.
+ * The liveness cell must win against those written for earlier spellings, even if the moving column
+ * is unchanged. It therefore gets the timestamp of the latest write. On entry, *ts and *order are
+ * the timestamp and tie-breakers of the moving column. Both are encoded into the new path, where
+ * they break ties. */
 static int rank_by_latest_write(struct change *c, int64_t *ts, struct base_slice *order)
 {
     const size_t prefix = 1 + sizeof(uint64_t);
@@ -410,8 +419,9 @@ static int rank_by_latest_write(struct change *c, int64_t *ts, struct base_slice
     return find_latest_timestamp(c, c->input->after, ts);
 }
 
-/* Removes the view row for `version`, whose moving column is `cell`, unless its key is the current
- * key `now`. */
+/* Removes the view row that belongs to `version`, a version of the base row whose moving column is
+ * `cell`, unless that view row has the current key `now`. The removal is a tombstone for the
+ * liveness cell, with the timestamp `ts` and the path `order`. */
 static int remove_stale_row(struct change *c, struct base_slice version,
                             const struct base_cell *cell, const struct place *now, int64_t ts,
                             struct base_slice order)
@@ -453,8 +463,9 @@ static bool selects_written_column(const struct change *c)
     return false;
 }
 
-/* Finds the moving column's cell after the change (*now, valid if at->there), the view row that it
- * selects, and the timestamp and path of that row's liveness cell. */
+/* Finds where the base row belongs in the view after the change. Sets *at to that key, and *ts and
+ * *order to the timestamp and path of the liveness cell. *now is the moving column's cell, and is
+ * valid if at->exists. */
 static int find_current_view_key(struct change *c, struct base_cell *now, struct place *at,
                                  int64_t *ts, struct base_slice *order)
 {
@@ -464,7 +475,8 @@ static int find_current_view_key(struct change *c, struct base_cell *now, struct
     *order = (struct base_slice){0};
     if (has_cell && has_value(now))
         rc = find_view_key(c, now->value, at);
-    *ts = has_cell ? now->ts : c->input->deletion.ts; /* the deletion shadowed any cell */
+    /* without a cell, the row's deletion has superseded any earlier value */
+    *ts = has_cell ? now->ts : c->input->deletion.ts;
     if (rc == BASE_OK)
         rc = encode_tie_breakers(c, has_cell ? now : NULL, order);
     if (rc == BASE_OK && is_partitioned_by_spelling(c))

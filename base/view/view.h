@@ -21,11 +21,11 @@ struct base_table;
  * mutations that are applied atomically). */
 struct base_view_partition {
     struct base_view_partition *next;
-    const struct base_table *table; /* borrowed from the schema snapshot */
-    struct base_slice pkey;         /* borrowed from the group */
-    struct base_buf mutations;      /* allocated in the arena */
-    size_t slot;                    /* hash of the key modulo BASE_VIEW_SLOTS */
-    struct base_view_partition *next_in_slot;
+    const struct base_table *table;           /* borrowed from the schema snapshot */
+    struct base_slice pkey;                   /* borrowed from the group */
+    struct base_buf mutations;                /* allocated in the arena */
+    size_t slot;                              /* hash of the key modulo BASE_VIEW_SLOTS */
+    struct base_view_partition *next_in_slot; /* the next partition in the same hash bucket */
 };
 #define BASE_VIEW_SLOTS 256u
 /* Sets *out to the list of such partitions in `group`, in order of appearance, or to NULL if there
@@ -102,8 +102,9 @@ BASE_MUST int base_view_find_base_key(const struct base_table *table, const stru
 /* The options and results of checking the rows of one view. */
 struct base_view_check {
     struct base_view_writer writer; /* `only` is the view; receives the deletions */
-    /* Also delete data that the base table has neither received nor superseded. If the write of
-     * that data still reaches the base table later, the view will not show it. */
+    /* If false, view data is deleted only if the base table has a newer value or a deletion for it.
+     * If true, view data that the base table merely lacks is deleted too. Should a hint or a retry
+     * later deliver that write to the base table, the view will not show it. */
     bool deletes_unmatched;
     uint64_t ahead_count; /* rows whose base row has only an older version of their data */
 };

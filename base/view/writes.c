@@ -51,7 +51,7 @@ int base_view_find_partitions(const struct base_schema *schema, struct base_slic
     while (rc == BASE_OK && base_reader_left(&in)) {
         const uint8_t *start = in.p;
         if (!base_mutation_decode(&in, &m))
-            break; /* the store reports the corruption */
+            break; /* the store reports the corruption when it applies the group */
         const struct base_table *table = base_schema_table_by_id(schema, m.table_id);
         bool rows = m.row_count || m.range_count || !base_deletion_is_none(m.deletion);
         if (table && table->view_count && rows &&
@@ -160,8 +160,10 @@ struct walk {
     struct base_view_writer *w;
     struct written written;
     struct base_marker *markers; /* bounds of the mutations' range deletions */
+    /* `marker_at` and `row_at` index the next marker and the next written row. */
     size_t marker_count, marker_at, row_at;
     struct base_source *before; /* iterator over the old rows */
+    /* the header of the old partition; its key is empty if there is none */
     struct base_partition partition;
     struct base_item item;                   /* the next item from `before` */
     struct base_deletion old_range_deletion; /* the existing range deletion that covers `item` */

@@ -239,8 +239,9 @@ static int record_write(struct lsmi_log *log, uint32_t payload_len, uint32_t kin
     memset(record + size, 0, after);
     int rc = base_file_write(segment->file, log->offset - before, record - before,
                              before + size + after, err);
-    /* Part of the write may have succeeded, possibly all but the padding, so invalidate the
-     * record. */
+    /* The disk is full, but the record itself may have been written completely, with only the
+     * padding missing. A replay would then apply a write that was reported as failed, so zero the
+     * start of its header. */
     if (rc == BASE_E_NOSPACE) {
         (void)!base_file_write(segment->file, log->offset, (uint8_t[8]){0}, 8, NULL);
         return base_err_wrap(err, rc, "commit log");
@@ -294,7 +295,8 @@ static int ensure_segment_space(struct lsmi_log *log, uint64_t size, struct base
     uint64_t usual = choose_segment_size(log);
     want = want < usual ? usual : (want + 4095) & ~(uint64_t)4095;
     if (log->spare &&
-        /* The spare is too small for this group, and a larger segment needs its id. */
+        /* The preallocated segment is too small for this group. Segment ids must have no gaps, so
+         * delete it and create a larger one with the same id. */
         log->spare->size < want) {
         char path[LSMI_LOG_PATH_MAX];
         lsmi_segment_path(log, log->spare->id, path);

@@ -130,8 +130,10 @@ static bool is_header_unfinished(struct replay *r, const struct lsmi_segment *se
     return true;
 }
 
-/* Tests whether a record has appeared where the log seemed to end. The later records that a reader
- * has found are then the work of a concurrent writer and do not indicate corruption. */
+/* Returns whether a valid record has appeared at r->end since that position was read. A read-only
+ * store reads the log while another process appends to it. It can find nothing at r->end, and a
+ * moment later find newer records that report r->end as synced. That looks like corruption, but is
+ * not if the record now exists. */
 static bool has_tail_grown(struct replay *r)
 {
     struct lsm_record record;
@@ -242,10 +244,11 @@ static int segment_rewrite(struct replay *r, struct lsmi_segment *segment, uint6
     return rc;
 }
 
-/* Makes the log durable before it is replayed. This is required because replayed data becomes
- * visible to reads and later records report it as synced. It may not be durable after a process
- * crash, and after a failed sync the page cache may wrongly consider it clean. Data that no record
- * reports as synced is therefore rewritten as well as synced. */
+/* Makes the log durable before it is replayed. After a process crash, the last records may exist
+ * only in the page cache. They are about to become visible to reads, and new records will report
+ * them as synced, so they must survive a power loss. A sync alone is not enough: after a failed
+ * sync the kernel may regard the pages as clean and never write them. Data that no record reports
+ * as synced is therefore written again and then synced. */
 static int make_durable(struct replay *r, struct base_err *err)
 {
     if (r->synced_max >= r->dirty)
@@ -396,6 +399,8 @@ int lsmi_log_catch_up(struct lsmi_log *log, const struct lsmi_log_sink *sink, st
     return rc;
 }
 
+/* Replays a log that another process may be writing: verifies it and applies its groups, without
+ * syncing or truncating anything. */
 static int replay_read_only(struct lsmi_log *log, const struct lsmi_log_sink *sink,
                             struct base_err *err)
 {
@@ -510,7 +515,8 @@ int lsmi_log_open(const struct lsmi_log_config *config, struct lsmi_log **out, s
     log->random = config->random;
     log->read_only = config->read_only;
     log->segment_size = config->segment_size;
-    /* Release 0.2.0 could store a position inside the last obsolete record. */
+    /* Round down to the record alignment, because release 0.2.0 could store a position inside the
+     * last obsolete record. */
     log->low = config->low - config->low % LSMI_RECORD_ALIGN;
     pthread_mutex_init(&log->lock, NULL);
     pthread_cond_init(&log->changed, NULL);

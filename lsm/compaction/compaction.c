@@ -69,7 +69,8 @@ static int copy_partition_header(struct lsmi_compaction *c, size_t *copied_bytes
     return lsmi_sst_writer_partition(c->writer, &p, err);
 }
 
-/* Copies the next row or range tombstone marker to the output, and adds its size to *moved. */
+/* Copies the next row or range tombstone marker to the output, and adds its size to
+ * *copied_bytes. */
 static int copy_item(struct lsmi_compaction *c, size_t *copied_bytes, struct base_err *err)
 {
     struct base_item item;
@@ -165,6 +166,8 @@ static int open_merge(struct lsmi_compaction *c, const struct lsmi_compaction_co
     return rc;
 }
 
+/* Sets c->size_bytes to the size of the inputs' data sections. If `out` has no estimate of the
+ * partition count, sets it to the inputs' total. */
 static void sum_input_sizes(struct lsmi_compaction *c, const struct lsmi_compaction_config *config,
                             struct lsmi_sst_params *out)
 {

@@ -8,7 +8,9 @@ int lsmi_index_put_term(struct base_slice term, struct base_buf *out)
     size_t start = out->len;
     BASE_ASSERT(term.len <= BASE_INDEX_TERM_LEN_MAX);
     int rc = base_pkey_put(term, out);
-    if (rc == BASE_OK) { /* replace the token so that keys sort by term */
+    /* The term is encoded like a partition key, which begins with an 8-byte token. Overwrite the
+     * token with the term's first bytes, so that keys sort by term instead of by hash. */
+    if (rc == BASE_OK) {
         memset(out->data + start, 0, 8);
         if (term.len)
             memcpy(out->data + start, term.data, term.len < 8 ? term.len : 8);
@@ -16,10 +18,15 @@ int lsmi_index_put_term(struct base_slice term, struct base_buf *out)
     return rc;
 }
 
-/* Every row key ends with BASE_KEY_AT, like the clustering key of any SSTable row. */
+/* An index file stores a row key as a clustering key. It must therefore end with the terminator
+ * BASE_KEY_AT (base/type/key.h) and fit in BASE_CKEY_LEN_MAX bytes. If the row's key is too long,
+ * the clustering key is omitted and the entry refers to the whole partition. If the partition key
+ * alone is too long, only its 8-byte token is kept and the entry refers to all partitions with that
+ * token. */
 int lsmi_index_put_row_key(struct base_slice pkey, struct base_slice ckey, struct base_buf *out)
 {
-    /* 00 00 occurs in no escaped key and sorts before all keys of the token. */
+    /* A token-only key is the token followed by 00 00 and the terminator. 00 00 occurs in no
+     * escaped partition key, and sorts before all keys of the token. */
     static const uint8_t of_token[] = {0, 0, BASE_KEY_AT}, at = BASE_KEY_AT;
     if (ckey.len && pkey.len + ckey.len > BASE_CKEY_LEN_MAX)
         ckey.len = 0;
@@ -31,6 +38,8 @@ int lsmi_index_put_row_key(struct base_slice pkey, struct base_slice ckey, struc
     return rc != BASE_OK ? rc : ckey.len ? base_buf_put_slice(out, ckey) : base_buf_put_u8(out, at);
 }
 
+/* The shortest row key is the token-only form of 11 bytes: the 8-byte token, 00 00 and the
+ * terminator. */
 bool lsm_index_get_row_key(struct base_slice bytes, struct lsm_row_key *out)
 {
     *out = (struct lsm_row_key){0};

@@ -28,9 +28,11 @@ struct lsm_table_desc {
     const char *name; /* "keyspace.table", for messages; copied */
     int32_t gc_grace_s;
     bool keep_deletions; /* keep tombstones until lsm_table_keep_deletions() sets a time */
-    /* Compaction leaves an expired cell unchanged for gc_grace_s instead of turning it into a
-     * tombstone, which would win against a cell with the same timestamp and a later expiry. Set it
-     * for tables that must resolve such ties alike although they are compacted separately. */
+    /* Makes compaction leave an expired cell unchanged for gc_grace_s instead of turning it into a
+     * tombstone. The conversion can change the winner between two cells with the same timestamp:
+     * the one that expires later normally wins, but a tombstone wins against both. A materialized
+     * view and its base table set this, because they are compacted separately and must still pick
+     * the same winner. */
     bool keep_expired_cells;
     double bloom_fp_chance;            /* (0, 1]; 1: no filter */
     int compressor, compression_level; /* enum base_compressor */

@@ -23,7 +23,8 @@
 
 enum { PATH_MAX_ = 4096, RUNS_MAX = 4096 };
 
-/* A buffered index key: a term key followed by a row key. */
+/* A buffered index key: the encoded term (the indexed value), followed by the key of a row that
+ * contains it. */
 struct record {
     uint32_t term_len, key_len; /* lengths of the term key and of the whole key */
     uint8_t key[];
@@ -54,7 +55,7 @@ struct lsmi_index_build {
     struct base_arena arena; /* holds the records */
     struct base_buf scratch, key, pkey;
     bool key_terms_due; /* the partition key's terms have yet to be added */
-    size_t at;          /* index of the part that is being finished */
+    size_t at;          /* position in `indexes` of the index that is being finished */
     /* `finishing`: all rows have been added. `done`: all files are durable. `keep`: closing the
      * build leaves the files in place. */
     bool finishing, done, keep;
@@ -112,7 +113,9 @@ static size_t memory_used(const struct lsmi_index_build *b)
 /* Spills the buffered keys of every index as one sorted run each, and frees their memory. */
 static int spill_runs(struct lsmi_index_build *b, struct base_err *err);
 
-/* Adds the terms of the partition key, once the partition is known to contain data. */
+/* Adds the index terms of the partition key's columns, if they have not been added yet. This is
+ * deferred until the first row or static row, so that a partition that holds only tombstones is not
+ * indexed. */
 static int add_key_terms(struct lsmi_index_build *b, const struct base_index_emit *emit)
 {
     if (!b->key_terms_due)
@@ -173,8 +176,8 @@ static void get_temporary_path(const struct lsmi_index_build *b,
              index_state->id);
 }
 
-/* Returns the parameters for writing a run or a component. The `level` field stores the index
- * id. */
+/* Returns the parameters for writing a run or a component with at most `terms` terms. These files
+ * have no compaction level, so the `level` field stores the index id instead. */
 static struct lsmi_sst_params make_sstable_params(const struct lsmi_index_build *b,
                                                   const struct index_state *index_state,
                                                   const char *path, uint64_t terms)

@@ -16,12 +16,14 @@
 
 enum { PAGE_KEYS = 64, EXACT_COUNT_MAX = 256 };
 
+/* One sorted stream of row keys: a memtable's index tree, an SSTable's component, or a scan. */
 struct input {
     struct base_slice row_key; /* current key; empty at the end */
     /* Used if the input is an indexed memtable. */
     struct lsmi_memtable *mt;
-    size_t index;
+    size_t index; /* position of the index in the memtable's own indexer */
     unsigned shard;
+    /* index keys fetched from the tree; they point into the memtable */
     struct base_slice page[PAGE_KEYS];
     size_t page_at, page_count;
     /* Used if the input is a component. */
@@ -33,12 +35,12 @@ struct input {
 struct term_lookup {
     struct lsmi_row_keys row_keys;
     struct lsmi_term_config config;
-    struct base_buf term; /* the term key */
-    struct base_buf lo;   /* inclusive lower bound of the row keys */
-    uint8_t hi[8];        /* greatest token, inclusive */
-    struct base_read cmd; /* command for reading the components */
-    struct base_range range;
-    struct base_buf last; /* the last row key returned */
+    struct base_buf term;    /* the term key */
+    struct base_buf lo;      /* inclusive lower bound of the row keys */
+    uint8_t hi[8];           /* greatest token, inclusive */
+    struct base_read cmd;    /* command for reading the components */
+    struct base_range range; /* the only slice of `cmd`: the row keys from `lo` on */
+    struct base_buf last;    /* the last row key returned */
     struct input *inputs;
     size_t count;
 };
@@ -109,6 +111,8 @@ static int memtable_next(struct term_lookup *c, struct input *in, struct base_er
     return BASE_OK;
 }
 
+/* Positions a memtable input on the term's first row key, starting in the shard of the lower bound.
+ * The top three bits of a token select its shard. */
 static int memtable_open(struct term_lookup *c, struct input *in, struct base_err *err)
 {
     in->shard = in->mt->shard_count == 1 || c->lo.len == 0 ? 0 : c->lo.data[0] >> 5;
@@ -202,8 +206,10 @@ static int set_bounds(struct term_lookup *c)
 {
     const struct base_read *cmd = c->config.cmd;
     uint8_t token[8];
-    /* Start at the token, to include keys that stand for all partitions with this token and sort
-     * first. */
+    /* Start at the partition's token, not at its full key. If a partition key is too long for an
+     * index file, the index stores only its token, which stands for all partitions with that token.
+     * Such an entry sorts before every full key with the token, so a seek to the full key would
+     * miss it. */
     if (cmd->pkey.len) {
         memcpy(c->hi, cmd->pkey.data, 8);
         return base_buf_put(&c->lo, cmd->pkey.data, 8);

@@ -77,7 +77,9 @@ static int open_component(struct base_fs *fs, const char *path, struct base_log 
                   err ? base_err_text(err) : path);
         base_err_clear(err);
         rc = base_fs_remove(fs, path, err);
-        return rc == BASE_E_READONLY ? BASE_OK : rc; /* a reader scans the SSTable instead */
+        /* A read-only store cannot remove the file. That is harmless: the component stays detached,
+         * so lookups scan the SSTable instead. */
+        return rc == BASE_E_READONLY ? BASE_OK : rc;
     }
     return rc == BASE_OK ? lsmi_component_attach(sst, index_id, component, err) : rc;
 }
@@ -135,7 +137,7 @@ static struct lsm_sstable *detach_component(struct lsm_sstable *sst, size_t at)
 }
 
 /* Releases all components. Called when the SSTable's last reference is released
- * (lsm/sstable/reader.c). */
+ * (lsm/sstable/reader.c). If `removed`, the SSTable's file is being deleted, so theirs are too. */
 static void free_components(struct lsm_sstable *sst, bool removed)
 {
     while (sst->component_count) {
@@ -192,7 +194,8 @@ void lsmi_component_drop(struct lsm_sstable *sst, const struct lsm_sstable *comp
         if (sst->components[i].file == component)
             file = detach_component(sst, i);
     pthread_mutex_unlock(&sst->components_lock);
-    /* Do not mark the file as removed. The rebuilt component gets the same path, and a reader that
-     * finishes late must not delete it. */
+    /* Do not mark the file as removed. A marked file is deleted by path when its last reader
+     * finishes. By then the rebuilt component may have been renamed to the same path, and would be
+     * deleted instead. */
     lsmi_sst_release(file);
 }

@@ -1,6 +1,7 @@
 /* Secondary indexes, attached to memtables and SSTables in the manner of Cassandra's
- * storage-attached indexes (SAI). They are internal to lsm/; see docs/formats/index.md. The store
- * treats terms as opaque bytes, which base/row/index_terms.h computes.
+ * storage-attached indexes (SAI). They are internal to lsm/; see docs/formats/index.md. A term is
+ * an indexed value. The store treats terms as opaque bytes, which base/row/index_terms.h computes.
+ * A row key is a row's partition key followed by its clustering key.
  *
  *  - lsm/memtable/index_trees.c indexes a memtable, with one tree per index.
  *  - component.c manages components. A component is the file that indexes one SSTable. It has the
@@ -14,7 +15,8 @@
  *
  * An index key is a term key followed by a row key, and means that this row may contain the term. A
  * term key has the layout of a partition key, with the first 8 bytes of the term in place of the
- * token. Terms are thus ordered, and a file of index keys is a valid SSTable. */
+ * token. Term keys therefore sort by term rather than by hash, and a file of index keys is a valid
+ * SSTable in which each term is a partition and its row keys are the rows. */
 #ifndef LSM_INDEX_INDEX_H
 #define LSM_INDEX_INDEX_H
 
@@ -67,8 +69,8 @@ struct lsmi_index_config {
     /* Parameters of the indexed SSTable (file system, id, table, compressor and so on). The path is
      * ignored. */
     struct lsmi_sst_params sst;
-    const char *dir; /* copied */
-    struct base_indexer *indexer;
+    const char *dir;              /* copied */
+    struct base_indexer *indexer; /* defines the table's indexes and computes the terms of a row */
     bool (*wanted)(void *ctx, uint32_t index_id); /* selects the indexes to build; NULL for all */
     void *ctx;
     uint64_t memory_max; /* bytes of keys to buffer before spilling a sorted run to disk */
@@ -77,9 +79,9 @@ struct lsmi_index_build;
 /* Starts building the components of one SSTable. Free *out with lsmi_index_build_close(). */
 BASE_MUST int lsmi_index_build_open(const struct lsmi_index_config *config,
                                     struct lsmi_index_build **out, struct base_err *err);
-/* Returns a sink that must receive everything written to the SSTable. When it has finished, the
- * component files and their directory entries are durable. Its operations fail with NOMEM, IO or
- * NOSPACE. */
+/* Returns the build's sink, the callbacks to which the caller must pass every partition and item
+ * that it writes to the SSTable. When the sink has finished, the component files and their
+ * directory entries are durable. Its operations fail with NOMEM, IO or NOSPACE. */
 struct lsmi_sink *lsmi_index_build_sink(struct lsmi_index_build *b);
 /* These add a partition or an item directly, as the sink's operations do. */
 BASE_MUST int lsmi_index_build_partition(struct lsmi_index_build *b,
@@ -146,17 +148,18 @@ BASE_MUST int lsmi_row_keys_estimate(const struct lsmi_term_config *config, uint
 BASE_MUST int lsmi_row_keys_from_list(const struct base_read *cmd, struct lsmi_row_keys **out,
                                       struct base_err *err);
 
-/* Scanning a memtable or SSTable that lacks the index (scan.c). */
+/* Scanning a memtable or SSTable that lacks the index (scan.c). After examining
+ * LSMI_INDEX_SCAN_MISSES_MAX rows and partitions without a match, a scan returns a non-matching row
+ * key. That returns control to the caller, which can then count the wasted work and stop. */
 
-#define LSMI_INDEX_SCAN_MISSES_MAX                                                                 \
-    32 /* A scan returns a non-matching row key after this many misses. */
+#define LSMI_INDEX_SCAN_MISSES_MAX 32
 struct lsmi_index_scan;
 struct lsmi_index_scan_config {
     struct lsmi_memtable *memtable; /* exactly one of `memtable` and `sst` is set */
     struct lsm_sstable *sst;
     const uint64_t *seq; /* the memtable's snapshot, LSMI_SHARDS_MAX entries */
     struct base_indexer *indexer;
-    size_t index;
+    size_t index; /* position of the index in `indexer` */
     struct base_slice term;
     /* supplies the partition (or token range and `start_pkey`) and the slices */
     const struct base_read *cmd;

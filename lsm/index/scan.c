@@ -1,17 +1,18 @@
-/* Fallback scan that finds the row keys of a term in a memtable or SSTable that is not yet indexed
- * (lsm/index/index.h).
+/* Fallback scan that finds the row keys of a term (an indexed value) in a memtable or SSTable that
+ * is not yet indexed (lsm/index/index.h).
  *
- * The scan computes the terms of each row and so finds the rows that an index would. Indexed and
- * scanned inputs can therefore be merged, and the index guarantee holds for the whole table: the
- * winning cell of a matching row is in some memtable or SSTable, and that input returns the row's
- * key. Deletions and overwrites in other inputs do not matter, because the caller reads each row
- * from the whole table and evaluates the condition again.
+ * The scan computes the terms of each row and so finds the rows that an index would. A lookup can
+ * therefore merge indexed and scanned inputs without missing a row: if a row currently matches, its
+ * newest cell is in some memtable or SSTable, and that input returns the row's key. An input may
+ * also return a row that another input has since overwritten or deleted. That is harmless, because
+ * the caller reads each row from the whole table and evaluates the condition again.
  *
  * Invariants:
  *  1. Row keys ascend, like the keys of the scanned data. They are not truncated to the maximum key
  *     length of an index file.
  *  2. After LSMI_INDEX_SCAN_MISSES_MAX misses, a row key is returned even though it does not match.
- *     This lets a caller that limits wasted work count it and stop. */
+ *     Otherwise a single call could scan a whole SSTable. The caller finds that the row does not
+ *     match, counts it as wasted work, and can stop at its limit. */
 #include "base/row/index_terms.h"
 #include "base/type/key.h"
 #include "lsm/index/index.h"
@@ -65,7 +66,9 @@ static int emit_row_key(struct lsmi_index_scan *s, struct base_slice ckey,
     return rc;
 }
 
-/* Checks the terms of the partition key, once the partition is known to contain data. */
+/* Checks the index terms of the partition key's columns, if they have not been checked yet. This is
+ * deferred until the first row or static row, so that a partition that holds only tombstones does
+ * not match. */
 static int match_partition_key(struct lsmi_index_scan *s)
 {
     struct base_index_emit emit = make_term_callback(s);
@@ -127,7 +130,9 @@ int lsmi_index_scan_next(struct lsmi_index_scan *s, struct base_slice *row_key,
         if (rc != BASE_OK)
             return wrap_indexer_error(s, rc, err);
         if (of_partition && (s->hit || !s->key_terms_due))
-            s->in_partition = false; /* the remaining rows cannot change the result */
+            /* The index covers the partition key or a static column. Those have now been checked,
+             * so the remaining rows cannot change the result. */
+            s->in_partition = false;
         bool at_miss_limit =
             s->misses >= LSMI_INDEX_SCAN_MISSES_MAX && (of_partition || item.kind == BASE_ITEM_ROW);
         if (!s->hit && !at_miss_limit)

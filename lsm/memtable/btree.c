@@ -181,9 +181,10 @@ static void node_move_tail(struct lsmi_btree_node *node, unsigned at, struct lsm
     node->count = (uint16_t)at;
 }
 
-/* Inserts without splitting a node. A small tree grows from no item to one item, and then to a leaf
- * with capacity 4, 8, ... 64. Returns false if a split is needed. Sets *ok to false if out of
- * memory. */
+/* Tries to insert without splitting a node. A small tree grows from no item to one item, and then
+ * to a leaf with capacity 4, 8, ... 64. Returns false, without changing the tree, if a split is
+ * needed. Otherwise returns true and sets *ok to whether the item was inserted, which fails only if
+ * memory runs out. */
 static bool insert_without_split(struct lsmi_btree *tree, struct base_arena *arena,
                                  const struct lsmi_btree_insertion_point *spot,
                                  struct lsmi_btree_item *item, bool *ok)

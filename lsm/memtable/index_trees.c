@@ -1,9 +1,10 @@
 /* Secondary index data of a memtable (lsm/memtable/memtable.h): one tree of keys per index and
- * shard.
+ * shard. A key consists of a term (an indexed value) and the key of a row that contains it.
  *
- * Keys are computed from each incoming row, not from the merged row. This suffices because every
- * value in the merged row came from an incoming row. Keys made stale by an update or a deletion
- * remain until the memtable is freed, so an index may return false positives. */
+ * A write is merged with the row that the memtable already holds, but keys are computed from the
+ * incoming row only. This suffices because the other values of the merged row were indexed when
+ * they arrived. Keys made stale by an update or a deletion remain until the memtable is freed, so
+ * an index may return false positives. */
 #include "base/row/index_terms.h"
 #include "base/row/mutation.h"
 #include "lsm/core/index_key.h"

@@ -82,6 +82,7 @@ void lsmi_memtable_release(struct lsmi_memtable *mt)
     free(mt);
 }
 
+/* Returns the partition's shard. `pkey` begins with the token, whose top three bits select it. */
 static struct lsmi_mt_shard *get_shard(struct lsmi_memtable *mt, struct base_slice pkey)
 {
     return &mt->shards[mt->shard_count == 1 ? 0 : pkey.data[0] >> 5];
@@ -199,7 +200,9 @@ static int apply_partition_data(struct lsmi_memtable *mt, struct lsmi_mt_shard *
     return version_push(mt, shard, seq, &extra->ranges, &list, sizeof list);
 }
 
-/* Removes the versions added by a mutation that failed partway. */
+/* Removes the versions added by a mutation that failed partway, which are those with sequence
+ * number `seq`. A single-shard memtable finds them in its undo list. Other memtables have no such
+ * list, so the mutation's partition and rows are looked up again. */
 static void undo_partial_mutation(struct lsmi_mt_shard *shard, uint64_t seq,
                                   const struct base_mutation *m)
 {

@@ -1,5 +1,5 @@
 /* Memtable: the in-memory write buffer that holds a table's newest data. It is internal to lsm/,
- * and also implements transaction overlays.
+ * and also implements overlays, which hold the uncommitted writes of a transaction.
  *
  * A memtable is sharded by the top bits of the token, so shard order matches key order. Each shard
  * has a lock, an arena and a sequence number. A mutation is applied atomically under its shard's
@@ -144,7 +144,9 @@ struct lsmi_mt_source {
     bool failed;                    /* an allocation failed */
     struct lsmi_mt_partition *part; /* the current partition, or NULL */
     struct lsmi_btree_cursor part_cursor;
-    uint32_t part_count; /* item count of the shard's tree when `part_cursor` was last valid */
+    /* The item count of the shard's tree when `part_cursor` was last positioned. If it has changed,
+     * an insert has invalidated the cursor. */
+    uint32_t part_count;
     struct base_partition head; /* its key, tombstone and static row */
     /* The partition's range tombstones, as markers. */
     struct base_arena arena;
@@ -156,13 +158,14 @@ struct lsmi_mt_source {
     /* ENTER: the slice's first page has yet to be loaded. OPEN: the marker at its start, if any,
      * has yet to be returned. INSIDE: its rows and markers are being returned. */
     enum { LSMI_MT_SLICE_ENTER, LSMI_MT_SLICE_OPEN, LSMI_MT_SLICE_INSIDE } state;
-    /* Keys of the markers that open and close a range tombstone at the slice's bounds. Their
-     * position is never BASE_KEY_AT. */
+    /* Keys of the markers that open and close a range tombstone at the slice's bounds. A clustering
+     * key's last byte places it before, at (BASE_KEY_AT) or after a row. Markers lie between rows,
+     * so these keys never end with BASE_KEY_AT. */
     struct base_slice bound_first, bound_last;
     struct base_slice slice_last; /* the slice's end bound in read order, unmodified */
     /* The current page of rows. */
     struct lsmi_btree_cursor row_cursor;
-    uint32_t row_count; /* item count of the partition's tree when `row_cursor` was last valid */
+    uint32_t row_count; /* Like `part_count`, for the partition's tree of rows and `row_cursor`. */
     bool page_more;     /* the slice may have rows after this page */
     unsigned page_at, page_count;
     struct {
@@ -196,8 +199,9 @@ size_t lsmi_mt_index_read_page(struct lsmi_memtable *mt, unsigned shard, size_t 
                                struct base_slice from, bool after, struct base_slice *out,
                                size_t max);
 
-/* The range tombstones of one partition (ranges.c), as an immutable list of normalized runs. Run
- * sizes grow geometrically, so insertion is cheap and a reader searches few runs. */
+/* The range tombstones of one partition (ranges.c), as an immutable list of runs. A run is a sorted
+ * array of markers, the bounds of non-overlapping range tombstones. Run sizes grow geometrically,
+ * so insertion is cheap and a reader searches few runs. */
 struct lsmi_mt_run;
 /* Returns a new list that consists of `list` and `range`, or NULL if out of memory. Copies the
  * range's bounds into `arena`. */

@@ -1,10 +1,12 @@
 /* Range tombstones of a memtable partition, stored as a persistent (immutable) list of runs
  * (lsm/memtable/memtable.h).
  *
- * A run is a normalized, immutable array of markers. Adding a range prepends a run with that single
- * range. When the first FANOUT runs have the same level, they are merged into one run of the next
- * level. Adding n ranges thus costs O(n log n), and a reader searches at most FANOUT * log n runs.
- * A list that a reader holds never changes; newer lists share its tail. */
+ * A marker is a clustering position at which the deletion in effect changes. A run is an immutable
+ * array of markers that is normalized: sorted, with overlaps between ranges resolved. Adding a
+ * range prepends a run with that single range. When the first FANOUT runs have the same level, they
+ * are merged into one run of the next level. Adding n ranges thus costs O(n log n), and a reader
+ * searches at most FANOUT * log n runs. A list that a reader holds never changes; newer lists share
+ * its tail. */
 #include "lsm/memtable/memtable.h"
 
 enum { FANOUT = 8 };

@@ -1,16 +1,19 @@
 /* Memtable read path: a source (partition iterator, base/row/merge.h) over a snapshot of one
- * memtable, taken when the source is opened.
+ * memtable, taken when the source is opened. It returns rows interleaved with markers, the bounds
+ * of range tombstones.
  *
  * The shard's read lock is held while a page of rows is collected, never between calls. A page
- * holds only pointers, because versions never move or change. If the tree's item count shows an
- * insert since the previous page, the cursor is repositioned by the last key returned. Otherwise it
- * continues from its position.
+ * holds only pointers, because versions never move or change. An insert between two pages
+ * invalidates the tree cursor. The source detects this by the tree's item count, and then
+ * repositions the cursor by the last key returned. Otherwise it continues from its position.
  *
  * Invariants:
  *  1. Only versions up to seq[shard] are visible.
  *  2. Within a slice, `open` is the range tombstone in effect at the last position emitted.
- *  3. A row and a marker never compare equal, because only rows have the position AT. For a slice
- *     bound AT a row, the boundary markers are emitted BEFORE or AFTER that row. */
+ *  3. A row and a marker never compare equal. The last byte of a clustering key is its position,
+ *     which is BASE_KEY_AT for a row and BASE_KEY_BEFORE or BASE_KEY_AFTER for a marker. If a slice
+ *     bound is a row's key, the marker that cuts a range tombstone at that bound is therefore
+ *     placed just before or after the row. */
 #include "lsm/memtable/memtable.h"
 
 #include <math.h>
@@ -324,8 +327,9 @@ static void partition_load(struct lsmi_mt_source *src, struct lsmi_mt_partition 
         page_fill(src, true);
 }
 
-/* Computes the markers of a partition after partition_load(). Called without the lock. Sets *any to
- * false if the partition has no data for the command. */
+/* Computes the markers of a partition after partition_load(), and skips leading slices without rows
+ * if the partition has nothing else to return. Called without the lock. Sets *any to false if the
+ * partition has no data for the command. */
 static int partition_open(struct lsmi_mt_source *src, const struct lsmi_mt_run *runs, bool *any)
 {
     const struct base_slices *slices = &src->cmd->slices;

@@ -101,7 +101,9 @@ static inline uint32_t load_head(const struct lsmi_keys *keys, uint32_t i)
     return base_get_be32(keys->heads + (size_t)i * LSMI_HEAD_LEN);
 }
 
-/* Compares the suffix of key i with a target that has the same head. */
+/* Compares the suffix of key i with a target that has the same head. If either is shorter than a
+ * head, the equal zero-padded heads mean that it is a prefix of the other, so the lengths
+ * decide. */
 static int compare_suffix(const struct lsmi_block *b, const struct lsmi_keys *keys, uint32_t i,
                           struct base_slice target)
 {

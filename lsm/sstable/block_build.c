@@ -2,6 +2,10 @@
  * when it is finished, because only then is it known what the entries share. block_unpack.c is the
  * inverse.
  *
+ * A packed block stores lengths, flags and timestamps in columns, which are arrays of numbers with
+ * one entry per partition or per row, not CQL columns. A key's head is its first four bytes after
+ * the common prefix. A pkey is a token with its partition key, and a ckey is a clustering key.
+ *
  * Invariants:
  *  1. Keys arrive in order (the writer checks this). A partition's common prefix is therefore that
  *     of its first and last ckey, and a block's is that of its first and last pkey.
@@ -171,8 +175,9 @@ static struct base_slice partition_key_at(const struct lsmi_block_builder *b, si
     return base_slice(b->bytes.data + p->key_at, p->key_len);
 }
 
-/* Returns true if the first 8 bytes of `pkey` can be derived from the rest in this form and the key
- * ends with the two-byte terminator, so that those 10 bytes need not be stored. */
+/* Returns true if the first 8 bytes of `pkey` can be derived from the rest in this format, and the
+ * key ends with the two-byte terminator, so that those 10 bytes need not be stored. The first 8
+ * bytes are the token or, in a secondary index file, the beginning of the indexed value. */
 static bool is_key_derivable(enum lsmi_key_format form, struct base_slice pkey)
 {
     uint8_t first[8];
@@ -212,9 +217,11 @@ struct plan {
     enum lsmi_key_format form;
     size_t pkey_prefix;   /* length of the common prefix of the partition keys */
     size_t unpacked_size; /* unpacked size of the block */
-    /* first_flags, first_ts and first_bytes describe the first row; markers use its flags and
-     * timestamp as column values. `mismatch` has the bits in which any row's first bytes differ
-     * from first_bytes. `shortest` is the minimum row length after the header. */
+    /* `first_flags`, `first_ts` and `first_bytes` are the flags, the timestamp and the 8 bytes
+     * after the header of the first row. Range tombstone markers have no flags or timestamp of
+     * their own, and repeat these values so that the columns do not get wider. `mismatch` has the
+     * bits in which any row's first bytes differ from `first_bytes`, and `shortest` is the minimum
+     * row length after the header. Together these two determine `common_len`. */
     uint64_t first_flags, first_ts, first_bytes, mismatch, shortest;
     int64_t ts_least;
     size_t common_len; /* length of the prefix that all rows share after their headers */
@@ -252,7 +259,8 @@ static void plan_rows(const struct lsmi_block_builder *b, size_t begin, size_t e
         columns[LSMI_COLUMN_FLAGS][i] = payload[0];
         columns[LSMI_COLUMN_TS][i] = ts;
         plan->ts_least = (int64_t)ts < plan->ts_least ? (int64_t)ts : plan->ts_least;
-        plan->at &= len == 0 || payload[-1] == BASE_KEY_AT; /* the key precedes it */
+        /* The ckey directly precedes the payload in `bytes`, so payload[-1] is its last byte. */
+        plan->at &= len == 0 || payload[-1] == BASE_KEY_AT;
         plan->mismatch |= first_bytes(payload, r->payload_len) ^ plan->first_bytes;
         plan->shortest = after < plan->shortest ? after : plan->shortest;
     }
@@ -327,7 +335,9 @@ static uint8_t *put_column(uint8_t *at, const uint64_t *numbers, size_t n)
     *at++ = (uint8_t)width;
     at = base_put_varint(at, least);
     for (size_t i = 0; i < n && width; i++, at += width)
-        base_put_le64(at, numbers[i] - least); /* the next entry overwrites the excess zeros */
+        /* This writes 8 bytes although the entry has only `width`. The excess bytes are zero, and
+         * the next write overwrites them. */
+        base_put_le64(at, numbers[i] - least);
     return at;
 }
 

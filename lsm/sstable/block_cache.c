@@ -147,9 +147,10 @@ static void evict_until_fits(struct shard *s, size_t limit, size_t wanted)
 }
 
 /* Admission policy of a full shard: a block is admitted only when it is offered for the second
- * time. Returns false if the block was rejected recently; otherwise records it and returns true.
- * Without this policy, reads over more data than the cache can hold would evict useful blocks and
- * pay for an eviction on every block. */
+ * time. On the first offer, records the block's fingerprint in `ghosts` and returns true. Returns
+ * false, which admits the block, if the fingerprint is still there. Without this policy, reads over
+ * more data than the cache can hold would evict useful blocks and pay for an eviction on every
+ * block. */
 static bool should_reject_block(struct shard *s, uint64_t hash)
 {
     uint32_t *ghost = &s->ghosts[hash >> 16 & (GHOSTS - 1)], fingerprint = (uint32_t)(hash >> 32);

@@ -133,14 +133,17 @@ static int put_run(struct lsm_sstable *sst, uint64_t file, const struct block_ru
     return BASE_OK;
 }
 
-/* Reads the token range again block by block, so that the cursor reports the run's first corrupt
- * block to the SSTable's owner. */
+/* Notifies the store that owns the SSTable of a corrupt block in `run`. put_run() reads all blocks
+ * at once and does not know which keys the bad one holds. This function therefore reads the token
+ * range again block by block through the cursor, which reports the tokens of the first block that
+ * fails. */
 static void report_corrupt_block(struct lsmi_sst_cursor *c, const struct lsm_token_range *span,
                                  const struct block_run *run, struct base_err *err)
 {
     struct base_buf none = {0};
     bool moved = true;
-    c->scan = true; /* the cache may still have an intact copy */
+    /* Bypass the block cache, whose intact copy of the block would hide the corruption on disk. */
+    c->scan = true;
     int rc = seek_to_position(c, &(struct lsmi_run_position){.key = &none}, span, err);
     while (rc == BASE_OK && moved && c->data->offset + c->data->frame_len < run->offset + run->len)
         rc = lsmi_cursor_move(c, 1, &moved, err);

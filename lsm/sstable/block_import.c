@@ -122,8 +122,11 @@ static int import_rows(struct lsmi_run_importer *in, const struct lsmi_block *b,
     return rc == BASE_OK ? rc : base_err_no_memory(err, "import");
 }
 
-/* Handles a block that begins inside a partition. A run may do so only if the partition is outside
- * the imported ranges or its beginning has been received. Returns CORRUPT otherwise. */
+/* Checks a block that begins inside a partition. If that is the partition that the previous block
+ * ended with, there is nothing to do. Otherwise the partition's beginning was not received. That is
+ * expected if the partition is outside the imported ranges, because the sender sends whole blocks,
+ * and its rows are then skipped. If it is inside them, rows are missing and the result is
+ * CORRUPT. */
 static int check_continuation(struct lsmi_run_importer *in, const struct lsmi_block *b)
 {
     struct lsmi_block_partition head;

@@ -42,7 +42,7 @@ enum {
     LSMI_PARTITION_STATIC_ELSEWHERE = 0x08,
     LSMI_PARTITION_CONTINUED = 0x10,
     LSMI_PARTITION_MARKERS = 0x20,
-    LSMI_PARTITION_FLAGS = 0x3f,
+    LSMI_PARTITION_FLAGS = 0x3f, /* all of the above */
 };
 enum { LSMI_MARKER_BEFORE = 0x01, LSMI_MARKER_AFTER = 0x02 };
 
@@ -75,9 +75,11 @@ static inline uint64_t lsmi_column_get(const struct lsmi_column *c, size_t i)
  * those can be derived from the rest. The derived bytes are the token or, in a secondary index
  * file, the beginning of the term. */
 enum lsmi_key_format { LSMI_KEYS_WHOLE, LSMI_KEYS_TOKEN, LSMI_KEYS_TERM, LSMI_KEYS_FORMAT_COUNT };
-enum { LSMI_KEY_DERIVED_MAX = 256 }; /* longest escaped key in a derived form */
-/* Derives the first 8 bytes of a pkey from its escaped remainder. Returns false if the key cannot
- * be stored in this form. */
+/* longest escaped key whose first 8 bytes may be derived instead of stored */
+enum { LSMI_KEY_DERIVED_MAX = 256 };
+/* Derives the first 8 bytes of a pkey from `escaped`, the key bytes between those 8 bytes and the
+ * terminator, in which 00 is written as 00 ff. Returns false if the key cannot be stored in this
+ * format. */
 BASE_MUST bool lsmi_key_derive(enum lsmi_key_format form, struct base_slice escaped,
                                uint8_t out[8]);
 

@@ -1,9 +1,11 @@
 /* Data block decoding. See "Data block" in docs/formats/sstable.md.
  *
- * A packed block consists of columns of numbers followed by five runs of bytes: partition keys,
- * clustering key prefixes, partition extras, clustering key suffixes and bodies. One pass over the
- * partitions and one over the rows read these in parallel and write records that are searched and
- * read in place (block.h) without further validation.
+ * A packed block consists of columns of numbers (lengths, flags and timestamps, not CQL columns)
+ * followed by five runs of bytes: partition keys, clustering key prefixes, partition extras (flags,
+ * tombstones and static row), clustering key suffixes and bodies. One pass over the partitions and
+ * one over the rows read these in parallel and write records that are searched and read in place
+ * (block.h) without further validation. The first four bytes of each key after the common prefix,
+ * its head, go into a separate array for binary search.
  *
  * Invariants:
  *  1. Every length is checked against the remainder of its run before it is used. Reads may overrun
@@ -154,8 +156,9 @@ static bool parse_header(struct base_slice packed, struct unpack *u)
     u->common = base_get_le64(in.p - u->common_len);
     u->ts_least = base_unzigzag(ts);
     u->form = (u->flags & LSMI_BLOCK_KEY_FORMAT_MASK) >> 3;
-    /* Each partition takes at least one byte of key, and all but two of its rows take at least one
-     * byte each. */
+    /* Bound the counts and the unpacked size by the packed length, so that a malformed header
+     * cannot cause a huge allocation or loop. Each partition takes at least one byte of key, and
+     * all but two of its rows take at least one byte each. */
     if (u->form >= LSMI_KEYS_FORMAT_COUNT || u->partitions == 0 || u->partitions > packed.len ||
         u->rows > packed.len + 2 * u->partitions ||
         u->size > packed.len + 64 * u->partitions + 40 * u->rows + 64 || u->size > INT32_MAX)
@@ -287,7 +290,9 @@ static bool put_partitions(struct unpack *u, size_t prefix_len)
         size_t key_len = lsmi_column_get(&key_lens, i), ckey_len = lsmi_column_get(&ckey_lens, i),
                extra_len = lsmi_column_get(&extra_lens, i);
         put_offset(u, u->offsets, i, at);
-        /* The part of a key that is in the prefix needs no space here, and none may be left. */
+        /* A restored key has up to 10 more bytes than the stored one: its token and terminator. Its
+         * common prefix is stored once for the block, so only the rest needs space here. Asking for
+         * the whole key could reject a valid block, because the output has no spare room. */
         size_t key_capacity = key_len + 10 > prefix_len ? key_len + 10 - prefix_len : 0;
         if (ckey_len > BASE_CKEY_LEN_MAX ||
             !has_capacity(u, at, key_capacity + ckey_len + extra_len))
@@ -359,7 +364,9 @@ static inline void read_column(const struct lsmi_column *c, uint64_t from, size_
         out[i] = least + (base_get_le64(at) & mask);
 }
 
-/* Writes the records of `n` rows (at most CHUNK) of one partition, starting at `row`. */
+/* Writes the records of `n` rows (at most ROW_BATCH) of one partition, starting at `row`. `markers`
+ * is true if the partition's flags allow range tombstone markers. Returns false if the input is
+ * malformed. */
 static bool put_rows(struct unpack *u, uint64_t row, size_t n, size_t prefix_len, bool markers)
 {
     uint64_t lens[ROW_BATCH], body_lens[ROW_BATCH], flags[ROW_BATCH], ts[ROW_BATCH];

@@ -15,7 +15,8 @@
 
 static inline uint64_t hash_token(int64_t token)
 {
-    /* A node's tokens share their high bits, so spread the low bits over the whole word. */
+    /* The tokens of a node or an SSTable come from a few ranges of the ring and so have similar
+     * high bits. Mix them so that every bit of the hash varies. */
     uint64_t h = (uint64_t)token;
     h = (h ^ h >> 32) * 0xd6e8feb86659fd93u;
     h = (h ^ h >> 32) * 0xd6e8feb86659fd93u;
@@ -78,7 +79,9 @@ static void add_token(uint8_t *section, uint32_t line_count, int64_t token)
 static double bits_per_key(double fp_chance)
 {
     double ideal = -log2(fp_chance) * 1.442695;
-    return ideal * 0.985 + ideal * ideal * 0.009; /* overfull lines cost more at low rates */
+    /* The quadratic term compensates for lines that get more than their share of keys, which matter
+     * more at low false positive rates. */
+    return ideal * 0.985 + ideal * ideal * 0.009;
 }
 
 void lsmi_bloom_builder_init(struct lsmi_bloom_builder *b, double fp_chance, uint64_t count_hint)

@@ -37,7 +37,8 @@ struct lsmi_bloom_builder {
 };
 void lsmi_bloom_builder_init(struct lsmi_bloom_builder *b, double fp_chance, uint64_t count_hint);
 void lsmi_bloom_builder_fini(struct lsmi_bloom_builder *b);
-BASE_MUST int lsmi_bloom_builder_add(struct lsmi_bloom_builder *b, int64_t token); /* NOMEM */
+/* Fails with NOMEM. */
+BASE_MUST int lsmi_bloom_builder_add(struct lsmi_bloom_builder *b, int64_t token);
 /* Returns the filter section, which is borrowed from the builder. Fails with NOMEM. */
 BASE_MUST int lsmi_bloom_builder_finish(struct lsmi_bloom_builder *b, struct base_slice *section);
 

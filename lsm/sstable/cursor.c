@@ -180,7 +180,9 @@ static int fetch_block(struct lsmi_sst_cursor *c, uint32_t level, uint64_t offse
             extend_for_read_ahead(c, direction, &from, &upto);
         const char *section = level ? "index block" : "data block";
         rc = fill_window(c, section, from, (size_t)(upto - from), err);
-        if (rc == BASE_E_CORRUPT && upto - from > len) /* the fault may be in a neighbour */
+        /* The unreadable bytes may belong to a neighbouring block that was only read ahead, so
+         * retry with this block alone. */
+        if (rc == BASE_E_CORRUPT && upto - from > len)
             rc = fill_window(c, section, offset, len, err);
     }
     if (!rc)
@@ -231,7 +233,10 @@ struct base_key_range lsmi_cursor_get_key_range(const struct lsmi_sst_cursor *c,
     for (; level <= c->sst->footer.levels; level++, step++) {
         if (step->at + 1 >= step->block->keys.count)
             continue;
-        /* If the next separator is truncated, the child may hold keys with the same bound. */
+        /* The child's keys end just before the next separator, but a bound holds only
+         * BASE_KEY_BOUND_LEN bytes. If the separator fits, the inclusive upper bound is its
+         * predecessor. If it was truncated, keys of this child may begin with the same bytes, so
+         * the truncated value itself is the bound. */
         if (lsmi_index_copy_separator(step->block, step->at + 1, keys.last.bytes,
                                       BASE_KEY_BOUND_LEN) <= BASE_KEY_BOUND_LEN &&
             base_key_bound_compare(&keys.last, &keys.first) > 0)

@@ -74,8 +74,8 @@ BASE_MUST int lsmi_cursor_new(struct lsmi_sst_cursor **out);
 void lsmi_cursor_free(struct lsmi_sst_cursor *c);
 /* Takes a reference to `sst` and leaves the cursor unpositioned. */
 void lsmi_cursor_attach(struct lsmi_sst_cursor *c, struct lsm_sstable *sst, bool scan);
-/* Releases the cursor's pins and its SSTable reference. Keeps its buffers, except a large read
- * window. */
+/* Releases the cursor's pins and its SSTable reference. Keeps its buffers for reuse, but frees
+ * `window` if it has grown large. */
 void lsmi_cursor_detach(struct lsmi_sst_cursor *c);
 
 /* Sets c->target to pkey + ckey. If `past`, appends 0xff so that the target sorts after every key
@@ -94,8 +94,8 @@ BASE_MUST int lsmi_cursor_move(struct lsmi_sst_cursor *c, int direction, bool *m
 bool lsmi_cursor_neighbour_may_hold(const struct lsmi_sst_cursor *c, int direction);
 /* Returns the key range that the current child of path[level - 1] can hold. */
 struct base_key_range lsmi_cursor_get_key_range(const struct lsmi_sst_cursor *c, uint32_t level);
-/* If `rc` is CORRUPT, reports the tokens of the current child of path[level - 1] as unreadable,
- * through lsmi_sst_report_corruption(). Returns `rc`. */
+/* If `rc` is CORRUPT, reports the tokens of the current child of path[level - 1] as unreadable to
+ * the store that owns the SSTable, through lsmi_sst_report_corruption(). Returns `rc`. */
 int lsmi_cursor_report_corruption(const struct lsmi_sst_cursor *c, uint32_t level, int rc,
                                   struct base_err *err);
 /* Returns the data block to which `key` belongs, pinned, without moving the cursor. */

@@ -137,15 +137,15 @@ struct lsmi_component {
 };
 
 struct lsm_sstable {
-    /* Set by the owner before the SSTable is shared; may be NULL. See
-     * lsmi_sst_report_corruption. */
-    /* first argument of `on_corrupt` */
+    /* Called by lsmi_sst_report_corruption() with `owner` as its first argument; may be NULL. The
+     * SSTable's owner, that is, the store that opened it, sets both before the SSTable is
+     * shared. */
     void (*on_corrupt)(void *owner, struct lsm_sstable *sst, int64_t first, int64_t last,
                        struct base_err *err);
     void *owner;
     _Atomic int health; /* the owner's record of known corruption (enum lsmi_health); initially 0 */
-    /* The owner must preserve the corrupt file before it rewrites the readable data into a new
-     * SSTable. */
+    /* Set if the store must preserve the corrupt file when it replaces it with a new SSTable of the
+     * readable data, because the file may hold the only copy of the rest. */
     _Atomic bool keep;
     _Atomic uint32_t refs;
     _Atomic bool removed; /* remove the file with the last reference */

@@ -346,7 +346,8 @@ int lsmi_sst_open_placeholder(struct base_fs *fs, const char *path,
     }
     sst->info = *known;
     sst->info.ts_min = INT64_MIN;
-    /* Any part of the file may hold data blocks. */
+    /* The footer is unknown, so pretend that the data section spans the whole file. Salvage then
+     * searches all of it for intact blocks. */
     sst->footer = (struct lsmi_footer){.salt = lsmi_sst_salt(known),
                                        .index_offset = known->file_size,
                                        .root_offset = known->file_size,
@@ -370,7 +371,8 @@ void lsmi_sst_release(struct lsm_sstable *sst)
     if (refs > 1)
         return;
     if (atomic_load(&sst->removed))
-        (void)base_fs_remove(sst->fs, sst->path, NULL); /* an orphan is removed at the next open */
+        /* If this fails, the file is removed when the store is next opened. */
+        (void)base_fs_remove(sst->fs, sst->path, NULL);
     free_sst(sst);
 }
 
@@ -436,7 +438,9 @@ static const struct lsmi_filter *get_or_load_filter(struct lsm_sstable *sst)
     int rc = lsmi_sst_read_filter(sst, &filter, &cause);
     if (rc == BASE_E_CORRUPT)
         lsmi_sst_report_corruption(sst, INT64_MAX, INT64_MIN, &cause);
-    if (rc) /* continue without a filter; block reads report their own corruption */
+    /* Continue with an empty filter, which excludes nothing. Reads are then slower but still
+     * correct, because each block has its own checksum. */
+    if (rc)
         filter = calloc(1, sizeof *filter);
     if (!filter)
         return NULL;

@@ -23,7 +23,7 @@ struct lsmi_run_position {
     struct base_buf *key; /* first key of the next block; empty at the start of a range */
 };
 /* Appends to `out` runs of the blocks that may contain partitions in `tokens` (sorted, disjoint),
- * starting at *place and advancing it. Stops when `out` holds about `size_max` bytes, but not
+ * starting at *position and advancing it. Stops when `out` holds about `size_max` bytes, but not
  * before it holds one block. `file` is a number that distinguishes this SSTable's runs from those
  * of others. */
 BASE_MUST int lsmi_runs_export(struct lsm_sstable *sst, uint64_t file,

@@ -92,8 +92,9 @@ static const uint8_t *get_trailer(struct lsmi_walk *walk, uint64_t offset)
     return at + LSMI_FRAME_TRAILER <= walk->chunk_len ? walk->chunk + at : NULL;
 }
 
-/* Sets *out if [start, end) is a frame that holds a data block or a leaf of the index. Skips a
- * large candidate that exceeds *budget. */
+/* Sets *out if [start, end) is a frame that holds a data block or a leaf of the index. The leaves
+ * directly follow the data blocks in the file, so finding one tells the caller that the data has
+ * ended. Skips a large candidate that exceeds *budget. */
 static int try_frame(struct lsmi_walk *walk, uint64_t start, uint64_t end, bool compressed,
                      uint64_t *budget, struct lsmi_block **out, struct base_err *err)
 {
@@ -150,8 +151,10 @@ static int get_token(struct lsmi_walk *walk, const struct lsmi_block *block, uin
     return BASE_OK;
 }
 
-/* Returns the next block of [walk->offset, end), a region without an index whose tokens are at most
- * `last`. If there is none, the walk advances to `end`. */
+/* Searches [walk->offset, end), a region without a readable index whose tokens are at most `last`,
+ * and returns its next data block. Any bytes before that block are reported as lost, with the
+ * tokens between the previous block and this one. If there is no data block, the walk advances to
+ * `end`. */
 static int search_region(struct lsmi_walk *walk, uint64_t end, int64_t last,
                          struct lsmi_block **out, struct base_err *err)
 {
@@ -237,7 +240,10 @@ int lsmi_walk_next(struct lsmi_walk *walk, struct lsmi_block **out, struct base_
     return rc;
 }
 
-/* The source. It reads one block ahead, in order to know whether a gap follows the current one. */
+/* The source. It reads one block ahead, in order to know whether a gap (a run of lost blocks)
+ * follows the current one. The bound of a range tombstone may have been in a gap, and guessing it
+ * could delete live rows. The source therefore closes an open range tombstone at the last item
+ * before a gap, and opens one only at the first item after it. */
 
 struct salvage {
     struct base_source source;
@@ -290,8 +296,8 @@ static struct base_item make_marker(struct salvage *s, uint8_t position, struct 
     return item;
 }
 
-/* Reports the keys between the current item and `gap` as lost, because a range tombstone that
- * covered them has been shortened. */
+/* Reports `gap`, extended to the current item, as lost. A range tombstone that reached into the gap
+ * has been cut off at this item, so the keys between the two have lost their deletion. */
 static int report_uncovered(struct salvage *s, struct base_key_range gap, struct base_err *err)
 {
     const struct base_key_bound key =
@@ -307,7 +313,9 @@ static int read_item(struct salvage *s, bool gap_follows, struct base_item *out,
                      struct base_err *err)
 {
     int rc = BASE_OK;
-    if (s->head.ckey_prefix.len) /* make_marker may have changed it */
+    /* Restore the common prefix. make_marker() overwrites the last byte of s->ckey, which is part
+     * of the prefix if the key has no suffix. */
+    if (s->head.ckey_prefix.len)
         memcpy(s->ckey.data, s->head.ckey_prefix.data, s->head.ckey_prefix.len);
     lsmi_block_get_item(s->block, s->row, s->ckey.data, s->head.ckey_prefix.len, out);
     s->ckey.len = out->ckey.len;

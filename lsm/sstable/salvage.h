@@ -46,9 +46,12 @@ void lsmi_walk_fini(struct lsmi_walk *walk); /* safe on a zeroed struct or after
  * error, never because of the file. */
 BASE_MUST int lsmi_walk_next(struct lsmi_walk *walk, struct lsmi_block **out, struct base_err *err);
 
-/* Opens a source of all readable partitions and rows, in ascending order. A range tombstone that
- * reaches into a lost block is shortened to the rows known to be inside it, and the keys that it no
- * longer covers are reported to the walk's sink. `walk` is borrowed until the source is closed. */
+/* Opens a source (partition iterator) of all readable partitions and rows, in ascending order.
+ * `walk` is borrowed until the source is closed.
+ *
+ * If a range tombstone reaches into a lost block, its true bound is unknown, and guessing could
+ * delete live rows. It is therefore shortened to the rows known to be inside it. The keys that it
+ * no longer covers have lost their deletion, so they too are reported to the walk's sink. */
 BASE_MUST int lsmi_salvage_source_open(struct lsmi_walk *walk, struct base_source **out,
                                        struct base_err *err);
 

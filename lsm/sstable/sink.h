@@ -1,6 +1,6 @@
-/* A secondary consumer of the data that is written to an SSTable. It receives the same partitions
- * and items as the writer, in file order. The secondary index builder is a sink; streaming to
- * another node could be another. */
+/* An additional consumer of the data that is written to an SSTable. It receives the same partitions
+ * and items (rows and range tombstone markers) as the writer, in file order. The secondary index
+ * builder is a sink; streaming to another node could be another. */
 #ifndef LSM_SSTABLE_SINK_H
 #define LSM_SSTABLE_SINK_H
 

@@ -6,7 +6,8 @@
  * leads to.
  *
  * A slice's "near" bound is the one at which reading starts, and its "far" bound the one at which
- * it ends.
+ * it ends. A marker is a bound of a range tombstone, and carries the deletions in effect before and
+ * after it. Range tombstones are clipped to each slice by generating markers at its bounds.
  *
  * Invariants while a partition is open:
  *  1. The partition is at index `part` in `data`, `head` is its record there, and `ckey` begins
@@ -260,7 +261,9 @@ static int enter_slice(struct lsmi_sst_cursor *c, struct base_item *out, bool *e
     bool any = reversed ? c->row > c->head.row_begin : c->row < c->head.row_end;
     if (any && lsmi_block_is_marker(c->data, first)) {
         lsmi_block_get_item(c->data, first, c->ckey, c->prefix_len, out);
-        if (base_slice_equal(out->ckey, near)) { /* at the bound, only the inner side counts */
+        /* A stored marker lies exactly at the bound. Skip it, and keep only its deletion on the
+         * side that faces into the slice, which the generated marker then opens. */
+        if (base_slice_equal(out->ckey, near)) {
             c->open = reversed ? out->before : out->after;
             c->row = reversed ? first : first + 1;
         }
@@ -290,8 +293,9 @@ static int leave_slice(struct lsmi_sst_cursor *c, struct base_item *out, bool *e
                     : make_bound_marker(c, far, false, open, BASE_DELETION_NONE, out, err);
 }
 
-/* Updates the open range tombstone for a marker inside the slice. At the far bound, only the
- * marker's inner side is kept. Returns false if there is nothing to emit. */
+/* Updates the open range tombstone for a marker inside the slice. If the marker lies exactly at the
+ * far bound, its deletion on the side outside the slice is cleared, so that it only closes a
+ * tombstone. Returns false if that leaves nothing to emit. */
 static bool track_marker(struct lsmi_sst_cursor *c, struct base_item *item)
 {
     bool reversed = c->cmd->reversed;
@@ -442,8 +446,9 @@ static int seek_range(struct lsmi_sst_cursor *c, uint32_t *part, struct base_err
     return BASE_OK;
 }
 
-/* Returns true if, according to the index, the next block can hold tokens of the command. A scan
- * that ends before a corrupt block must not read it. */
+/* Returns true if, according to the index, the next block can hold tokens of the command. Without
+ * this check, a scan would read one block past its range, and would fail if that block were corrupt
+ * although all the data that it needs is intact. */
 static bool range_continues(const struct lsmi_sst_cursor *c)
 {
     for (uint32_t level = 1; level <= c->sst->footer.levels; level++) {

@@ -1,12 +1,15 @@
 /* SSTable writer. Writes sorted partitions to one file in a single pass.
  *
- * Data blocks are written as they fill. Each adds an entry to the index, whose blocks are held in
- * memory (about 20 bytes per data block) until the data ends. The writer then appends the index
- * level by level, the filter, the metadata and the footer, and syncs once.
+ * Data blocks are written as they fill, each as a frame: its bytes and a checksum trailer. Each
+ * adds an entry to the index, whose key is a separator: a key that is greater than all earlier keys
+ * and not greater than the block's first. Index blocks are held in memory (about 20 bytes per data
+ * block) until the data ends. The writer then appends the index level by level, the filter, the
+ * metadata and the footer, and syncs once.
  *
  * Invariants:
- *  1. The order and normal form of the input are checked, because it may come from a corrupt
- *     SSTable (during compaction) or from a peer. Everything that is written can be read back.
+ *  1. The input is checked for key order and for properly paired range tombstone markers, because
+ *     it may come from a corrupt SSTable (during compaction) or from a peer. Everything that is
+ *     written can be read back.
  *  2. The file is written sequentially from aligned memory. Every write but the last is CHUNK_SIZE
  *     bytes.
  *  3. An empty partition (no deletion, static row or item) is not written. */
@@ -60,12 +63,14 @@ struct lsmi_sst_writer {
     struct base_buf last_key;    /* pkey + ckey of the previous block's last entry */
 
     /* The current partition. */
-    bool in_partition, partition_begun;     /* begun: it is in the builder or the file */
+    /* `partition_begun`: the partition has been added to the block builder or the file. */
+    bool in_partition, partition_begun;
     struct base_buf pkey, static_row, ckey; /* `ckey` is that of the last item */
     struct base_deletion deletion, open; /* the partition tombstone, and the open range tombstone */
     struct base_buf pkey_min, key;       /* `key` is scratch */
-    bool expects_continuation;           /* the partition must continue after a copied block */
-    struct base_buf row_keys[2];         /* current and previous ckey of a copied block */
+    /* The last copied block ended inside the partition, so more of its rows must follow. */
+    bool expects_continuation;
+    struct base_buf row_keys[2]; /* current and previous ckey of a copied block */
 
     struct level *levels;       /* LSMI_LEVELS_MAX entries */
     struct base_buf separators; /* first separators of the finished index blocks */
@@ -249,7 +254,8 @@ static void shorten_separator(struct lsmi_sst_writer *w)
            w->last_key.data[same] == w->key.data[same])
         same++;
     BASE_ASSERT(same < w->key.len);
-    /* The first block keeps its full key, so that the separators share a prefix. */
+    /* The first block has no predecessor, so its separator would shrink to one byte. That would
+     * also shrink the common prefix of the index block's separators, so it keeps its full key. */
     if (w->info.block_count)
         w->key.len = same + 1;
 }
@@ -296,7 +302,9 @@ static int write_block(struct lsmi_sst_writer *w, bool continues, struct base_er
     return BASE_OK;
 }
 
-/* Returns true if the block should be written before an entry of `extra` bytes is added. */
+/* Returns true if the block should be written before an entry of `extra` bytes is added. A block
+ * that is less than half full may exceed the target size, up to four times, so that a large entry
+ * does not leave a tiny block before it. */
 static bool is_block_full(const struct lsmi_sst_writer *w, size_t extra)
 {
     if (lsmi_builder_is_empty(&w->block))
@@ -440,7 +448,8 @@ int lsmi_sst_writer_item(struct lsmi_sst_writer *w, const struct base_item *item
     return rc ? fail_write(w, rc, "row", err) : BASE_OK;
 }
 
-/* Copying whole blocks. */
+/* Copying whole blocks. A block streamed from another node is written without re-encoding, but is
+ * still validated and counted in the statistics. */
 
 /* Validates and counts the rows of one partition of a copied block. On entry, w->ckey and w->open
  * describe the position before its first row; on return, they describe its last row. */
@@ -459,7 +468,9 @@ static int count_rows(struct lsmi_sst_writer *w, const struct lsmi_block *b,
         key->len = item.ckey.len;
         struct base_buf last = w->ckey;
         if (row > head->row_begin)
-            w->ckey = w->row_keys[~row & 1]; /* borrowed, to avoid a copy per row */
+            /* check_item() compares with w->ckey. Point that at the previous row's buffer for the
+             * duration of the call, instead of copying each key. */
+            w->ckey = w->row_keys[~row & 1];
         const char *problem = check_item(w, &item);
         w->ckey = last;
         if (problem || !lsmi_collector_add_item(&w->count, &item))
@@ -761,6 +772,7 @@ void lsmi_sst_writer_abort(struct lsmi_sst_writer *w)
         return;
     base_file_close(w->file);
     w->file = NULL;
-    (void)base_fs_remove(w->fs, w->path, NULL); /* an orphan is removed at the next open */
+    /* If this fails, the file is removed when the store is next opened. */
+    (void)base_fs_remove(w->fs, w->path, NULL);
     free_writer(w);
 }

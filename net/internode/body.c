@@ -73,10 +73,14 @@ int neti_payload_decompress(struct base_slice payload, bool lz4, size_t raw_size
 
 /* POST bodies. */
 
-/* Computes the MAC. UMAC is used because the MAC dominated the cost of streaming and UMAC is
- * several times faster than HMAC-SHA256. It requires a unique nonce per key. A session has one key
- * per direction, and the nonce holds the lane, sequence number and chunk number. It also has a flag
- * for refusals, because a refused POST may arrive again. */
+/* Computes the MAC of `head` and `payload`. UMAC is used because the MAC dominated the cost of
+ * streaming and UMAC is several times faster than HMAC-SHA256.
+ *
+ * UMAC must never sign two different messages with the same key and nonce. A session has one key
+ * per direction, and the nonce holds the lane (connection type), the POST's sequence number and the
+ * chunk number. That is not quite enough: the server may refuse a POST for lack of memory before it
+ * has recorded the sequence number, and accept the same POST if it arrives again. The refusal and
+ * the first chunk of replies would both be chunk 0, so the nonce also holds `refused`. */
 static void compute_mac(void *mac, int lane, uint64_t sequence, uint32_t chunk, bool refused,
                         const uint8_t *head, size_t head_len, struct base_slice payload,
                         uint8_t out[NETI_MAC_LEN])

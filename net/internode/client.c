@@ -122,8 +122,8 @@ static void fail_queues(struct neti_peer *peer)
 {
     for (int i = 0; i < NET_INTERNODE_LANES; i++) {
         struct neti_lane *lane = &peer->lanes[i];
-        /* Detach the queue first. Requests that on_undelivered sends wait for the next
-         * handshake. */
+        /* Detach the queue first, because on_undelivered may send new requests to this peer. Those
+         * must wait for the next handshake instead of failing in this loop. */
         struct neti_queue failed = lane->queue;
         if (!failed.first)
             continue;
@@ -193,6 +193,8 @@ static int describe_rejection(const struct neti_peer *peer, long status, struct 
                         "handshake failed with HTTP status %ld: %s", status, text);
 }
 
+/* Completes a handshake when its HTTP request has ended. Installs the new session and schedules the
+ * queued requests, or fails them. */
 static void on_hello_done(struct neti_transfer *transfer, CURLcode code)
 {
     struct neti_peer *peer = BASE_CONTAINER(transfer, struct neti_peer, transfer);
@@ -230,6 +232,8 @@ static void on_hello_done(struct neti_transfer *transfer, CURLcode code)
     neti_peer_schedule_flush(peer);
 }
 
+/* Obtains the credential for the peer and sends the hello. If that fails, the queued requests are
+ * reported as undelivered. */
 static void start_handshake(struct neti_peer *peer)
 {
     struct net_internode *internode = peer->internode;
@@ -330,8 +334,11 @@ static bool flush_peer(struct neti_peer *peer, uint64_t now_ns, uint64_t *wait_n
     }
     for (int i = 0; i < NET_INTERNODE_LANES && peer->session; i++)
         sent |= flush_lane(&peer->lanes[i], now_ns, wait_ns);
-    /* A different node may have this address now, so repeat the handshake to identify it. This is
-     * rate-limited, because messages may be addressed to both the old and the new node. */
+    /* A request was addressed to a host id other than the one that the peer gave in the handshake.
+     * Another node may have taken over the address since then, so drop the session: the next
+     * handshake identifies the node that is there now. The session is kept for at least
+     * HANDSHAKE_INTERVAL_NS, because requests that are still addressed to the old node would
+     * otherwise cause one handshake after another. */
     if (peer->session && peer->has_host_id_mismatch &&
         now_ns - peer->established_ns >= HANDSHAKE_INTERVAL_NS) {
         neti_session_release(peer->session); /* POSTs in flight hold their own reference */

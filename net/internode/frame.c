@@ -18,8 +18,9 @@
 #define FLAGS_ALL (BASE_MESSAGE_REPLY | BASE_MESSAGE_FAILED | BASE_MESSAGE_ONE_WAY)
 
 enum {
-    ITEM_TIMES = 1,
-    ITEM_ENTRY_HASH = 2,
+    ITEM_TIMES = 1,      /* the message's `received_us` and `sent_us` */
+    ITEM_ENTRY_HASH = 2, /* the message's `entry_hash`, a hash of a metadata log entry */
+    /* a receiver must understand items with this number or a higher one */
     ITEM_REQUIRED_MIN = 0x80,
     TIMES_LEN = 16,
     ENTRY_HASH_LEN = 4
@@ -32,6 +33,7 @@ static uint64_t frame_checksum(const uint8_t *header, size_t len)
                                 base_checksum(header, NETI_FRAME_HEADER - 8));
 }
 
+/* Returns true if the frame needs an ITEM_TIMES item. */
 static bool has_timestamps(const struct base_message *message)
 {
     return message->received_us || message->sent_us;

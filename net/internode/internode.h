@@ -81,6 +81,8 @@ struct net_internode_config {
     /* Returns true if `host_id` is a peer node. Connections of other senders are classed as
      * authenticated clients. If NULL, all senders are peers. */
     bool (*is_peer)(void *ctx, struct base_uuid host_id);
+    /* Called for each request from a peer. The callee must eventually release `in` with
+     * net_internode_reply() or net_internode_drop(). */
     void (*on_request)(void *ctx, struct net_inbound *in);
     void (*on_reply)(void *ctx, const struct base_message *reply); /* `reply` is borrowed */
     /* Called when request `id` was definitely not delivered: the connection or the handshake
@@ -126,8 +128,10 @@ void net_internode_drop(struct net_internode *internode, struct net_inbound *in)
 /* Handles an HTTP request whose path starts with /internode/v1/. Call it from the server's handler.
  * Returns false for any other path. */
 bool net_internode_handle(struct net_internode *internode, struct net_http_request *request);
-/* Implements net_http_server_config.body_limit. Under /internode/v1/, it allows a large body only
- * for messages of an existing session. It does not limit other paths. */
+/* Implements net_http_server_config.body_limit: returns the maximum body size of `request`, of
+ * whose body `so_far` has arrived. Under /internode/v1/, it allows a large body only if the body's
+ * header names an existing session, so that an unauthenticated client cannot make the node buffer
+ * much data. It does not limit other paths. */
 size_t net_internode_body_limit(const struct net_internode *internode,
                                 const struct net_http_request *request, struct base_slice so_far);
 
@@ -150,6 +154,8 @@ struct net_internode_peer_stats {
     const char *address;
     bool connected;
     unsigned version; /* negotiated message version; 0 without a session */
+    /* By lane: the requests that are queued now, the replies received in total, and the requests
+     * dropped in total. */
     uint64_t lane_queued[NET_INTERNODE_LANES], lane_completed[NET_INTERNODE_LANES],
         lane_dropped[NET_INTERNODE_LANES];
 };

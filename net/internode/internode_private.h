@@ -47,7 +47,7 @@ enum neti_chunk_flag { NETI_CHUNK_LZ4 = 0x01, NETI_CHUNK_END = 0x02, NETI_CHUNK_
 /* The type of credential that authenticates a handshake. */
 enum neti_credential_kind { NETI_KIND_SECRET = 1, NETI_KIND_TOKEN = 2, NETI_KIND_CERTIFICATE = 3 };
 
-/* peer_session.c. */
+/* Handshakes and sessions (peer_session.c). */
 
 struct neti_credential {
     uint8_t bytes[NET_CREDENTIAL_LEN_MAX];
@@ -65,11 +65,13 @@ struct neti_replay_window {
  * older than the window. */
 bool neti_replay_window_accept(struct neti_replay_window *window, uint64_t sequence);
 
+/* One side's state of a session. It is reference-counted, because POSTs in flight keep using it
+ * after it has been replaced or has expired. */
 struct neti_session {
     uint8_t id[NETI_SESSION_ID_LEN];
-    struct base_uuid peer;
-    uint32_t peer_generation;
-    uint8_t version; /* highest message version that both sides support */
+    struct base_uuid peer;    /* host id of the other node */
+    uint32_t peer_generation; /* the number of times that the other node has started */
+    uint8_t version;          /* highest message version that both sides support */
     unsigned refs;
     void *mac_to_server, *mac_to_client; /* gnutls_hmac_hd_t: keyed, reset after each use */
     /* Client side: the sequence number of the last POST on each lane. */
@@ -154,6 +156,7 @@ BASE_MUST int neti_payload_decompress(struct base_slice payload, bool lz4, size_
                                       struct base_buf *raw, struct base_slice *frames,
                                       struct base_err *err);
 
+/* A decoded chunk of a response. */
 struct neti_chunk {
     unsigned flags;  /* enum neti_chunk_flag */
     size_t raw_size; /* uncompressed size of the payload */
@@ -168,7 +171,7 @@ BASE_MUST int neti_chunk_decode(struct base_reader *in, struct neti_session *ses
                                 uint64_t sequence, uint32_t number, size_t raw_size_max,
                                 struct neti_chunk *out, struct base_err *err);
 
-/* client.c, post.c: peers, lanes, queues. */
+/* Outbound peers, lanes and queues (client.c, post.c). */
 
 /* An outbound request, either queued or in a POST in flight. */
 struct neti_outbound_request {
@@ -180,6 +183,7 @@ struct neti_outbound_request {
     uint8_t body[]; /* copy of the message body, unless that is shared */
 };
 
+/* A FIFO list of requests. `end` points to the last `next` link. */
 struct neti_queue {
     struct neti_outbound_request *first, **end;
 };
@@ -286,7 +290,7 @@ bool neti_post_send(struct neti_lane *lane, uint64_t now_ns);
 void neti_post_recycle(struct neti_post *post); /* Returns a finished POST to its lane's pool. */
 void neti_post_free(struct neti_post *post);
 
-/* internode.c. */
+/* The state of internode messaging as a whole (internode.c). */
 
 struct neti_inbound_post;
 
@@ -315,7 +319,7 @@ uint64_t neti_now(const struct net_internode *internode);
 /* Logs a warning about a remote node. It is rate-limited, so that a peer cannot flood the log. */
 void neti_warn_rate_limited(struct net_internode *internode, const char *what, const char *detail);
 
-/* client.c, server.c. */
+/* Flushing and eviction (client.c, server.c). */
 
 /* Starts the handshakes and POSTs that are due for all pending peers. */
 void neti_peers_flush(struct net_internode *internode);

@@ -410,8 +410,10 @@ static int check_hello(const struct net_internode_config *config, bool certified
     if (rc != BASE_OK)
         return rc;
     struct base_slice cluster = base_slice(request.data + HELLO_HEADER_LEN, request.data[56]);
-    /* The token admits only this user's clients. A hello that names a cluster comes from a node,
-     * which needs the secret. A coordinator-only node sends no cluster name. */
+    /* A hello that names a cluster comes from a node that is or wants to become a member. If this
+     * node has a cluster secret, such a node must authenticate with it. The token, a file in the
+     * data directory that only the same user can read, then admits only coordinator-only nodes
+     * (clients without data), which send no cluster name. */
     if (cluster.len && credential->kind != NETI_KIND_SECRET && config->secrets &&
         config->secrets->len[0])
         return base_err_set(err, BASE_E_UNAUTHORIZED,

@@ -1,12 +1,14 @@
-/* Outbound POSTs. Sends a batch of requests and delivers the replies of each response chunk as it
- * arrives.
+/* Outbound POSTs. Sends a batch of requests from the queue of a lane (one connection type of a
+ * peer), and delivers the replies of each response chunk as it arrives.
  *
  * Invariants:
- * 1. When a POST ends, its requests are reported as undelivered only if no byte was sent or the
- *    peer returned an authenticated 503. In all other cases they may have arrived, because libcurl
- *    itself may resend a POST (if a reused connection had just been closed) and the peer accepts
- *    each sequence number only once. Requests without a reply are reported as unanswered
- *    immediately, so that the sender can react without waiting for the deadline.
+ * 1. When a POST ends, its requests are reported as undelivered (certainly not executed) only if no
+ *    byte was sent or the peer returned an authenticated 503. Any other error proves nothing. For
+ *    example, libcurl resends a POST by itself if a reused connection had just been closed. The
+ *    peer accepts each sequence number only once, so it may reject the second copy after executing
+ *    the first. In these cases, requests without a reply are reported as unanswered (possibly
+ *    executed). That happens immediately, so that the sender can react without waiting for the
+ *    deadline.
  * 2. After a "no session" response, the requests return to the front of their queue, at most once,
  *    and are resent after a new handshake.
  * 3. A reply is accepted only after its chunk's MAC has been verified, and only if its sender is
@@ -76,6 +78,8 @@ static int process_chunks(struct neti_post *post, struct base_err *err)
     return rc == BASE_E_BUSY ? BASE_OK : rc;
 }
 
+/* Receives a piece of the response from libcurl and delivers the replies that it completes. Returns
+ * `len`, or 0 to abort the transfer if the response is invalid. */
 static size_t on_body(char *data, size_t one, size_t len, void *ctx)
 {
     (void)one;
@@ -232,8 +236,8 @@ static void on_post_done(struct neti_transfer *transfer, CURLcode code)
     neti_peer_schedule_flush(lane->peer);
 }
 
-/* Moves requests from the lane's queue into the POST. Drops those that have expired or are
- * addressed to a different host id. */
+/* Moves requests from the lane's queue into the POST, and raises *deadline_ns to the latest of
+ * their deadlines. Drops requests that have expired or are addressed to a different host id. */
 static int fill_post(struct neti_post *post, uint64_t now_ns, uint64_t *deadline_ns)
 {
     struct neti_lane *lane = post->lane;

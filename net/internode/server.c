@@ -54,6 +54,7 @@ static const char content_type[] = "application/octet-stream";
 
 /* Completing a POST. */
 
+/* Charges `bytes` against inbound_bytes_max until the POST is freed. */
 static void account_bytes(struct neti_inbound_post *post, size_t bytes)
 {
     post->bytes += bytes;
@@ -194,6 +195,8 @@ void neti_inbound_posts_flush(struct net_internode *internode)
 
 /* Replying to and dropping requests. */
 
+/* Records that the user has finished with a message, and schedules a flush, which ends the response
+ * and frees the POST when it was the last one. */
 static void release_inbound(struct inbound *in)
 {
     struct neti_inbound_post *post = in->post;
@@ -398,6 +401,8 @@ static void handle_hello(struct net_internode *internode, struct net_http_reques
     base_buf_fini(&response_body);
 }
 
+/* Handles a POST of messages: finds its session, verifies the MAC and the sequence number, checks
+ * that there is memory for it, and then decodes and dispatches the messages. */
 static void handle_messages(struct net_internode *internode, struct net_http_request *request)
 {
     const struct net_internode_config *config = &internode->config;

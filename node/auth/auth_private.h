@@ -1,4 +1,5 @@
-/* Internals of node/auth: stored roles, password hashing and role lookups. */
+/* Internals of node/auth: stored roles, password hashing and role lookups. A principal is one login
+ * of a role, with its current rights (rights.h). */
 #ifndef NODE_AUTH_AUTH_PRIVATE_H
 #define NODE_AUTH_AUTH_PRIVATE_H
 
@@ -99,14 +100,16 @@ enum cql_progress nodei_lookup_start(struct nodei_lookup *lookup, struct node *n
 /* Roles that are in use (rights.c). A principal is one login of a role, and all principals of a
  * role share a nodei_role_state, which caches the role. */
 
-/* Finds or creates the state of a role for a login. If `wait->is_waiting` is set afterwards, *out
- * is valid only inside `wait->done`; otherwise it is valid until the caller returns to the loop.
- * Returns NOMEM or CLOSED on failure. */
+/* Finds or creates the state of a role for a login. If the cached role is missing, expired or not
+ * from a conclusive read, the login must wait for a new read: `wait->is_waiting` is then set, and
+ * *out is valid only inside `wait->done`. Otherwise *out is valid until the caller returns to the
+ * loop. Returns NOMEM or CLOSED on failure. */
 BASE_MUST int nodei_role_state_open(struct node *node, const char *name,
                                     struct nodei_role_wait *wait, struct nodei_role_state **out);
-/* Copies the role to `role` and creates a principal that ends when the role's password changes.
- * The caller still has to check the password. If the role cannot log in, the principal has ended
- * already. Returns NOMEM or the error of the role's latest read on failure. */
+/* Copies the role to `role` and creates a principal for a login whose password the caller has yet
+ * to check. The principal's login ends if the role's password changes, so a change during that
+ * check is noticed. If the role cannot log in, the principal starts with NODEI_RIGHTS_NONE. Returns
+ * NOMEM or the error of the role's latest read on failure. */
 BASE_MUST int nodei_principal_new(struct nodei_role_state *state, struct nodei_role *role,
                                   struct nodei_principal **out, struct base_err *err);
 /* Reads the principal's role again, regardless of roles_validity. Returns CQL_DONE, and does not

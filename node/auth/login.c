@@ -32,7 +32,8 @@ struct nodei_auth *nodei_auth(struct node *node)
     return auth;
 }
 
-/* The odd values of the `authenticator` option name PasswordAuthenticator. */
+/* The `authenticator` setting is the index of a class name in the option's list of accepted values.
+ * The spellings of PasswordAuthenticator have the odd indexes. */
 bool nodei_auth_is_required(const struct node *node)
 {
     return node->settings.authenticator & 1;
@@ -91,6 +92,8 @@ static void reject_login(struct login *l, const char *cause)
                  cause);
 }
 
+/* Accepts or rejects the login once bcrypt has finished. Even a role that does not exist is
+ * rejected only here, so that every login takes the time of one hash. */
 static void on_password_hashed(struct nodei_hash *hash)
 {
     struct login *l = BASE_CONTAINER(hash, struct login, hash);

@@ -1,4 +1,8 @@
-/* Reads one role from system_auth.roles, with fewer replicas if no quorum responds. */
+/* Reads one role from system_auth.roles, with fewer replicas if no quorum responds.
+ *
+ * Roles are written at QUORUM. A read is called conclusive if it must have seen every such write.
+ * The default superuser (cassandra) exists with its default password for as long as it has no row,
+ * so wrongly concluding that it has no row would enable that password. */
 #include <stdio.h>
 #include <string.h>
 
@@ -9,8 +13,10 @@
 #include "replication/replication.h"
 #include "ring/members.h"
 
-/* How long a read waits before a lower level is tried. Silent replicas count as alive until the
- * failure detector convicts them, and drivers give a whole login about 5 s. */
+/* How long a read waits before a lower consistency level is tried. A replica that has just failed
+ * counts as alive until the failure detector convicts it, so a read that needs it times out instead
+ * of failing at once. Drivers give a whole login about 5 s, and the fallback reads must fit into
+ * that time. */
 #define FALLBACK_TIMEOUT_NS UINT64_C(1000000000)
 
 static bool is_true(struct base_slice value)
@@ -45,9 +51,10 @@ void nodei_role_decode(const char *name, const struct base_slice *values, struct
 
 static enum cql_progress start_read(struct nodei_lookup *lookup, int consistency);
 
-/* Returns the level at which a read sees every write at QUORUM although it is no quorum itself:
- * exactly half of the replicas, as in one of two equal data centres, or the only replica. Returns 0
- * if there is none. */
+/* Returns the consistency level that reads exactly half of the replicas, such as one of two equal
+ * data centres. Half is no quorum, but it overlaps every quorum, so the read is conclusive. With a
+ * single replica the level is ONE. Returns 0 if there is no such level, or if ranges of system_auth
+ * are moving between nodes. */
 static int find_half_level(struct node *node)
 {
     static const int levels[] = {
@@ -62,12 +69,14 @@ static int find_half_level(struct node *node)
                : 0;
 }
 
-/* Returns the level of the next read, or 0 if the lookup is complete. It begins at QUORUM.
- * - If a quorum has no row of the default superuser, ALL follows: a failed change of the password
- *   that reached only some replicas must not bring the default password back. Replicas that do not
- *   respond are ignored.
- * - If a level is unavailable or times out, a lower one follows: half of the replicas if that is
- *   conclusive, and otherwise ONE. */
+/* Returns the consistency level of the next read, given the result of the last one, or 0 if the
+ * lookup is complete. The first read is at QUORUM.
+ * - If a quorum has no row of the default superuser, ALL follows. A change of its password may have
+ *   failed after reaching only a minority of the replicas. Reading all of them finds that row, so
+ *   that the default password does not come back. If the read at ALL is unavailable or times out,
+ *   the quorum's result stands.
+ * - If another level is unavailable or times out, a lower one follows: half of the replicas if that
+ *   is conclusive, and otherwise ONE. */
 static int choose_next_level(const struct nodei_lookup *lookup, int rc, bool found)
 {
     if (rc == BASE_OK)

@@ -116,7 +116,8 @@ static enum base_step step(struct base_job *job)
     return BASE_STEP_DONE;
 }
 
-/* This is never called, because the cluster waits for the posted job and closes before the pool. */
+/* The pool cancels jobs only when it shuts down. The cluster closes before that and waits for the
+ * running hash, so this is never called. */
 static void cancelled(struct base_job *job)
 {
     (void)job;

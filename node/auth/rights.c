@@ -55,7 +55,10 @@ static uint64_t get_now_ns(const struct node *node)
  * disabled since the login, or has changed the password that the login depends on. */
 static bool has_ended(const struct nodei_principal *principal, const struct nodei_role *role)
 {
-    /* The default superuser keeps its logins when its first change creates its row. */
+    /* A change of `login_since_us`, the write time of can_login, normally means that the role was
+     * dropped or disabled since the last read. The exception is the default superuser, which has no
+     * row at first. Its first ALTER creates the row and so writes can_login, which must not end its
+     * logins. */
     return !role->can_login ||
            (principal->login_since_us != NODEI_LOGIN_SINCE_NO_ROW &&
             principal->login_since_us != role->login_since_us) ||
@@ -149,14 +152,15 @@ static void schedule_or_free(struct nodei_role_state *state)
         interval_ns = RETRY_NS_MAX;
     const uint64_t now_ns = get_now_ns(state->node), age_ns = now_ns - state->started_ns;
     const bool is_due = state->waiters || state->is_outdated || age_ns >= interval_ns;
-    /* Arming a timer that is due would postpone it, and new waiters could do that in every loop
-     * iteration. */
+    /* Leave the timer alone if it is already due. Arming it again would postpone it to a later loop
+     * iteration, so a new waiter in every iteration could keep the read from ever starting. */
     if (!state->timer.armed || state->timer.entry.due_ns > now_ns)
         net_loop_arm(loop, &state->timer, is_due ? 0 : interval_ns - age_ns);
 }
 
-/* Ends the waits that the latest read satisfies. An inconclusive read ends all of them, because
- * another one is unlikely to do better. */
+/* Ends the waits that the latest read satisfies, oldest first. After a conclusive read, a waiter
+ * keeps waiting if that read began too early for it, or before this node changed the role. A failed
+ * or inconclusive read ends all waits, because another one is unlikely to do better. */
 static void wake_waiters(struct nodei_role_state *state)
 {
     struct nodei_role_wait *oldest_first = NULL, *wait;
@@ -177,6 +181,8 @@ static void wake_waiters(struct nodei_role_state *state)
     }
 }
 
+/* Stores the result of a read of the role, updates the principals' rights, wakes the waiters and
+ * schedules the next read. May free the state. */
 static void finish_read(struct nodei_lookup *lookup)
 {
     struct nodei_role_state *state = BASE_CONTAINER(lookup, struct nodei_role_state, lookup);

@@ -43,9 +43,11 @@ struct nodei_principal {
     /* The rest is private to node/auth. */
     _Atomic enum nodei_rights rights;
     unsigned refs;
-    bool ends_with_password;              /* the login also ends when the role's password changes */
-    char hash[NODEI_HASH_LEN_MAX + 1];    /* of the password that was accepted */
-    int64_t login_since_us;               /* as in struct nodei_role, at the time of the login */
+    bool ends_with_password;           /* the login also ends when the role's password changes */
+    char hash[NODEI_HASH_LEN_MAX + 1]; /* of the password that was accepted */
+    /* The write time of the role's can_login column as the login last saw it. A different value
+     * means that the role was dropped or disabled in between, which ends the login. */
+    int64_t login_since_us;
     struct nodei_role_state *state;       /* NULL once the login has ended or the node stops */
     struct nodei_principal *next, **link; /* among the principals of `state` */
 };
@@ -64,9 +66,10 @@ enum nodei_rights nodei_principal_get_rights(const struct nodei_principal *princ
 BASE_MUST int nodei_principal_check(const struct nodei_principal *principal,
                                     enum nodei_rights needed, struct base_err *err);
 
-/* Returns true if the rights may decide a request that arrived at `arrived_ns` (the loop's time):
- * they were read at most roles_validity earlier, or waiting would not improve them. It is true for
- * NULL. */
+/* Returns true if a request that arrived at `arrived_ns` (the loop's time) can be authorized
+ * without waiting for a new read of the role. That is the case if the role was read at most
+ * roles_validity before the request arrived. It is also the case if waiting would be useless: the
+ * login has ended, or too few replicas responded to the latest read. It is true for NULL. */
 bool nodei_principal_is_current(const struct nodei_principal *principal, uint64_t arrived_ns);
 
 /* A wait for a read of a role. The caller zeroes it, sets `done`, and keeps it until `done` is

@@ -64,6 +64,7 @@ static int authorize_read(const struct nodei_client *client, const struct base_t
     return check_table(client, table, "SELECT", err);
 }
 
+/* Checks the MODIFY permission on the table of each of the `count` encoded mutations. */
 static int authorize_write(const struct nodei_client *client, struct base_slice mutations,
                            size_t count, struct base_err *err)
 {
@@ -79,6 +80,8 @@ static int authorize_write(const struct nodei_client *client, struct base_slice 
     return rc;
 }
 
+/* Checks the ALTER permission on the keyspace that the statement affects. `keyspace` is used if the
+ * statement names none. */
 static int authorize_ddl(const struct nodei_client *client, const struct cql_statement *statement,
                          struct base_slice keyspace, struct base_err *err)
 {
@@ -201,6 +204,9 @@ static enum cql_progress write_values(struct role_op *op, const char *text,
                : handle_write_result(op);
 }
 
+/* Writes the three columns of the role with a lightweight transaction: an UPDATE if the lookup
+ * found a row, and otherwise an INSERT. The write is not applied if another client has created or
+ * dropped the row since. */
 static enum cql_progress write_columns(struct role_op *op, struct cql_value login,
                                        struct cql_value superuser, struct cql_value hash)
 {
@@ -227,7 +233,9 @@ static enum cql_progress write_role(struct role_op *op)
         login = superuser = nodei_value_bool(true);
         hash = nodei_value_text(NODEI_DEFAULT_HASH);
     }
-    /* Writing can_login ends the role's logins, which a redundant LOGIN = true must not do. */
+    /* Logins compare the write time of can_login to detect that their role was disabled in between,
+     * so any write of that column ends them. LOGIN = true is therefore not written if the role is
+     * known to have it already, without a TTL. */
     const bool keeps_login = role->can_login && !role->login_expires && op->lookup.is_conclusive;
     if (op->has_login && !(op->login && keeps_login))
         login = nodei_value_bool(op->login);
@@ -270,7 +278,9 @@ static int check_exists(struct role_op *op, bool *must_write)
     bool create = kind_of(op) == CQL_CREATE_ROLE;
     *must_write = role->exists != create;
     if (!*must_write && conditional) {
-        /* The stored marker of a dropped default superuser may have a TTL, so it is replaced. */
+        /* DROP ROLE IF EXISTS normally has nothing to write here. But a dropped default superuser
+         * is represented by a marker row, and if that row was given a TTL, the role and its default
+         * password would return when it expires. The marker is therefore written again. */
         *must_write = drops_default_role(op);
         return BASE_OK;
     }
@@ -297,7 +307,9 @@ static int authorize_statement(struct role_op *op)
         return base_err_set(err, BASE_E_UNAUTHORIZED,
                             "You aren't allowed to alter your own superuser status or that of a "
                             "role granted to you");
-    /* Any client that knows a role's name can make the node compute the role's hash. */
+    /* Every login attempt computes bcrypt at the cost of the role's stored hash, even with a wrong
+     * password. An ordinary role that stored an expensive hash could therefore delay all logins, so
+     * only a superuser may exceed the default cost. */
     const bool is_costly = op->has_hash && nodei_hash_get_cost(base_slice_str(op->hash_text)) >
                                                NODEI_HASH_COST_DEFAULT;
     if (alter && is_own_role(op) && is_costly && rights == NODEI_RIGHTS_ORDINARY)
@@ -401,6 +413,8 @@ static enum cql_progress hash_password(struct role_op *op)
 
 /* Parsing. */
 
+/* Validates the value of PASSWORD, or of HASHED PASSWORD if `hashed` is set, and stores it in
+ * `op`. */
 static int parse_password(struct role_op *op, struct base_slice text, bool hashed)
 {
     if (hashed && !nodei_hash_is_valid(text))

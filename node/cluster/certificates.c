@@ -89,7 +89,8 @@ static void report_status(const char *listener, const struct net_tls_status *sta
         base_degraded_add(report, BASE_DEGRADED_CERTIFICATE_RELOAD_FAILING,
                           "%s TLS: cannot reload the certificates: %s", listener,
                           status->reload_error.text);
-    /* A state keeps its first cause, so the file that expires first is reported first. */
+    /* The report keeps only the first cause that is added for each state. If both files have the
+     * same problem, the one that expires first should be named, so it is added first. */
     const bool ca_first = files[NET_TLS_CA].path &&
                           files[NET_TLS_CA].not_after_s < files[NET_TLS_CERTIFICATE].not_after_s;
     if (ca_first)

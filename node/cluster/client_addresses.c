@@ -131,7 +131,8 @@ static void update_entry(struct nodei_client_addresses *n, struct base_uuid host
 
 static void on_save_done(struct repl_meta_op *op);
 
-/* Starts saving the cache if it has changed, unless a write is in flight or the node is closing. */
+/* Starts saving the cache on the metadata stage, the worker thread that writes the catalog. Does
+ * nothing if the cache is unchanged, a write is in flight or the node is closing. */
 static void save_if_changed(struct nodei_client_addresses *n)
 {
     struct nodei_cluster *cluster = n->cluster;

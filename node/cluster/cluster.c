@@ -269,6 +269,8 @@ static void publish_stage(struct nodei_cluster *cluster)
         cluster->on_stage(cluster->on_stage_ctx, stage);
 }
 
+/* Called by replication when the lifecycle state, the metadata or a member's liveness has changed.
+ * Passes the change on to the rest of the node. */
 static void on_changed(void *ctx)
 {
     struct nodei_cluster *cluster = ctx;
@@ -295,6 +297,8 @@ static void on_view_built(void *ctx, struct base_uuid view_id, bool built)
         service->view_built(cluster, view_id, built);
 }
 
+/* Adds the health problems of the store, the worker threads, the certificates and the listeners to
+ * `report`. */
 static void report_degraded(void *ctx, struct base_degraded *report)
 {
     struct nodei_cluster *cluster = ctx;
@@ -330,6 +334,8 @@ static int list_fences(void *ctx, struct repl_fence **out, size_t *count)
     return nodei_list_fences(((struct nodei_cluster *)ctx)->node->store, out, count);
 }
 
+/* Lets the store discard the table's unreadable blocks, because other replicas can supply the data.
+ * If `keep` is set, the corrupt files are preserved for the operator first. */
 static void salvage_table(void *ctx, struct base_uuid table_id, bool keep)
 {
     lsm_fences_salvage(((struct nodei_cluster *)ctx)->node->store, table_id, keep);
@@ -452,6 +458,8 @@ int nodei_run_on_loop(struct node *node, void (*fn)(void *ctx, struct repl *repl
 
 /* Opening. */
 
+/* Returns CONFIG if the TLS options are incomplete, or if the listener would be reachable from
+ * other machines with neither a cluster secret nor mutual TLS. */
 static int check_listener_security(struct nodei_cluster *cluster, struct base_err *err)
 {
     const struct nodei_settings *s = &cluster->node->settings;
@@ -534,8 +542,9 @@ static int open_listener(struct nodei_cluster *cluster, struct base_err *err)
     return BASE_OK;
 }
 
-/* Returns true for a member. A node that is joining is treated like a coordinator-only node until
- * it appears among the members. */
+/* Returns true if `host_id` is a member of the cluster. Connections from other nodes are classed as
+ * those of authenticated clients. That includes a new node until the metadata log lists it as a
+ * member. */
 static bool is_peer(void *ctx, struct base_uuid host_id)
 {
     const struct nodei_cluster *cluster = ctx;
@@ -582,7 +591,9 @@ static int load_initial_state(struct node *node, struct repl_initial *initial,
     if (rc == BASE_OK && initial->ring)
         rc = nodei_log_history_load(node->catalog, initial->ring, err);
     if (rc == BASE_OK && !initial->ring) {
-        /* The node is in no cluster yet, but its log may hold the schema of an embedded node. */
+        /* The node is in no cluster yet, so it starts with an empty ring. The ring must have the
+         * schema's epoch, which is above 0 if the directory was used by a standalone node
+         * before. */
         struct ring_state *none = ring_state_new();
         rc = none
                  ? ring_state_advance(none, initial->schema->epoch, NULL, NULL, &initial->ring, err)
@@ -704,8 +715,8 @@ static void announce_token(struct nodei_cluster *cluster)
                   cluster->node->dir, err.text);
 }
 
-/* Opens the components that a coordinator-only node lacks: the listener, the stages and the
- * services' resources. */
+/* Opens the components that a coordinator-only node lacks: the listener, the stages (worker threads
+ * for disk access) and the services' resources. */
 static int open_member(struct nodei_cluster *cluster, struct base_err *err)
 {
     struct node *node = cluster->node;
@@ -731,8 +742,8 @@ static int open_member(struct nodei_cluster *cluster, struct base_err *err)
     return rc;
 }
 
-/* Copies the current counter id from replication to the node, which saves it after a clean
- * shutdown. */
+/* Copies the current counter id, the host id under which this node's counter shards are written,
+ * from replication to the node. The node saves it after a clean shutdown. */
 static void record_counter_id(struct nodei_cluster *cluster)
 {
     static const struct base_uuid none;
@@ -752,7 +763,10 @@ static void close_components(struct nodei_cluster *cluster)
     if (!cluster->node->coordinator_only)
         lsm_fences_watch(cluster->node->store, NULL, NULL);
     if (cluster->repl && atomic_load(&cluster->fences_posted))
-        /* Deliver a pending fence first: the counter id must not be kept after a loss of data. */
+        /* Deliver a pending notification about fences before the counter id is recorded. A new
+         * fence means that the store may have lost counter updates. The node must then not reuse
+         * its counter id after the restart, because it would continue from an outdated value and
+         * undo increments. */
         repl_on_fences(cluster->repl);
     record_counter_id(cluster);
     repl_close(cluster->repl);
@@ -835,6 +849,8 @@ static void on_close_poll(struct net_timer *timer)
     net_loop_stop(cluster->loop);
 }
 
+/* Starts the shutdown on the loop thread: stops new work and begins polling with
+ * on_close_poll(). */
 static void begin_close(struct net_task *task)
 {
     struct loop_call *call = BASE_CONTAINER(task, struct loop_call, task);

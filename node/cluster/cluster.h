@@ -53,7 +53,7 @@ struct nodei_writer {
 /* One stage: its thread and its queue. nodei_stages.mutex protects the queue and the counters. */
 struct nodei_worker {
     struct nodei_stages *work;
-    enum nodei_stage_id lane;
+    enum nodei_stage_id lane; /* the stage that this worker serves */
     pthread_t thread;
     bool started, sleeping;
     pthread_cond_t wake;
@@ -65,13 +65,14 @@ struct nodei_worker {
     struct nodei_writer writer;
     struct base_source *spare; /* a released read iterator, kept for reuse */
 };
-/* the writes of the current loop iteration; `hook` executes them at its end */
+/* The writes that were submitted in the current loop iteration. `hook` executes them together at
+ * its end. */
 struct nodei_iteration_writes {
     struct net_hook hook;
     struct repl_store_op *first, **end;
     size_t count, bytes;
-    bool synced; /* at least one write requires a sync */
-    uint64_t began_ns;
+    bool synced;                  /* at least one write requires a sync */
+    uint64_t began_ns;            /* start of the loop iteration that `writes` refers to */
     size_t writes, writes_before; /* in this iteration, and in the last one that had writes */
 };
 /* All stages of a node, and the results that they hand back to the event loop. */
@@ -140,6 +141,7 @@ struct nodei_secrets {
     struct net_timer reload_timer;
 };
 
+/* The runtime state of a node that belongs to a cluster or coordinates requests for one. */
 struct nodei_cluster {
     struct node *node;
     struct net_loop *loop;
@@ -153,7 +155,8 @@ struct nodei_cluster {
     struct repl_alarm alarm;           /* the wakeup timer that replication sets */
     uint64_t alarm_due_ns;             /* UINT64_MAX if the alarm is not set */
     struct net_timer alarm_timer, close_timer, load_timer, scrubber_timer;
-    /* Tells `repl` that the store's fences (token ranges that may have lost data) have changed. */
+    /* Tells `repl` that the store's fences have changed. A fence marks a token range in which this
+     * replica may have lost data. `fences_posted` is set while the task is scheduled. */
     struct net_task fences_task;
     atomic_bool fences_posted;
     struct repl_transport transport;
@@ -182,7 +185,9 @@ struct nodei_cluster {
     pthread_mutex_t mutex;
     pthread_cond_t changed; /* signalled when `stage` changes or a nodei_run_on_loop call ends */
     uint64_t close_deadline_ns; /* monotonic; 0 until shutdown begins */
-    unsigned drain_polls;       /* idle shutdown polls that still found an unanswered request */
+    /* The number of shutdown polls that found replication idle but an HTTP request still
+     * unanswered. Shutdown stops waiting for such requests after a fixed number of these polls. */
+    unsigned drain_polls;
     void (*on_stage)(void *ctx, int stage); /* the daemon's callback; runs on the loop thread */
     void *on_stage_ctx;
     /* the `ringlet` program that runs this node; NULL if the node is embedded */
@@ -212,15 +217,16 @@ struct nodei_transaction {
     struct repl_transaction repl;
 };
 
-/* repl_config.schema_lease_ns. Members and their clients must use the same value. */
+/* The value of repl_config.schema_lease_ns. Members and their clients must use the same value. */
 #define NODEI_SCHEMA_LEASE_NS UINT64_C(50000000)
 
 /* Schedules `task` to run on the loop thread. May be called from any thread. */
 void nodei_cluster_post(struct nodei_cluster *cluster, struct net_task *task);
 
-/* Starts the event loop and replication. A member finds its cluster through the `seeds` option, a
- * coordinator-only node through its location. The node runs `services`, which is NULL-terminated,
- * and then node->services. */
+/* Starts the event loop and replication. A member finds its cluster through the `seeds` option, and
+ * a coordinator-only node (one without tokens or data) through the contact points in
+ * node->location. The node runs the services (service.h) in `services`, which is NULL-terminated,
+ * and then those in node->services. */
 BASE_MUST int nodei_cluster_open(struct node *node, const struct nodei_daemon *daemon,
                                  const struct nodei_service *const *services, struct base_err *err);
 /* Records `text` as the reason why the node cannot serve and reports REPL_REFUSED to the daemon,

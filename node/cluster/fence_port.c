@@ -1,5 +1,6 @@
 /* Converts between the store's fences and those of replication/ (fence_port.h). A fence marks a
- * token range of a table in which this replica may have lost data. */
+ * token range of a table in which this replica may have lost data. It is pending while the corrupt
+ * SSTable that caused it is still in the store. */
 #include "node/cluster/fence_port.h"
 
 #include <stdlib.h>

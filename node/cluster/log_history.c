@@ -1,4 +1,5 @@
-/* Rebuilds the history of the metadata log from its entries (log_history.h). */
+/* Rebuilds the history of the metadata log, that is, the hashes of its most recent entries, from
+ * the entries in the catalog (log_history.h). */
 #include "node/cluster/log_history.h"
 
 #include "catalog/catalog.h"

@@ -54,6 +54,9 @@ static void update_keyspace_ranges(struct lsm_store *store, struct base_uuid hos
     ring_placement_release(placement);
 }
 
+/* Also schedules a cleanup, which removes unowned rows, if some range has changed owners in the
+ * past and none is moving now. The ring's `fence` is the last epoch at which a member gained or
+ * lost a range. */
 void nodei_update_owned_ranges(struct lsm_store *store, const struct base_uuid *host_id,
                                const struct base_schema *schema, struct ring_state *ring,
                                struct base_log *log)

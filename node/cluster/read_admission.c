@@ -1,8 +1,10 @@
-/* Read admission control (read_admission.h).
+/* Read admission control: a memory budget and time slices for client reads (read_admission.h). A
+ * `reader` is one client connection, and a `ticket` is one of its reads.
  *
  * Invariants:
  *  1. A client's reads are admitted in request order, and an admitted read never waits for memory
- *     again. The reads that a statement prefetches therefore cannot block its current read.
+ *     again. This prevents a deadlock when a statement prefetches: its later reads, whose pages are
+ *     not consumed yet, cannot take the memory for which its current read is waiting.
  *  2. A read always fits if no memory is held, so a page may be larger than the whole budget.
  *  3. `on_resume` is called only from the timer, never from within a call made by a read. */
 #include "node/cluster/read_admission.h"
@@ -165,7 +167,9 @@ bool nodei_read_try_next_row(struct nodei_read_admission *admission,
     uint64_t iteration_ns = net_loop_now(admission->loop).ns;
     bool is_new_iteration =
         reader->iteration_ns !=
-        iteration_ns; /* a client gets `ROWS_PER_CLOCK_CHECK` rows in every iteration */
+        /* A client never yields at its first check in an iteration, so that it makes progress even
+         * if other work has used up the time slice. */
+        iteration_ns;
     reader->iteration_ns = iteration_ns;
     if (is_new_iteration || !is_time_slice_over(admission))
         return true;

@@ -18,7 +18,8 @@
 struct net_loop;
 struct nodei_read_ticket;
 
-/* The state of one client, owned by the caller. Zero it and optionally set `may_read`. */
+/* The state of one client connection, which all of its reads share. The caller owns it, zeroes it
+ * and optionally sets `may_read`. */
 struct nodei_reader {
     /* true if the client can buffer `bytes` more */
     bool (*may_read)(struct nodei_reader *reader, size_t bytes);

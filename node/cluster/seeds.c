@@ -34,6 +34,8 @@ struct nodei_seeds {
     bool awaits_lookup;
 };
 
+/* Appends the numeric addresses of `name` to s->addresses. Blocks. A name that cannot be resolved
+ * adds nothing. */
 static void resolve_name(struct nodei_seeds *s, const struct name *name)
 {
     const struct addrinfo hints = {.ai_socktype = SOCK_STREAM};
@@ -78,6 +80,7 @@ static void *run_lookup(void *ctx)
     return NULL;
 }
 
+/* Starts a detached thread that resolves all names. Returns false if it cannot be started. */
 static bool start_lookup(struct nodei_seeds *s)
 {
     pthread_t thread;

@@ -12,9 +12,10 @@ struct nodei_cluster;
  * the `seeds` option. Returns CONFIG if the option is malformed. */
 BASE_MUST int nodei_seeds_list(const struct node *node, struct base_arena *arena,
                                struct base_slice **out, size_t *count, struct base_err *err);
-/* Remembers those of `seeds` (HOST:PORT, copied) that are names. cluster->repl must be open and the
- * loop not yet running. If the node is in no cluster, resolves them at once, which may block: it
- * must not form a cluster before it has asked all of their addresses. Returns NOMEM on failure. */
+/* Remembers those of `seeds` (HOST:PORT, copied) that are host names. cluster->repl must be open
+ * and the loop not yet running. If the node is in no cluster yet, the names are resolved at once,
+ * which may block. The node must contact all of their addresses before it decides to form a new
+ * cluster, because one of them may belong to an existing cluster. Returns NOMEM on failure. */
 BASE_MUST int nodei_seeds_open(struct nodei_cluster *cluster, const struct base_slice *seeds,
                                size_t count, struct base_err *err);
 /* Begins to resolve the names periodically, whenever replication needs seeds. Call on the loop

@@ -193,8 +193,9 @@ static struct repl_store_op *gather_group(struct nodei_writer *writer, struct re
     return op;
 }
 
-/* Returns true if a group's result applies to each of its writes. Any other error rejects the whole
- * group, either because of one of the writes or temporarily. */
+/* Returns true if `rc`, the result of writing a group, is also the result of each write in it:
+ * success, or a failure of the store itself. Any other error may be temporary or caused by just one
+ * of the writes, so they must be retried individually. */
 static bool applies_to_each_write(int rc)
 {
     return rc == BASE_OK || rc == BASE_E_STOPPED || rc == BASE_E_IO;
@@ -294,7 +295,8 @@ static void change_fence(struct nodei_worker *worker, struct repl_store_op *op)
     nodei_leave_store(worker->writer.session);
 }
 
-/* Executes REPL_STORE_COUNT with the table's secondary indexes. */
+/* Executes REPL_STORE_COUNT: estimates from the table's secondary indexes how many rows match the
+ * read command. */
 static void count_operation(struct nodei_worker *worker, struct repl_store_op *op)
 {
     nodei_enter_store(worker->writer.session);
@@ -368,6 +370,7 @@ static int read_log(struct node *node, struct repl_meta_op *op)
     return rc;
 }
 
+/* Executes a list of catalog operations on the metadata stage and stores the result in each. */
 static void run_meta_ops(struct nodei_worker *worker, struct repl_meta_op *list)
 {
     struct node *node = worker->work->node;
@@ -518,8 +521,9 @@ static bool can_write_on_loop(const struct nodei_stages *work, size_t bytes, boo
 }
 
 /* Writes the first group of the list on the loop thread, and returns the first operation that
- * remains. Returns `first` if the store rejected the group, which is then left to the write stage:
- * that can block, and can find the write that caused the error. */
+ * remains. Returns `first` if the store rejected the group. The caller then passes the writes to
+ * the write stage, whose thread may wait for the store and retries them one by one to find the
+ * write that caused the error. */
 static struct repl_store_op *write_on_loop(struct nodei_stages *work, struct repl_store_op *first)
 {
     struct base_slice group;
@@ -589,6 +593,8 @@ static bool is_only_write(struct nodei_stages *work)
     return ++iteration->writes == 1 && iteration->writes_before <= 1;
 }
 
+/* Executes a write at once if it is probably the only one of this loop iteration and cannot block.
+ * Otherwise queues it for flush_iteration_writes() (invariant 4). */
 static enum repl_progress submit_write(struct nodei_stages *work, struct repl_store_op *op)
 {
     struct nodei_iteration_writes *iteration = &work->iteration;
@@ -608,6 +614,8 @@ static enum repl_progress submit_write(struct nodei_stages *work, struct repl_st
     return REPL_PENDING;
 }
 
+/* Implements the store port. Returns REPL_DONE if the operation has finished or failed already, and
+ * REPL_PENDING if op->done will be called. */
 static enum repl_progress submit_store(struct repl_store *store, struct repl_store_op *op)
 {
     struct nodei_stages *work = BASE_CONTAINER(store, struct nodei_stages, store);
@@ -625,6 +633,8 @@ static enum repl_progress submit_store(struct repl_store *store, struct repl_sto
     return REPL_DONE;
 }
 
+/* Implements the metadata port by queueing the operation for the metadata stage. The result is as
+ * for submit_store(). */
 static enum repl_progress submit_meta(struct repl_meta *meta, struct repl_meta_op *op)
 {
     struct nodei_stages *work = BASE_CONTAINER(meta, struct nodei_stages, meta);

@@ -11,6 +11,8 @@ static struct base_mono_ns read_mono(struct base_clock *clock)
     return base_clock_mono(node_real_clock());
 }
 
+/* Returns the wall clock, or the time derived from the reference if the two differ by more than the
+ * tolerance. */
 static struct base_wall_us read_trusted_time(struct base_clock *clock)
 {
     const struct nodei_shared_state *b =
@@ -23,8 +25,9 @@ static struct base_wall_us read_trusted_time(struct base_clock *clock)
     return now;
 }
 
-/* Returns 0 while the reference is unconfirmed. The store uses the time only to expire cells and
- * purge tombstones, and at time 0 it does neither. */
+/* Returns the time for the store, or 0 while the node's peers have not confirmed its clock. The
+ * store uses the time only to expire cells and purge tombstones, and at time 0 it does neither. A
+ * clock that is wrongly ahead therefore cannot destroy data. */
 static struct base_wall_us read_store_time(struct base_clock *clock)
 {
     struct node *node = BASE_CONTAINER(clock, struct node, store_clock);

@@ -82,8 +82,10 @@ struct nodei_timestamps {
     pthread_mutex_t durable_mutex;
     _Atomic int64_t short_us, durable_us; /* persisted limits (base/timestamp/timestamp.h) */
     uint64_t boot;                        /* a hash of the kernel's boot id; 0: unknown */
-    _Atomic uint64_t lease_end_ns;        /* monotonic time of the next request to the owner */
-    struct base_job renewal;              /* renews the durable limit in the background */
+    /* In an attached process: the monotonic time until which it may issue timestamps without
+     * checking that the owner is still the same. */
+    _Atomic uint64_t lease_end_ns;
+    struct base_job renewal; /* renews the durable limit in the background */
 };
 /* Reads the limits and waits until the clock has passed them (base/timestamp/timestamp.h). The
  * clock, catalog and executor of the node must be open. */
@@ -93,8 +95,10 @@ void nodei_timestamps_close(struct node *node);
 /* Raises the persisted limit above the latest timestamp, if necessary. The owner calls it for
  * itself and on behalf of attached processes. */
 void nodei_timestamps_renew(struct node *node);
-/* Returns a timestamp for local bookkeeping, which needs order but not the time of day. It does not
- * read a clock that the node's peers have not confirmed. Thread-safe. */
+/* Returns a timestamp for local bookkeeping, which needs order but not the time of day. While the
+ * node's peers have not confirmed its clock, the result is just the previous timestamp plus one. A
+ * clock that is far ahead would otherwise raise all later timestamps, which never decrease.
+ * Thread-safe. */
 int64_t nodei_take_sequence(struct node *node);
 
 /* Trusted time (clock.c): the wall clock, checked against a reference time. */
@@ -136,7 +140,9 @@ struct node {
     dev_t dir_dev; /* with dir_ino, identifies the directory under any path */
     ino_t dir_ino;
     atomic_bool forked; /* unusable in this child, as is a parent's temporary node */
-    unsigned age;       /* number of forks, after each of which open reads are invalid */
+    /* The number of forks that the node has gone through. A read records it when it is opened, and
+     * is invalid once the value differs. */
+    unsigned age;
 
     char *dir;                      /* the canonical path, or the URL of `location` */
     struct node_location *location; /* owned; NULL unless the node is a client of a cluster */
@@ -167,7 +173,10 @@ struct node {
     struct nodei_counter_id counting; /* the host id under which this node updates counters */
 
     pthread_mutex_t ddl_mutex; /* serializes schema changes; held during I/O */
-    /* Work deferred because the disk was full (schema.c). Modified under ddl_mutex. */
+    /* Work that was deferred because the disk was full (schema.c): a TRUNCATE that the store has
+     * not completed, and the removal of rows that are stale after an exclusion from repair.
+     * `truncation_job` retries the TRUNCATE while `is_truncation_posted` is set. All are modified
+     * under ddl_mutex. */
     atomic_bool has_unfinished_truncation;
     bool has_stale_rows, is_truncation_posted;
     struct base_job truncation_job;
@@ -206,8 +215,10 @@ struct node {
     struct nodei_ipc_server *sharing;    /* set in the owner */
     struct nodei_attachment *attachment; /* set in an attached process */
     /* Reading without owning the directory (docs/decisions/0041): */
-    atomic_bool is_reader;   /* the node does not become the owner before node_enable_writes */
-    atomic_bool reads_files; /* no owner is reachable; reads use a secondary instance */
+    atomic_bool is_reader; /* the node does not become the owner before node_enable_writes */
+    /* No owner is reachable, so this process reads the directory's files itself, through a
+     * read-only secondary instance (see `is_secondary`). */
+    atomic_bool reads_files;
     /* This is a secondary instance, as in RocksDB: it opens the catalog and the store read-only. */
     bool is_secondary;
     /* Write-locked, also during I/O, while the store changes owner. Code that uses the store
@@ -240,6 +251,7 @@ BASE_MUST int nodei_registry_open(const struct nodei_lifecycle *lifecycle,
                                   const struct node_config *config,
                                   const struct nodei_daemon *daemon, struct node **out,
                                   struct base_err *err);
+/* Initializes the node's mutexes and owner_lock. nodei_destroy_locks() destroys them. */
 void nodei_init_locks(struct node *node);
 void nodei_destroy_locks(struct node *node);
 BASE_MUST int nodei_check_usable(const struct node *node,
@@ -295,8 +307,10 @@ struct nodei_write_checks {
 
 struct nodei_savepoint { /* the state that ROLLBACK TO restores */
     int level;
-    size_t len, count;     /* bytes and mutations in the transaction's buffer */
-    uint64_t overlay_mark; /* valid once the overlay has reached len */
+    size_t len, count; /* bytes and mutations in the transaction's buffer */
+    /* The overlay's position at the savepoint. It is valid only after the overlay, which is filled
+     * lazily, has received the first `len` bytes of the buffer. */
+    uint64_t overlay_mark;
     struct nodei_tally tally;
 };
 
@@ -323,8 +337,10 @@ struct nodei_txn {
     int64_t guarded_since_us; /* a timestamp taken when the first guard was added */
     bool guards_are_local;    /* every guarded insert requested LOCAL_SERIAL */
     struct nodei_tally tally;
-    uint64_t read_shift_us; /* while a read is opened: added to the buffered timestamps */
-    bool aborted;           /* a write was rejected: the transaction can only be rolled back */
+    /* Nonzero only while a read is being opened (node/session/overwrite.c). The read adds it to the
+     * timestamps of the buffered writes, so that they supersede the stored data. */
+    uint64_t read_shift_us;
+    bool aborted; /* a write was rejected: the transaction can only be rolled back */
 };
 
 struct node_session {
@@ -350,7 +366,7 @@ struct node_session {
     bool has_locks; /* standalone: holds the condition_mutexes of the partitions being accessed */
     size_t open_reads;
     struct nodei_txn txn;
-    struct nodei_write_checks checks;
+    struct nodei_write_checks checks;    /* cached results for the checks of buffered writes */
     struct nodei_write_call *write_call; /* in a cluster: kept for reuse */
 };
 /* Creates an internal session, such as those of the cluster's worker threads. It holds no reference
@@ -405,10 +421,12 @@ struct nodei_ring_change {
     const struct base_schema *schema_before, *schema_after;
     struct ring_state *ring_before, *ring_after;
 };
-/* Removes stale rows from the ranges that the node gains. If the node is excluded from repair,
- * preserves its files in a separate directory for the operator (node/core/stale_data.c). Call it
- * before the change is recorded, because after a crash the old rows could not be distinguished from
- * new ones. It may wait for a major compaction. */
+/* Removes old rows from the ranges that the node gains, because they may have been deleted while
+ * other nodes owned the range. If the change excludes the node from repair, so that the others may
+ * purge tombstones that it has not received, also preserves its files in a separate directory for
+ * the operator (node/core/stale_data.c). Call it before the change is recorded, because after a
+ * crash the old rows could not be distinguished from new ones. It may wait for a major
+ * compaction. */
 BASE_MUST int nodei_discard_before_change(const struct nodei_ring_change *change,
                                           struct base_err *err);
 /* Removes the rows that a node must fetch again because it is excluded from repair. Call it after

@@ -1,5 +1,7 @@
-/* The file store/PROGRESS records how far the store has advanced, so that a catalog or commit log
- * that has been rolled back is detected (docs/decisions/0046, docs/formats/data_directory.md).
+/* The file store/PROGRESS records how far the store has advanced: the last applied metadata epoch
+ * and the end of the commit log. A start compares them with the catalog and the commit log, and so
+ * detects that one of those was replaced by an older copy (docs/decisions/0046,
+ * docs/formats/data_directory.md).
  *
  * Both numbers are lower bounds. They are written after the state that they describe is durable, so
  * a crash, a failed write or a release that does not know the file only makes them too low. A

@@ -63,7 +63,9 @@ static void after_fork_in_child(void)
             at = &node->next;
             continue;
         }
-        /* Otherwise the child would still hold the directory lock after the parent died. */
+        /* A node that was being opened or closed may hold the directory lock. The child has
+         * inherited that descriptor and must close it, or the directory would stay locked after the
+         * parent has died. */
         if (node->state != NODEI_OPEN)
             nodei_dirlock_close_inherited(node->lock_fd);
         atomic_store(&node->forked, true);
@@ -245,6 +247,8 @@ static int start_node(struct node *node, const struct node_config *config,
     return rc;
 }
 
+/* Returns in *out a new reference to the open node with the identity `id`, provided that its
+ * options agree with `config`. If there is none, registers and starts a new node. */
 static int find_or_start(const struct nodei_lifecycle *lifecycle, const struct node_config *config,
                          const struct nodei_daemon *daemon, const struct identity *id,
                          struct node **out, struct base_err *err)

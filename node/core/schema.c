@@ -12,26 +12,35 @@
  *  - DROP writes the log first. lsm_replay() removes the undeclared tables.
  *  - TRUNCATE writes the log, truncates the store, and then sets "truncated_epoch" in the catalog's
  *    local state. If a start finds that the last log entry is a TRUNCATE later than that epoch, it
- *    repeats the truncation. Any write made in between was concurrent with it.
+ *    repeats the truncation. This may remove writes made since the first attempt, which is correct
+ *    because the TRUNCATE had not finished when they were made.
  *  - Installing a checkpoint, which replaces log entries that are no longer retained, opens the new
  *    tables first, like CREATE. The catalog transaction that follows also lists the tables that
  *    were truncated in between ("truncating"), so that the next start can truncate them. The
  *    remaining steps are those of ALTER and DROP.
- *  - Rows that are stale because the other replicas were repaired without this node are removed at
- *    every start while the node is excluded from repair (ring_is_data_stale()).
+ *  - A node that was excluded from repair may have rows whose tombstones the other replicas have
+ *    purged. These stale rows are removed at every start while the exclusion lasts
+ *    (ring_is_data_stale()).
  *
- * If the disk is too full to finish a truncation, the node still starts. The tables are suspended
- * (lsm_table_set_suspended()), because the next start would remove what is written to them, and a
- * job retries every second. No further change is recorded until then, because a start examines only
- * the last one. Stale rows, which are never read, are removed before the next change.
+ * If the disk is too full to finish a truncation, the node still starts, and a job retries every
+ * second. Meanwhile the tables are suspended (lsm_table_set_suspended()): they appear empty and
+ * reject writes, because repeating the truncation would remove those writes. No further change is
+ * recorded either, because a start examines only the last log entry and would overlook the
+ * TRUNCATE. If there is no space to remove stale rows, which are never read, they are removed
+ * before the next change.
  *
- * A member retries a change that it cannot record. Its client has received an error by then, so
- * tables from which the change removes data accept no writes meanwhile
- * (lsm_table_set_write_error()). They stay readable, because a node that is the only voter loses an
- * unrecorded change when it restarts.
+ * A cluster member that cannot record a change keeps retrying it. The client has received an error
+ * by then and may go on writing, but a later retry of a DROP or TRUNCATE would remove those writes.
+ * Tables from which the change removes data therefore reject writes meanwhile
+ * (lsm_table_set_write_error()). They stay readable, because the change may never take effect: if
+ * this node is the only voter of the metadata log, a restart loses the unrecorded change.
  *
- * Before a change is published, its epoch is recorded in the store (node/core/progress.h). A start
- * therefore never removes tables or repeats a truncation because the catalog was rolled back. */
+ * Before a change is published, its epoch is recorded in the store (node/core/progress.h). If the
+ * catalog is later replaced by an older copy, the start detects that, instead of removing tables
+ * that the old catalog does not know or repeating a truncation.
+ *
+ * A secondary instance (node->is_secondary) opens the files read-only, so it writes nothing to the
+ * catalog. */
 #include <stdio.h>
 
 #include "base/compress.h"
@@ -104,7 +113,9 @@ void nodei_schema_publish(struct node *node, struct base_schema *schema)
 void nodei_schema_follow(struct node *node, struct base_schema *schema)
 {
     pthread_mutex_lock(&node->schema_mutex);
-    /* Responses can arrive out of order, and this process may have become the owner meanwhile. */
+    /* Adopt the snapshot only if it is newer than the current one or has the epoch that the owner
+     * publishes. It may be neither, because the owner's responses can arrive out of order, and
+     * because this process may have become the owner since it sent the request. */
     bool is_current = !node->schema || schema->epoch > node->schema->epoch ||
                       schema->epoch == atomic_load(&node->shared_state->schema_epoch);
     struct base_schema *other = is_current ? swap_schema(node, schema) : schema;
@@ -167,7 +178,8 @@ static int open_table(struct node *node, const struct base_table *table, struct 
         return BASE_OK; /* left by an earlier attempt at the same change */
     nodei_fill_table_desc(table, name, &desc);
     desc.keep_deletions =
-        node->settings.is_cluster_member || /* nodei_update_owned_ranges() enables purging */
+        /* a member keeps all tombstones until nodei_update_owned_ranges() sets a limit */
+        node->settings.is_cluster_member ||
         base_tombstone_gc(&table->options) == BASE_TOMBSTONE_GC_DISABLED;
     int rc = base_indexer_new(table, &desc.indexer, err);
     if (rc == BASE_OK)
@@ -384,7 +396,7 @@ static enum base_step retry_truncation(struct base_job *job)
 {
     struct node *node = BASE_CONTAINER(job, struct node, truncation_job);
     struct base_err err = {0};
-    /* its holder may be waiting for this thread */
+    /* Do not block on the mutex: its holder may be waiting for a flush, which needs this thread. */
     if (pthread_mutex_trylock(&node->ddl_mutex) != 0)
         return BASE_STEP_WAIT;
     const bool is_done = finish_truncation(node, &err) == BASE_OK;
@@ -549,7 +561,8 @@ int nodei_schema_apply_change(struct node *node, const struct base_change *chang
                               struct base_slice entry, struct base_slice ring,
                               struct base_schema *after, struct base_err *err)
 {
-    /* only this thread replaces it */
+    /* Reading node->schema needs no schema_mutex here, because only the holder of ddl_mutex
+     * replaces it. */
     struct base_schema *before = base_schema_acquire(node->schema);
     bool drops =
         change->kind == BASE_CHANGE_TABLE_DROP || change->kind == BASE_CHANGE_KEYSPACE_DROP;
@@ -572,7 +585,8 @@ int nodei_schema_apply_change(struct node *node, const struct base_change *chang
         return rc;
     }
     rc = apply_to_store(node, change, before, after, err);
-    if (rc != BASE_OK && ring.len) { /* a member retries the change and publishes it then */
+    /* Only a cluster member passes a ring. It retries the change, so nothing is published yet. */
+    if (rc != BASE_OK && ring.len) {
         base_schema_release(before);
         return rc;
     }
@@ -588,7 +602,10 @@ int nodei_schema_apply_change(struct node *node, const struct base_change *chang
                       "the schema change was recorded but not completed; run the statement again");
     }
     nodei_schema_publish(node, base_schema_acquire(after));
-    if (drops || new_view) /* writers unaware of a new view must finish before it is built */
+    /* Wait for the sessions that still use the old schema. They may be accessing a dropped table,
+     * or writing to a base table without updating its new view, which must not be built before
+     * those writes have finished. */
+    if (drops || new_view)
         nodei_wait_for_sessions(node, after->epoch);
     if (drops)
         drop_from_store(node, change, before);
@@ -674,9 +691,11 @@ static int install_checkpoint(struct node *node, struct base_schema *after, stru
     return rc;
 }
 
-/* Returns the error for writes to `table` while the change that leads to `after` is being retried,
- * or OK if the change keeps them. After STALE the coordinator waits for the change and repeats the
- * write. A write that may name a dropped column must not be repeated. */
+/* Returns the error with which `table` rejects writes while the change that leads to `after` is
+ * being retried, or OK if the change would not remove them. A dropped or truncated table returns
+ * STALE, which makes the coordinator wait for the change and repeat the write. A table that loses a
+ * column returns UNAVAILABLE instead, because the write may name that column and so must not be
+ * repeated after the change. */
 static int choose_write_error(const struct base_table *table, const struct base_schema *after)
 {
     const struct base_table *next = base_schema_table_by_id(after, table->id);

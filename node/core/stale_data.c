@@ -1,9 +1,12 @@
 /* Removes stale data that could resurrect deleted rows (docs/decisions/0044-outdated-replicas.md).
  *
  * A node's rows in a range are stale if it may have missed deletions whose tombstones have been
- * purged. That happens when it regains a range that it owned earlier, when it was excluded from
- * repair or started from an old copy (ring_member.excluded), or when it joins with rows from an
- * earlier attempt.
+ * purged. That happens in three cases:
+ *  - The node regains a range that it owned earlier.
+ *  - The node is excluded (ring_member.excluded): the other replicas were repaired without it while
+ *    it was down, or it started from an old copy of its data directory. It must stream its ranges
+ *    again.
+ *  - The node joins with rows from an earlier attempt.
  *
  * Invariants:
  *  1. Stale rows are removed before the node accepts a new write for their range.
@@ -54,7 +57,8 @@ static int add_range(struct token_set *set, int64_t after, int64_t upto)
     return rc;
 }
 
-/* Classifies the ranges that the member owns in `now`. `old` is the placement before the change. */
+/* Adds each range for which the member receives writes in the placement `now` to the matching set
+ * of `out`, if its rows there are stale. `old` is the placement before the change. */
 static int classify_ranges(const struct ring_placement *old, const struct ring_placement *now,
                            struct base_uuid host_id, struct stale_ranges *out)
 {
@@ -72,7 +76,9 @@ static int classify_ranges(const struct ring_placement *old, const struct ring_p
         const bool is_new = before->write.count && !ring_set_has(&before->write, old_index);
         const bool lacks =
             move && ring_set_has(&move->lacking, self) && !ring_set_has(&move->from, self);
-        /* A checkpoint does not show whether the range was lost and regained in between. */
+        /* A checkpoint skips epochs. The node may have lost the range and regained it during those,
+         * although both placements list it as an owner. Assume so if it has to stream the range and
+         * the move changed after the old epoch. */
         const bool may_be_new = skips_epochs && lacks && move->since > old->state->epoch;
         if (lacks && now->state->members[self].excluded) {
             rc = add_range(&out->excluded, after, upto);
@@ -192,8 +198,9 @@ static int discard_stale_ranges(const struct nodei_ring_change *change,
     return rc;
 }
 
-/* The ring's `fence` is the last epoch at which any member gained or lost a range, so an earlier
- * one means that this change moves none. */
+/* A joining node discards all of its rows. A member has to examine its ranges only if the change
+ * moves some. The ring's `fence` is the last epoch at which any member gained or lost a range, so
+ * that is the case if the new fence is later than the old epoch. */
 int nodei_discard_before_change(const struct nodei_ring_change *change, struct base_err *err)
 {
     const struct ring_state *before = change->ring_before, *after = change->ring_after;
@@ -213,6 +220,8 @@ int nodei_discard_before_change(const struct nodei_ring_change *change, struct b
     return rc;
 }
 
+/* Classifies the ranges against the new ring alone, by passing it as both the old and the new one.
+ * If no range of a keyspace is valid, its tables are truncated as a whole. */
 int nodei_discard_after_change(const struct nodei_ring_change *change, struct base_err *err)
 {
     struct nodei_ring_change unchanged = *change;
@@ -248,7 +257,8 @@ void nodei_refuse_truncated_writes(struct lsm_store *store, const struct base_sc
         const struct base_table *table = after->tables_by_id[i];
         const struct base_table *old = base_schema_table_by_id(before, table->id);
         struct lsm_table *stored = lsm_table_find(store, table->id);
-        /* If the schema does not record the epoch, the earliest possible one is used. */
+        /* The schema may show a truncation only by its time, without its epoch. The first epoch
+         * after `before` is then used, which is the earliest at which it can have happened. */
         if (old && stored && nodei_was_truncated(old, table))
             lsm_table_set_truncated_epoch(stored, table->truncated_epoch > before->epoch
                                                       ? table->truncated_epoch

@@ -1,5 +1,6 @@
-/* Epoch-based protection of the store's tables. Each session publishes the schema epoch at which it
- * entered the store, and a table is closed only after all earlier sessions have left. */
+/* Epoch-based protection of the store's tables, so that DROP does not close a table that another
+ * thread is using. Each session publishes the schema epoch at which it entered the store. A dropped
+ * table is closed only after all sessions that entered before the epoch of the DROP have left. */
 #include <time.h>
 
 #include "lsm/lsm.h"

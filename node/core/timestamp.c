@@ -1,8 +1,12 @@
 /* Persists upper limits on server-assigned write timestamps, so that they keep increasing across
  * restarts (base/timestamp/timestamp.h). The durable limit survives a crash of the machine. It is
  * in the catalog, and a background job renews it early, so only the first timestamp after a start
- * or a long pause waits for a sync. The short limit is closer to the clock. It is in an unsynced
- * file of its own, and is valid only until the machine reboots.
+ * or a long pause waits for a sync. The short limit is closer to the clock, so a restart after a
+ * crash of the process has less time to wait. It is in an unsynced file of its own, and is valid
+ * only until the machine reboots.
+ *
+ * Several processes may use one data directory. Its owner holds the lock and persists the limits.
+ * The others take timestamps from a counter in memory that they share with the owner.
  *
  * Invariants:
  *  1. A timestamp is returned only when both limits are greater. If a limit cannot be written, the
@@ -10,9 +14,11 @@
  *     same reason.
  *  2. The short limit is written before the durable limit that is derived from it.
  *  3. last_us only grows.
- *  4. A process that does not own the directory issues a timestamp only within LEASE_US of a
- *     request to the owner, and a new owner whose clock is behind waits that long. So no timestamp
- *     comes from the shared memory of a dead owner once its successor has issued one. */
+ *  4. Two counters are never in use at once. If the owner dies and its successor starts a new
+ *     counter, another process may still have the old one mapped. Such a process therefore holds a
+ *     lease: it issues timestamps only within LEASE_US of a request to the owner. A new owner whose
+ *     clock is behind the reserved timestamps waits that long before it issues any, so all leases
+ *     on the old counter have expired by then. */
 #include "base/timestamp/timestamp.h"
 #include "base/checksum.h"
 #include "base/fs.h"
@@ -83,6 +89,8 @@ static bool read_short_limit(struct node *node, int64_t *limit_us)
            memcmp(bytes, expected, sizeof bytes) == 0 && *limit_us < INT64_MAX / 2;
 }
 
+/* Raises the durable limit in the catalog if the short limit has come close to it. Waits for a
+ * sync. */
 static void renew_durable_limit(struct node *node)
 {
     struct nodei_timestamps *t = &node->timestamps;
@@ -146,8 +154,9 @@ static void report_clock_wait(struct node *node, int64_t wait_us)
         node->report_wait(reason);
 }
 
-/* Continues after the timestamps of the previous run, and sleeps first if the clock has to catch up
- * with them. */
+/* Sets the counter so that it continues after the timestamps of the previous run. Sleeps first if
+ * the clock has to catch up with them. If they are too far ahead to wait for, it sleeps only for
+ * LEASE_US (invariant 4). */
 static void resume_timestamps(struct node *node, struct base_timestamp_limits limits)
 {
     const int64_t wall_us = base_clock_wall(node->clock).us;
@@ -221,7 +230,9 @@ void nodei_timestamps_close(struct node *node)
 /* Raises the limit, either locally or by a request to the process that owns the directory. */
 static void raise_limit(struct node *node)
 {
-    /* This fails if the thread holds the write lock, because it is taking the directory over. */
+    /* The read lock keeps the owner from changing during the renewal. Locking fails if this thread
+     * holds the write lock because it is taking the directory over, and no further lock is needed
+     * then. */
     const bool is_locked = pthread_rwlock_rdlock(&node->owner_lock) == 0;
     const struct nodei_remote_owner_ops *remote_owner = atomic_load(&node->remote_owner);
     if (!remote_owner)

@@ -77,15 +77,16 @@ enum node_insert_scope {
     NODE_INSERT_IN_TRANSACTION, /* inside BEGIN ... COMMIT */
 };
 
-/* Which reads of transactional tables must observe the same moment (node_txn_set_read_scope). While
- * the session's transaction is open, all of them must. */
+/* Specifies which of a session's reads of transactional tables must together form one consistent
+ * snapshot (node_txn_set_read_scope). While the session's transaction is open, all of them must. */
 enum node_read_scope {
     NODE_READS_SEPARATE,    /* none: each partition is read at its own moment */
     NODE_READS_STATEMENT,   /* the first NODE_STATEMENT_READS_MAX reads of an autocommit SELECT */
     NODE_READS_TRANSACTION, /* all reads since node_txn_discard_reads */
-    /* The same, but the caller may have missed the end of a transaction. The recorded reads are
-     * therefore discarded once they have caused an error, which is always the retryable
-     * CONFLICT. */
+    /* Like NODE_READS_TRANSACTION, for a caller that cannot always tell when a transaction has
+     * ended. The recorded reads may then belong to an earlier transaction and fail validation again
+     * and again. They are therefore discarded once they have caused an error, which is always the
+     * retryable CONFLICT. */
     NODE_READS_UNKNOWN_START,
 };
 enum { NODE_STATEMENT_READS_MAX = 16 };

@@ -1,5 +1,6 @@
-/* NODEI_REQUEST_AVAILABLE: an attached process asks the owner whether enough replicas are alive for
- * a write that it is about to buffer (node/session/write_checks.h). */
+/* NODEI_REQUEST_AVAILABLE: a client process asks the owner of the data directory whether enough
+ * replicas are alive for a write that the client is about to buffer
+ * (node/session/write_checks.h). */
 #include "base/consistency.h"
 #include "node/client.h"
 #include "node/ipc/ipc_private.h"
@@ -50,7 +51,9 @@ int nodei_check_available_at_owner(struct node_session *session, const struct ba
     int rc = nodei_call_owner(session->node, session, parts, BASE_COUNT(parts), true, &response,
                               &body, err);
     struct base_reader in = base_reader(body);
-    if (rc == BASE_E_VERSION) { /* an owner of an earlier release leaves the check to COMMIT */
+    /* The owner runs an earlier release that does not know this request. The check is only
+     * advisory, so the write is accepted, and COMMIT reports any lack of replicas. */
+    if (rc == BASE_E_VERSION) {
         base_err_clear(err);
         rc = BASE_OK;
     } else if (rc == BASE_OK && base_get_u8(&in, &all_partitions) &&

@@ -28,7 +28,8 @@
 #include "base/assert.h"
 
 #define AREA_MAGIC UINT32_C(0x52474331) /* "1CGR" */
-/* Flags in the low bits of `turn`. HUNG_UP: either side has hung up. LEFT: the server has left. */
+/* Flags in the low bits of `turn`. HUNG_UP means that either side has hung up, and SERVER_LEFT that
+ * the server has stopped serving the channel (invariant 3). */
 enum { HUNG_UP = 1, SERVER_LEFT = 2, TURN_STEP = 4 };
 #define AREA_SIZE ((size_t)256 << 10)
 #define POLICY_CHECK_INTERVAL_NS 20000000L /* interval between checks of the wait policy */
@@ -285,7 +286,10 @@ int nodei_channel_send(struct nodei_channel *channel, const struct base_slice *p
         total_len += parts[i].len;
     if (!channel->is_server && (atomic_load(&area->turn) & HUNG_UP))
         return report_disconnect(
-            err); /* otherwise the server would keep responding and never leave */
+            /* After a hang-up the server still answers a request that it finds, and leaves only
+             * when there is none. A client that kept sending could therefore keep it from ever
+             * leaving. */
+            err);
     for (;;) {
         size_t len = copy_parts(area->bytes, parts, count, sent);
         sent += len;

@@ -16,10 +16,10 @@
 struct nodei_channel_memory; /* the shared memory */
 
 struct nodei_channel {
-    struct nodei_channel_memory *area;
-    bool is_server; /* true on the server side */
-    uint32_t turn;  /* value of the turn counter at this side's next turn */
-    int socket;     /* -1 if none */
+    struct nodei_channel_memory *area; /* the mapping of the shared memory, or NULL */
+    bool is_server;                    /* true on the server side */
+    uint32_t turn;                     /* value of the turn counter at this side's next turn */
+    int socket;     /* the socket over which the channel was set up, or -1; the channel owns it */
     unsigned spins; /* state of adaptive spinning (channel.c) */
 };
 

@@ -47,8 +47,8 @@ struct conn { /* a connection to the owner */
 
 /* The state of a node that is a client of the owner. */
 struct nodei_attachment {
-    struct nodei_pool pool;
-    _Atomic uint64_t owner_generation;
+    struct nodei_pool pool;            /* the connections to the owner */
+    _Atomic uint64_t owner_generation; /* incremented at each change of owner (invariant 2) */
     struct nodei_secondary *secondary;
 };
 
@@ -71,7 +71,8 @@ static int do_handshake(const struct node *node, int socket, enum nodei_attach_m
     } control;
     char text[NODEI_HANDSHAKE_TEXT_MAX];
     fds[0] = fds[1] = -1;
-    const struct timeval timeout = {.tv_sec = HANDSHAKE_TIMEOUT_S}; /* the owner may be stopped */
+    /* without a timeout, a suspended owner would block this process */
+    const struct timeval timeout = {.tv_sec = HANDSHAKE_TIMEOUT_S};
     (void)setsockopt(socket, SOL_SOCKET, SO_RCVTIMEO, &timeout, sizeof timeout);
     (void)setsockopt(socket, SOL_SOCKET, SO_SNDTIMEO, &timeout, sizeof timeout);
     if (sendmsg(socket, &message, MSG_NOSIGNAL) < 0)
@@ -107,10 +108,14 @@ static bool is_same_file(int a, int b)
            of_a.st_ino == of_b.st_ino;
 }
 
-/* Maps the owner's shared state and takes ownership of `fd`. The first owner's memory normally
- * stays in use, because a client that becomes the owner passes it on. An owner that was never a
- * client brings new memory, which is mapped at the same address because other threads may be using
- * it. */
+/* Maps the owner's shared state (the timestamp counter and the schema epoch) from `fd`, and takes
+ * ownership of `fd`.
+ *
+ * Usually this happens once, because a client that becomes the owner keeps using the memory that it
+ * has mapped. An owner that was never a client creates new memory, however. The new memory then
+ * replaces the old at the same address, because other threads may be accessing it. In both cases
+ * the timestamp counter is raised to the last value that this process knew, so that its timestamps
+ * do not go backwards. */
 static int map_shared_state(struct node *node, int fd, struct base_err *err)
 {
     const bool first = node->shared_state == &node->own_shared_state;
@@ -147,7 +152,9 @@ static int connect_owner(const struct node *node, int *out, struct base_err *err
     *out = -1;
     snprintf(path, sizeof path, "%s/" NODEI_IPC_SOCKET, node->dir);
     int rc = nodei_open_socket(path, &entry, err);
-    if (rc != BASE_OK) /* the next owner replaces the entry, whatever it is */
+    /* The socket is missing or is not usable. Report that there is no owner, because the next owner
+     * replaces whatever has that name. */
+    if (rc != BASE_OK)
         return base_err_wrap(err, rc == BASE_E_UNAUTHORIZED ? rc : BASE_E_UNAVAILABLE,
                              "cannot connect to %s", path);
     /* Connecting by name would follow a symbolic link to the socket of another program. */
@@ -313,7 +320,8 @@ static int begin_call(struct call *call, struct base_err *err)
             call->uses_secondary = true;
             if (searched || nodei_secondary_get_epoch(a->secondary) != NODEI_EPOCH_UNKNOWN)
                 return BASE_OK;
-            /* the catalog changed: there may be an owner now */
+            /* The secondary instance is not loaded, or the catalog has changed since it was. Only
+             * an owner changes the catalog, so look for one before reading the files again. */
             int rc = find_owner(node, owner_generation, err);
             if (rc != BASE_OK)
                 return rc;
@@ -436,13 +444,15 @@ static void refresh_schema(struct node *node)
     (void)read_schema(node, &err); /* on failure, keep the old schema until the next call */
 }
 
-/* Asks the owner to extend the stored timestamp limit. */
+/* Asks the owner to raise the timestamp limit, the bound on disk that must stay above all issued
+ * write timestamps. */
 static void renew_timestamps(struct node *node)
 {
     struct base_buf response;
     struct base_slice body;
     struct base_err err = {0};
-    if (atomic_load(&node->is_reader)) /* its timestamps are never stored */
+    /* a read-only process never stores the timestamps that it issues */
+    if (atomic_load(&node->is_reader))
         return;
     base_buf_init(&response, SIZE_MAX / 2);
     /* on failure, the next caller retries */
@@ -583,6 +593,7 @@ void nodei_detach(struct node *node)
 
 /* Operations of struct nodei_backend. */
 
+/* Implements nodei_backend.wait. Returns at once, because each request finds an owner itself. */
 static int wait_ready(struct node *node, const struct node_session *session, struct base_err *err)
 {
     (void)node, (void)session, (void)err;
@@ -674,6 +685,8 @@ static struct owner_pages *owner_pages_of(struct nodei_pages *pages)
     return BASE_CONTAINER(pages, struct owner_pages, pages);
 }
 
+/* Sends the request for the next page without waiting, unless take_page() has already sent it as a
+ * prefetch. */
 static int request_page(struct nodei_pages *pages, struct base_err *err)
 {
     struct owner_pages *p = owner_pages_of(pages);
@@ -741,7 +754,8 @@ static int take_page(struct nodei_pages *pages, struct base_slice *page, bool *m
     return rc == BASE_OK && end.more && !first ? request_page(pages, err) : rc;
 }
 
-/* Receives and discards a prefetched page, which takes little time because pages are bounded. */
+/* Ends the read. If a page has been requested, receives and discards it, because a connection can
+ * be reused only after its response has been read. The wait is short because pages are bounded. */
 static void close_pages(struct nodei_pages *pages)
 {
     struct owner_pages *p = owner_pages_of(pages);
@@ -777,12 +791,15 @@ static struct owner_pages *pages_new(struct node_session *session)
     return p;
 }
 
+/* Implements nodei_pages_open_fn. Sends the request for the first page of `cmd` to the owner. */
 static int open_pages(struct node_session *session, const struct base_table *table,
                       const struct base_read *cmd, int consistency, struct nodei_stream *stream,
                       struct base_err *err)
 {
     struct owner_pages *p = stream->pages ? owner_pages_of(stream->pages) : pages_new(session);
-    /* With buffered writes, the owner must not filter rows that they might be merged with. */
+    /* The transaction's buffered writes are merged into the pages in this process, and can change
+     * which rows match a filter or fall within a limit. If there are any, the owner therefore
+     * applies neither the filters nor the statement's limits. */
     const bool filtered = cmd->filter_count > 0, has_buffered_writes = session->txn.count > 0;
     (void)table;
     if (!p)

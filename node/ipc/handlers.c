@@ -306,7 +306,8 @@ int nodei_handle_request(struct nodei_handler *handler_state, struct base_slice 
     base_arena_reset(&handler_state->arena);
     if (rc == BASE_OK)
         return BASE_OK;
-    /* Only a failed condition has a body after the message: the current values. */
+    /* Replace the OK byte at the start of `out` with the error code and message. Any partial body
+     * is dropped, except that a failed condition keeps its body, the current values. */
     size_t text_len = strlen(err.text);
     uint8_t head[1 + BASE_VARINT_LEN_MAX];
     head[0] = (uint8_t)rc;

@@ -14,8 +14,8 @@ BASE_MUST int nodei_ipc_create_shared_state(struct node *node, struct base_err *
 /* Creates the owner's socket and listener thread. Clients that connect wait until
  * nodei_ipc_start_accepting(), which cannot fail. */
 BASE_MUST int nodei_ipc_open(struct node *node, struct base_err *err);
-/* Starts accepting clients. Call it once the rest of the node is open and in use by this process's
- * sessions. */
+/* Starts accepting clients. Call it once the rest of the node is open and this process's own
+ * sessions can use it. */
 void nodei_ipc_start_accepting(struct node *node);
 /* Disconnects all clients, waits for their threads and stops listening. Call it before closing any
  * other part of the node. */
@@ -32,9 +32,9 @@ BASE_MUST int nodei_attach(struct node *node, struct base_err *err);
 BASE_MUST int nodei_attach_to_files(struct node *node, struct base_err *err);
 /* Stops using the secondary instance, if there is one, and frees its memory. */
 void nodei_detach_from_files(struct node *node);
-/* Fetches the schema after attaching, unless the node already has one. The caller must not hold
- * node->owner_lock, because the request takes it to find a new owner if the current one has
- * exited. */
+/* Fetches the schema from the owner after attaching, unless the node already has one. The caller
+ * must not hold node->owner_lock: if the owner exits during the request, this function takes that
+ * lock to find a new owner. */
 BASE_MUST int nodei_attach_schema(struct node *node, struct base_err *err);
 /* Closes the connections to the owner and frees the client state. No request may be in flight. */
 void nodei_detach(struct node *node);

@@ -26,7 +26,8 @@ enum nodei_ipc_request {
     NODEI_REQUEST_WRITE,
     NODEI_REQUEST_SCHEMA_CHANGE, /* output of base_change_encode() -> empty */
     NODEI_REQUEST_ADMIN, /* command and arguments, each as varint length, bytes, NUL -> JSON */
-    /* empty -> empty; extends the timestamp limit to cover the timestamps issued */
+    /* empty -> empty. The owner raises the timestamp limit, a bound on disk that lies above every
+     * write timestamp that the directory's processes have issued. */
     NODEI_REQUEST_TIMESTAMP,
     NODEI_REQUEST_TRANSACTION, /* see transact.c */
     /* consistency u8, all_partitions u8, table id, partition key -> all_partitions u8,
@@ -34,9 +35,10 @@ enum nodei_ipc_request {
     NODEI_REQUEST_AVAILABLE,
 };
 enum {
-    NODEI_WRITE_LOGGED = 1,
-    NODEI_WRITE_DURABLE = 2,
-    NODEI_WRITE_LOCAL_SERIAL = 4,
+    NODEI_WRITE_LOGGED = 1,       /* flags of NODEI_REQUEST_WRITE; this one is base_write.logged */
+    NODEI_WRITE_DURABLE = 2,      /* the keyspace has durable_writes */
+    NODEI_WRITE_LOCAL_SERIAL = 4, /* base_write.local_serial */
+    /* base_write.keeps_timestamps */
     NODEI_WRITE_KEEPS_TIMESTAMPS = 8
 };
 
@@ -48,6 +50,7 @@ struct nodei_handshake {
     uint32_t rc;          /* from the owner: BASE_E_* */
     uint32_t text_len;
 };
+/* The purpose of a connection: to send requests, or to ask the owner to release the directory. */
 enum nodei_attach_mode { NODEI_ATTACH_AS_CLIENT, NODEI_ATTACH_TAKE_OVER };
 #define NODEI_HANDSHAKE_MAGIC UINT32_C(0x52474c54) /* "TLGR" */
 #define NODEI_HANDSHAKE_TEXT_MAX 16384u
@@ -55,10 +58,10 @@ enum nodei_attach_mode { NODEI_ATTACH_AS_CLIENT, NODEI_ATTACH_TAKE_OVER };
 /* State for handling requests, used by a single thread. (handlers.c) */
 struct nodei_handler {
     struct node *node;
-    struct node_session *session;
-    struct nodei_stream stream;
+    struct node_session *session;        /* an internal session, in which the requests run */
+    struct nodei_stream stream;          /* reused by the reads of all page requests */
     const struct nodei_backend *backend; /* the backend that `stream` belongs to */
-    struct base_arena arena;
+    struct base_arena arena;             /* reset after each request */
 };
 BASE_MUST int nodei_handler_init(struct nodei_handler *handler, struct node *node,
                                  struct base_err *err);
@@ -84,7 +87,8 @@ void nodei_secondary_unload(struct nodei_secondary *s);
 /* Loads the instance or brings it up to date. */
 BASE_MUST int nodei_secondary_refresh(struct nodei_secondary *s, const struct node *reader,
                                       struct base_err *err);
-/* Returns its schema epoch, or NODEI_EPOCH_UNKNOWN if it is not loaded or the catalog changed. */
+/* Returns the instance's schema epoch, or NODEI_EPOCH_UNKNOWN if the instance is not loaded or the
+ * directory's catalog has changed since it was loaded. */
 uint64_t nodei_secondary_get_epoch(struct nodei_secondary *s);
 /* Refreshes the instance and handles a request on it. */
 BASE_MUST int nodei_secondary_handle(struct nodei_secondary *s, const struct node *reader,

@@ -41,7 +41,7 @@ enum { STACK_SIZE = 512 * 1024, EVENTS = 16 };
 #define BUFFER_RETAINED_MAX ((size_t)1 << 20) /* larger buffers are freed after each request */
 
 struct client_conn {
-    struct nodei_ipc_server *sharing;
+    struct nodei_ipc_server *sharing; /* the server that accepted the connection */
     struct client_conn *next, **prev;
     pid_t pid;
     int socket; /* -1 once the channel owns it */
@@ -52,7 +52,9 @@ struct client_conn {
 /* The server's state. `mutex` protects the list of clients. */
 struct nodei_ipc_server {
     struct node *node;
-    /* previous server, whose thread is releasing or has released the directory */
+    /* The server that this one replaces, or NULL. If the process tries to release the directory but
+     * remains the owner, the old listener thread opens the new server. A thread cannot join itself,
+     * so the old server is kept here until nodei_ipc_close(). */
     struct nodei_ipc_server *previous;
     int listener, epoll, stop; /* `stop` is an eventfd */
     pthread_t thread;
@@ -79,7 +81,9 @@ static int report_errno(struct base_err *err, const char *what)
 int nodei_ipc_create_shared_state(struct node *node, struct base_err *err)
 {
     if (node->temporary || node->shared_state != &node->own_shared_state)
-        return BASE_OK; /* nothing to share, or already mapped before a takeover */
+        /* a temporary node is not shared, and a former client keeps the memory that it has
+         * mapped */
+        return BASE_OK;
     int fd = memfd_create("ringlet", MFD_CLOEXEC | MFD_ALLOW_SEALING);
     if (fd < 0)
         return report_errno(err, "shared memory");
@@ -232,7 +236,8 @@ static bool do_handshake(struct client_conn *conn, int refusal_rc, struct base_e
     enum nodei_attach_mode attach_mode = NODEI_ATTACH_AS_CLIENT;
     int rc = refusal_rc ? refusal_rc : receive_handshake(conn, &attach_mode, err);
     if (rc == BASE_OK && attach_mode == NODEI_ATTACH_AS_CLIENT &&
-        nodei_channel_create_server(&channel, &fds[0], err) != BASE_OK) /* a retry may succeed */
+        /* reported as LIMIT, which the client retries */
+        nodei_channel_create_server(&channel, &fds[0], err) != BASE_OK)
         rc = base_err_wrap(err, BASE_E_LIMIT, "process %ld, which owns the directory",
                            (long)getpid());
     bool sent = send_handshake(conn->socket, rc, err, fds);
@@ -255,7 +260,9 @@ static bool do_handshake(struct client_conn *conn, int refusal_rc, struct base_e
     conn->has_channel = true;
     struct epoll_event event = {.events = EPOLLRDHUP | EPOLLONESHOT, .data.ptr = conn};
     bool watched = epoll_ctl(sharing->epoll, EPOLL_CTL_ADD, channel.socket, &event) == 0;
-    /* A request that was already sent is either answered or rejected. */
+    /* Hang up if the client's exit could not be detected, or if disconnect_all() ran during the
+     * handshake. The client may already have sent a request. The channel then either answers it or
+     * reports to the client that it was not accepted. */
     if (!watched || sharing->closing)
         nodei_channel_hang_up(&conn->channel);
     pthread_mutex_unlock(&sharing->mutex);
@@ -341,8 +348,9 @@ static int check_client_limits(const struct nodei_ipc_server *sharing, pid_t pid
 }
 
 /* Accepts a connection and adds it to the list. Returns NULL on failure or for an unauthorized
- * user, and sets *refused if a connection limit is reached. The caller holds the mutex, so that a
- * concurrently forked child finds the socket in the list and closes it. */
+ * user. If a connection limit is reached, it still returns the connection, and sets *refusal_rc to
+ * LIMIT so that the caller can send the refusal. The caller holds the mutex, so that a concurrently
+ * forked child finds the socket in the list and closes it. */
 static struct client_conn *accept_client(struct nodei_ipc_server *sharing, int *refusal_rc,
                                          struct base_err *err)
 {
@@ -414,7 +422,9 @@ static void disconnect_all(struct nodei_ipc_server *sharing)
     for (struct client_conn *conn = sharing->clients; conn; conn = conn->next) {
         if (conn->has_channel)
             nodei_channel_hang_up(&conn->channel);
-        else /* Abort a pending handshake. A completed one may still be followed by a request. */
+        /* Abort a handshake that is still being read. Only the reading direction is shut down, so
+         * that a handshake that has already been read can be answered. */
+        else
             (void)shutdown(conn->socket, SHUT_RD);
     }
     while (sharing->count)

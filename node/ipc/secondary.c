@@ -7,8 +7,9 @@
  *  1. All file access goes through nodei_read_only_fs, which refuses every change.
  *  2. Requests are handled under `lock`. Loading and catching up hold it exclusively, so a request
  *     never sees part of a transaction and no read is open when the store is closed.
- *  3. `is_idle` means that no process held the directory's lock after `head` was read. The files
- *     then cannot change before the catalog does. */
+ *  3. `is_idle` means that no process held the directory's lock after `head` was read. A process
+ *     that takes the lock later commits to the catalog before it changes any other file. While the
+ *     catalog is unchanged, an idle instance is therefore up to date. */
 #include <errno.h>
 #include <stdio.h>
 #include <sys/stat.h>
@@ -98,7 +99,8 @@ static struct node *new_node(const struct node *reader)
     node->started = reader->started;
     node->shared_state = &node->own_shared_state;
     node->backend = &nodei_backend_local;
-    atomic_store(&node->own_shared_state.limit_us, INT64_MAX); /* no timestamp is ever stored */
+    /* the instance never writes, so it needs no persisted bound on its timestamps */
+    atomic_store(&node->own_shared_state.limit_us, INT64_MAX);
     nodei_init_locks(node);
     return node;
 }
@@ -131,6 +133,8 @@ static int open_catalog(struct nodei_secondary *s, struct base_err *err)
     return rc == BASE_OK ? nodei_versions_check(node, err) : rc;
 }
 
+/* Returns CONFIG if the directory belongs to a cluster of several members, because its files then
+ * hold only part of the data. */
 static int check_standalone(struct node *node, struct base_err *err)
 {
     struct ring_state *ring;
@@ -154,7 +158,10 @@ static int open_store(struct node *node, struct base_err *err)
         return rc;
     nodei_store_options_init(node, path, &options);
     options.read_only = true;
-    const uint64_t log_end = nodei_progress_read(node).log_end; /* before segments are listed */
+    /* Read the end of the commit log that the last clean stop recorded before lsm_open() lists the
+     * segments. In the other order, a concurrent writer could record a position that lies beyond
+     * the listed segments, and the log would appear truncated. */
+    const uint64_t log_end = nodei_progress_read(node).log_end;
     rc = lsm_open(&options, &node->store, err);
     if (rc == BASE_OK)
         lsm_expect_log_end(node->store, log_end);

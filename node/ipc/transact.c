@@ -118,8 +118,10 @@ static int decode_reads(struct nodei_handler *handler, const struct base_schema 
         read->table = base_schema_table_by_id(schema, command->cmd.table_id);
         if (!read->table || !command->cmd.pkey.len)
             return base_err_set(err, BASE_E_STALE, "the table no longer exists");
-        /* In a cluster, writes to other tables do not synchronize with transactions. The caller
-         * falls back to lightweight transactions (node/session/insert_if_absent.c). */
+        /* In a cluster, a write to a table that is not transactional can come between a
+         * transaction's read and its commit, so such a read cannot be protected. A client that
+         * tries this for INSERT OR IGNORE gets INVALID, and then uses one lightweight transaction
+         * per row (node/session/insert_if_absent.c). */
         if (handler->backend->evaluates_remotely && !read->table->options.transactional)
             return base_err_set(err, BASE_E_INVALID,
                                 "a transaction in a cluster can read only transactional tables");
@@ -182,6 +184,7 @@ int nodei_handle_transaction(struct nodei_handler *handler, struct base_reader *
 
 /* Client side. */
 
+/* Appends the count and the encoded commands of the transaction's reads to `out`. */
 static int put_reads(const struct base_transaction *t, struct base_buf *out, struct base_err *err)
 {
     struct base_buf one;

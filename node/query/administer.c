@@ -15,8 +15,11 @@
 struct cql_context nodei_cql_context(struct node *node, const char *keyspace,
                                      const struct base_schema *schema)
 {
-    /* Reads and internal statements come here too, so an unconfirmed clock must not advance the
-     * node's timestamps. A DROP or TRUNCATE still needs a time that follows every earlier write. */
+    /* Choose `now_us`, the time that a DROP or TRUNCATE records. It must be later than every
+     * earlier write. node_timestamp() would guarantee that, but it advances the node's timestamp
+     * counter to the wall clock, which may be wrong until the peers have confirmed it, and this
+     * function also runs for reads and internal statements. So take the next value of the counter
+     * without consulting the clock, and use the wall time only here, if it is later. */
     const int64_t sequence_us = nodei_take_sequence(node);
     const int64_t wall_us = base_clock_wall(node->clock).us;
     return (struct cql_context){
@@ -67,6 +70,8 @@ struct centres_call {
     int rc;
 };
 
+/* Lists the ring's data centres, each with its number of members and of members that are down. Runs
+ * on the loop's thread. */
 static void list_centres(void *ctx, struct repl *repl)
 {
     struct centres_call *call = ctx;
@@ -87,6 +92,8 @@ static void list_centres(void *ctx, struct repl *repl)
     }
 }
 
+/* Adds the cluster's data centres to `context` if the statement is CREATE or ALTER KEYSPACE. Does
+ * nothing on a standalone node. */
 static int load_centres(struct node *node, const struct cql_admin *admin,
                         struct cql_context *context, struct base_arena *arena, struct base_err *err)
 {

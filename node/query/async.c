@@ -102,7 +102,9 @@ static void write_done(struct repl_write *repl)
 {
     struct loop_write *w = BASE_CONTAINER(repl, struct loop_write, repl);
     w->completed = true;
-    /* On STALE the statement is bound again, and may then match a new table. */
+    /* Report a write to a dropped table as INVALID. STALE is left as it is, because the executor
+     * then resolves the statement against the new schema, where the name may refer to a new
+     * table. */
     if (repl->outcome.rc != BASE_E_STALE)
         nodei_write_check_dropped(w->client->node, repl);
     if (repl->outcome.rc == BASE_E_CONDITION &&
@@ -226,9 +228,9 @@ struct loop_change {
     struct nodei_client *client;
     struct cql_admin *admin;
     struct base_arena arena;
-    struct base_schema *schema;
+    struct base_schema *schema; /* the snapshot that the current attempt was analyzed against */
     struct cql_ddl ddl;
-    int tries;
+    int tries; /* retries so far */
     bool in_call, completed;
 };
 

@@ -28,13 +28,13 @@ enum { PAGE_ESTIMATE_MAX = 1 << 20 };
 struct nodei_loop_read {
     struct nodei_loop_read *next; /* in the free list */
     struct nodei_client *client;
-    struct cql_read *read;
-    struct repl_read repl;
-    struct base_read cmd; /* for the coordinator; `rows` applies the limits */
+    struct cql_read *read; /* the CQL executor's request, which receives the rows */
+    struct repl_read repl; /* the read at the coordinator */
+    struct base_read cmd;  /* for the coordinator; `rows` applies the limits */
     struct base_rows rows;
-    struct base_source *merge; /* reused across pages and reads */
-    struct nodei_read_ticket ticket;
-    bool is_started; /* the read has been started at the coordinator */
+    struct base_source *merge;       /* reused across pages and reads */
+    struct nodei_read_ticket ticket; /* this read's state in read admission */
+    bool is_started;                 /* the read has been started at the coordinator */
     bool rows_open;
     bool wants_page;      /* the next step is to request a page */
     bool is_page_pending; /* a page was requested and has not been opened yet */
@@ -43,7 +43,8 @@ struct nodei_loop_read {
     bool in_call, completed;
 };
 
-/* Estimates the size of the next page in bytes. */
+/* Estimates the size of the next page in bytes from the table's average row size. A read of one
+ * partition is capped at twice the average partition size. */
 
 static size_t estimate_page_size(struct nodei_loop_read *r)
 {

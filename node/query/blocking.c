@@ -39,7 +39,9 @@ struct node_query {
     struct base_arena exec_arena; /* of the latest execution */
     struct cql_exec exec;
     bool executed;
-    bool is_foreign;    /* only the foreign cluster can prepare it */
+    /* the statement could not be prepared here, and the foreign (cassandra://) cluster prepared
+     * it */
+    bool is_foreign;
     bool was_forwarded; /* the first page was forwarded to the backend, so later pages are too */
 };
 
@@ -149,7 +151,9 @@ static enum cql_progress session_write(struct cql_ports *ports, struct cql_write
 {
     struct node_session *session = session_of(ports);
     struct base_write spec = write->spec;
-    if (session->txn.open) /* a write that is kept by reference would skip the early checks */
+    /* A transaction keeps its first write by reference if spec.bytes is set, and then skips the
+     * checks of node/session/write_checks.h. Clear it, so that the write is copied and checked. */
+    if (session->txn.open)
         spec.bytes = NULL;
     write->rc = node_write(session, write->table, &spec, &write->current, &write->err);
     return CQL_DONE;
@@ -310,7 +314,8 @@ static int prepare(struct node_query *query, struct base_slice text, struct base
     return backend->prepare(session, query->text, &query->arena, &query->prepared, err);
 }
 
-/* Asks the cluster whether a statement may have been rejected because of an outdated schema. */
+/* Refreshes the schema from the cluster, and returns true if it is newer than the one that the
+ * query was prepared against. A statement that failed to prepare is then worth preparing again. */
 static bool has_newer_schema(const struct node_query *query)
 {
     struct node_session *session = query->client.session;

@@ -103,13 +103,14 @@ struct nodei_native_stats {
     uint64_t read_bytes, reads_waiting; /* node/cluster/read_admission.h */
 };
 
-/* Statements on behalf of a remote client (blocking.c). Like a driver's, they run on the loop with
- * the client's permissions and can be traced. The calling thread blocks meanwhile. */
+/* Statements on behalf of a remote client (blocking.c). Like statements from a driver, they run on
+ * the event loop with the client's permissions and can be traced. The calling thread blocks
+ * meanwhile. */
 struct node_query;
 struct node_query_options;
 struct nodei_query_client {
     struct nodei_principal *principal; /* as in struct nodei_client */
-    bool traced;
+    bool traced;               /* trace the statement, and store the trace's id in `trace_id` */
     struct base_uuid trace_id; /* output */
 };
 /* Runs the query like node_query_run(), but on behalf of `caller`. Returns CLOSED if the node is

@@ -116,6 +116,7 @@ static struct cql_value encode_range_set(struct history *h, const struct repl_re
     return encode_text_set(h, items, n);
 }
 
+/* Returns the addresses of the members that took part in the repair as a set<text>. */
 static struct cql_value encode_participant_set(struct history *h,
                                                const struct repl_repair_report *r)
 {
@@ -130,6 +131,7 @@ static struct cql_value encode_participant_set(struct history *h,
     return encode_text_set(h, items, n);
 }
 
+/* Returns the names of the repaired tables as a set<text>. */
 static struct cql_value tables(struct history *h, const struct repl_repair_report *r)
 {
     const struct base_schema *schema = repl_schema(h->node->cluster->repl);

@@ -1,8 +1,9 @@
 /* Parallel full table scan by token range (node_scan_open() in node/client.h).
  *
- * Each of the PARTS ranges is a separate statement, "SELECT … WHERE token(key) > ? AND token(key)
- * <= ?", so that aggregates are computed where the rows are. Each worker thread has its own
- * session, takes one range after another, and queues the result pages for the caller.
+ * The token space is split into RANGE_COUNT ranges. Each is a separate statement, "SELECT … WHERE
+ * token(key) > ? AND token(key) <= ?", so that aggregates are computed where the rows are. Each
+ * worker thread has its own session, takes one range after another, and queues the result pages for
+ * the caller.
  *
  * Invariants:
  *  1. Workers pause while PAGES_MAX pages per thread are queued, so a slow consumer slows the scan
@@ -159,7 +160,8 @@ static int scan_range(struct node_scan *scan, struct node_query *query, unsigned
         if (rc != BASE_OK)
             return rc;
         more = result->has_more;
-        base_buf_reset(paging_state); /* copy it, as the next run frees the result's */
+        /* copy the paging state, because the next run frees the result */
+        base_buf_reset(paging_state);
         if (more && base_buf_put_slice(paging_state, base_buf_view(&result->paging_state)))
             return base_err_no_memory(err, "page");
         options.paging_state = base_buf_view(paging_state);
@@ -167,7 +169,8 @@ static int scan_range(struct node_scan *scan, struct node_query *query, unsigned
     return BASE_OK;
 }
 
-/* Claims the next range and returns its index, or PARTS if none is left or the scan has ended. */
+/* Claims the next range and returns its index, or RANGE_COUNT if none is left or the scan has
+ * ended. `has_finished_range` counts the worker's previous range as done. */
 static unsigned claim_range(struct node_scan *scan, bool has_finished_range)
 {
     pthread_mutex_lock(&scan->mutex);
@@ -340,7 +343,8 @@ static int take_page(struct node_scan *scan, struct base_err *err)
     pthread_mutex_lock(&scan->mutex);
     while (rc == BASE_OK && scan->rc == BASE_OK && !scan->first && scan->worker_count) {
         wait_for_change(scan);
-        /* The interrupt check may call into the host, which takes its own locks. */
+        /* Release the mutex, because the interrupt check may call into the host application, which
+         * takes its own locks. */
         pthread_mutex_unlock(&scan->mutex);
         if (nodei_interrupted(scan->session))
             rc = base_err_set(err, BASE_E_INTERRUPTED, "interrupted");

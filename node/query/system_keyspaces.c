@@ -99,6 +99,8 @@ static const char *const statements[] = {
 
 enum { AUTH_REPLICAS_MAX = 3, AUTH_TEXT_MAX = 8192 };
 
+/* The creator: the background task that runs `statements` and then maintains the replication of
+ * system_auth. */
 struct nodei_system_keyspaces {
     struct nodei_client client;
     struct cql_admin admin;
@@ -181,7 +183,9 @@ static bool format_auth_alter(const struct repl *repl, char *text, size_t size)
     bool by_dc = uses_network_topology(auth), was_by_dc = by_dc, differs = false;
     for (size_t i = 0; i < schema->keyspace_count; i++)
         by_dc |= uses_network_topology(&schema->keyspaces[i]);
-    for (size_t i = 1; i < ring->member_count; i++) /* logins must not depend on a remote site */
+    /* With several data centres, each gets its own replicas, so that a login does not depend on a
+     * remote one. */
+    for (size_t i = 1; i < ring->member_count; i++)
         by_dc |= !base_slice_equal(ring->members[i].dc, ring->members[0].dc);
     int len = snprintf(text, size, "ALTER KEYSPACE system_auth WITH replication = {'class': '%s'",
                        by_dc ? "NetworkTopologyStrategy" : "SimpleStrategy");
@@ -202,7 +206,9 @@ static bool format_auth_alter(const struct repl *repl, char *text, size_t size)
     }
     differs |= by_dc && (!was_by_dc || auth->replication.count != dcs + 1);
     if (len <= 0 || (size_t)len + 2 > size)
-        return false; /* with hundreds of data centres, this is left to the operator */
+        /* The statement does not fit, which takes hundreds of data centres. The operator then has
+         * to set the replication. */
+        return false;
     memcpy(text + len, "}", 2);
     return differs;
 }
@@ -314,7 +320,8 @@ static void stop_creator(struct nodei_cluster *cluster)
     struct nodei_system_keyspaces *k = nodei_system_keyspaces_get_state(cluster)->creator;
     if (!k)
         return;
-    k->stopping = true; /* repl_close() ends a change in progress */
+    /* If a statement is in flight, repl_close() ends it, and its callback frees `k`. */
+    k->stopping = true;
     net_loop_disarm(cluster->loop, &k->timer);
     if (!k->in_flight)
         keyspaces_free(k);
@@ -342,7 +349,7 @@ static void free_state(struct nodei_cluster *cluster)
 
 static void put_history(struct nodei_cluster *cluster, const struct repl_repair_report *report)
 {
-    if (cluster->serves_clients) /* otherwise this node does not create the tables either */
+    if (cluster->serves_clients) /* a node that serves no clients does not maintain these tables */
         nodei_record_repair_history(cluster->node, report);
 }
 

@@ -82,7 +82,8 @@ struct nodei_trace {
     struct on_request *on_request;
 };
 
-/* The result is unique because the node's timestamps strictly increase. */
+/* Builds a version 1 UUID from a write timestamp and the host id. It is unique because the node's
+ * timestamps strictly increase. */
 struct base_uuid nodei_timeuuid(struct node *node)
 {
     /* units of 100 ns since 1582 */
@@ -115,6 +116,8 @@ static void trace_free(struct nodei_trace *trace)
 
 /* Requests to replicas. */
 
+/* Remembers a request to a replica for export as a span. Does nothing unless the trace is
+ * exported. */
 static void record_request(struct nodei_trace *trace, const char *verb, struct base_slice address)
 {
     struct on_request *a = trace->has_parent ? base_arena_zalloc(&trace->arena, sizeof *a) : NULL;
@@ -205,7 +208,8 @@ int nodei_trace_begin(struct nodei_client *client, struct base_slice query, stru
     repl_trace_observer_begin(node->cluster->repl, &trace->observer);
     *id = trace->id;
     char text[256];
-    /* Clients display the completion event themselves. */
+    /* Record the first event. There is no matching last one, because clients display "Request
+     * complete" themselves. */
     snprintf(text, sizeof text, "Parsing %s", trace->query);
     nodei_trace_event(client, text);
     return BASE_OK;

@@ -24,6 +24,7 @@ static void check_on_loop(void *ctx, struct repl *repl)
     repl_check_available(repl, ctx);
 }
 
+/* The argument and the result of repl_await_liveness(), which runs on the loop's thread. */
 struct liveness_wait {
     uint64_t since_ns;
     bool pending;
@@ -72,7 +73,10 @@ int node_refresh_schema(struct node_session *session, bool force, struct base_er
             return base_err_set(err, BASE_E_INTERRUPTED,
                                 "interrupted while waiting for the cluster; nothing was done");
         if (now_ns - check.since_ns > SCHEMA_WAIT_NS) {
-            check.recheck_ns = now_ns + NODEI_SCHEMA_LEASE_NS; /* a statement waits only once */
+            /* No contact point has answered in time. One statement calls this function several
+             * times, so suspend the check for one lease period. Otherwise each of those calls would
+             * wait again. */
+            check.recheck_ns = now_ns + NODEI_SCHEMA_LEASE_NS;
             break;
         }
         usleep(poll_us);

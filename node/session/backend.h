@@ -37,13 +37,14 @@ struct nodei_stream {
     struct base_source *source; /* includes the transaction's writes; open, released or NULL */
     struct nodei_pages *pages;  /* remote pages (node/session/pages.h) */
     bool raw;                   /* set before opening to keep tombstones for a later merge */
-    bool values;                /* nothing is merged: rows come from the backend's `next` */
+    /* set by a backend that returns finished rows through its `next` instead of `source` */
+    bool values;
 };
 
 /* The result of nodei_backend.check_available. */
 struct nodei_availability {
-    /* On entry: the caller wants to know whether the result applies to every partition of the
-     * keyspace. On return: it was asked for, and it does. */
+    /* On entry, true asks the backend to check every partition of the keyspace as well. On return,
+     * true means that this was requested and that all of them have enough live replicas. */
     bool all_partitions;
     /* The largest logged write that the cluster accepts, in bytes; 0 for a standalone store. */
     uint64_t cluster_size_max;
@@ -56,8 +57,9 @@ struct nodei_availability {
 struct nodei_backend {
     /* The number of reads that a join should keep in flight. */
     unsigned reads_ahead;
-    /* The number of partitions that one read may name (base_read.row_keys, with empty ckeys) if the
-     * partition key has one column. 0 means that rows are local and keys are not prefetched. */
+    /* The number of partition keys that a join may fetch in one read (base_read.row_keys, with
+     * empty ckeys) if the partition key has one column. 0 means that rows are local, so a join does
+     * not prefetch them. */
     unsigned keys_ahead;
     /* True if conditions are evaluated by the replicas, outside the session's transaction. */
     bool evaluates_remotely;

@@ -103,8 +103,10 @@ static int outcome_error(const struct repl_outcome *outcome, struct base_err *er
 
 /* Waiting for the node to become ready. */
 
-/* Tests whether authentication with every contact has failed, so that waiting is useless. Each gets
- * two attempts, because a node that restarts replaces its token. The caller holds the mutex. */
+/* Returns true if this coordinator-only node has been rejected so often by its contact points that
+ * further waiting is useless. Two rejections per contact point are allowed: a node that restarts
+ * replaces its authentication token, so a first attempt may have used the old one. The caller holds
+ * the cluster's mutex. */
 static bool has_authentication_failed(const struct node *node)
 {
     return node->coordinator_only &&
@@ -148,6 +150,8 @@ int nodei_cluster_wait(struct node *node, const struct node_session *session, st
 
 /* Writes. */
 
+/* A write that a session posts to the loop and waits for (invariant 1). The session reuses it for
+ * its next write, unless it was interrupted. */
 struct nodei_write_call {
     struct net_task task;
     struct nodei_cluster *cluster;
@@ -282,8 +286,10 @@ static int write_once(struct node_session *session, const struct base_table *tab
     return rc;
 }
 
-/* Repeats a plain write that too few replicas acknowledged, within what is left of its timeout. The
- * first attempt may have taken effect, so its error stands unless the second one succeeds. */
+/* Refreshes the members' liveness and repeats a plain write that too few replicas acknowledged, if
+ * enough time is left before `deadline_ns`. Returns OK if the second attempt succeeds, and
+ * otherwise TIMEOUT. The second attempt's own error is not reported, because it might claim that
+ * nothing was written although the first attempt took effect. */
 static int repeat_write(struct node_session *session, const struct base_table *table,
                         const struct base_write *spec, uint64_t deadline_ns)
 {
@@ -299,9 +305,11 @@ static int repeat_write(struct node_session *session, const struct base_table *t
                : BASE_E_TIMEOUT;
 }
 
-/* Implements nodei_backend.write. A coordinator-only node skips replicas that were reported dead,
- * although they may be back. If that can be why the write failed, it is repeated once with fresh
- * liveness (decision 51). */
+/* Implements nodei_backend.write. A coordinator-only node learns from its contact points which
+ * members are alive, and sends nothing to those reported dead. That report can be out of date, for
+ * example during a rolling restart, so a write can fail although enough replicas are up. After
+ * UNAVAILABLE, or a timeout of a write that is safe to repeat, the node therefore fetches the
+ * liveness again and repeats the write (decision 51). */
 static int write_with_retry(struct node_session *session, const struct base_table *table,
                             const struct base_write *spec, bool durable, struct base_buf *current,
                             struct base_err *err)
@@ -390,9 +398,10 @@ static void change_done(struct repl_change *repl_change)
     change->done(change);
 }
 
-/* Starts the change, or retries later if the loop is behind. The thread that makes a snapshot
- * durable publishes it shortly before the loop adopts it. A change built from that snapshot must
- * wait, so that it is not validated against the previous one. */
+/* Starts the change, or tries again shortly if the loop has not yet reached the epoch that the
+ * change was built from. That can happen because the thread that makes a new schema durable
+ * publishes it to sessions shortly before the loop adopts it. Starting at once would validate the
+ * change against the previous schema. The wait ends at `wait_limit_ns` or when the node closes. */
 static void try_start_change(struct nodei_change *change)
 {
     struct nodei_cluster *cluster = change->cluster;
@@ -444,7 +453,8 @@ static void change_call_start(struct net_task *task)
     nodei_change_start(call->node, &call->change, call->spec);
 }
 
-/* Not interruptible: the change is in the caller's memory, and has its own timeout. */
+/* Implements nodei_backend.change. The wait cannot be interrupted, because the loop uses the
+ * caller's memory until the change ends. The change has its own timeout. */
 static int change_schema(struct node *node, const struct base_change *change, struct base_err *err)
 {
     struct change_call call = {.task.run = change_call_start,
@@ -479,6 +489,8 @@ static struct cluster_pages *cluster_pages_of(struct nodei_pages *pages)
     return BASE_CONTAINER(pages, struct cluster_pages, pages);
 }
 
+/* Wakes the session when a page has arrived. Runs on the loop's thread, and closes the read there
+ * after a small last page (invariant 3). */
 static void page_done(struct repl_read *read)
 {
     struct cluster_pages *p = BASE_CONTAINER(read, struct cluster_pages, read);

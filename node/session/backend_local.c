@@ -57,8 +57,9 @@ static uint64_t get_lock_mask(struct base_slice pkey)
     return (uint64_t)1 << (base_checksum(pkey.data, pkey.len) % NODEI_CONDITION_LOCKS);
 }
 
-/* Takes `locks` and returns the set to pass to unlock_partitions(). Takes nothing and returns 0 if
- * the session already holds the locks that it needs. */
+/* Takes `locks` and returns the set to pass to unlock_partitions(). A session that already holds
+ * locks is inside a conditional write or a transaction, which has locked all of its partitions. In
+ * that case this function takes nothing and returns 0. */
 static uint64_t lock_partitions(struct node_session *session, uint64_t locks)
 {
     if (session->has_locks || !locks)
@@ -233,7 +234,8 @@ static int evaluate_condition(struct node_session *session, const struct base_ta
     if (rc == BASE_OK && slices.count)
         rc = read_rows(session, table, &cmd, level, &rows, err);
     cmd.slices = (struct base_slices){0};
-    /* a row brings the static row with it */
+    /* A row that was found comes with its partition's static row. If none was found, the static row
+     * has to be read separately. */
     if (rc == BASE_OK && rows.live.count == 0 && table->static_count)
         rc = read_rows(session, table, &cmd, level, &rows, err);
     if (rc == BASE_OK)
@@ -421,9 +423,13 @@ static int write_once(struct node_session *session, const struct base_table *tab
     return rc;
 }
 
-/* Ends an attempt to write that began at session->write_epoch, and returns whether to repeat it.
- * The store refuses a write that a TRUNCATE has overtaken, because what it read (a condition, a
- * counter, the old rows of a view) is gone. */
+/* Ends an attempt to write that returned `rc`, and returns true if it must be repeated.
+ *
+ * An attempt may read before it writes: the rows of a condition, a counter's value, or the old rows
+ * for a view update. If the table is truncated in between, the write would be based on data that no
+ * longer exists. The attempt therefore passes the schema epoch at which it began
+ * (session->write_epoch) to the store, which returns STALE if a TRUNCATE has happened since. The
+ * attempt is repeated once the newer epoch is visible. */
 static bool end_attempt(struct node_session *session, int rc)
 {
     const uint64_t epoch = session->write_epoch;
@@ -458,7 +464,8 @@ static int write_with_retry(struct node_session *session, const struct base_tabl
 
 /* Reads. */
 
-/* Completes a materialized view before it is read. The session remembers a success. */
+/* Finishes building a materialized view, if necessary, before it is read. The session caches the
+ * fact that the view is built, so later reads skip the check. */
 static int ensure_view_built(struct node_session *session, const struct base_table *view,
                              struct base_err *err)
 {
@@ -595,6 +602,8 @@ static int open_lazy_reads(struct node_session *session, struct base_transaction
     return BASE_OK;
 }
 
+/* Makes one attempt at a transaction. Locks all its partitions, lets `decide` read the rows and
+ * choose the mutations, and commits them. */
 static int transact_once(struct node_session *session, struct base_transaction *t,
                          struct base_err *err)
 {

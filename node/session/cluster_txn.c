@@ -1,6 +1,6 @@
-/* Transactions in a cluster, executed on the loop thread. A plain write to a transactional table
- * runs as a transaction without reads, so that it cannot come between another transaction's read
- * and write.
+/* Transactions in a cluster, executed on the loop thread. A transactional table is one whose
+ * `transactional_mode` enables serializable transactions. A plain write to such a table runs as a
+ * transaction without reads, so that it cannot come between another transaction's read and write.
  *
  * Invariants:
  *  1. A transaction has at most one mutation per partition. The mutations that SQL buffered row by
@@ -20,8 +20,9 @@
 #include <semaphore.h>
 #include <unistd.h>
 
-/* A write that raced with DROP TABLE can fail in many ways, depending on which node learned of the
- * drop first. The client is given INVALID in all of them, as if it had come a moment later. */
+/* Replaces the outcome of a write that raced with DROP TABLE by INVALID. Such a write can fail in
+ * many ways, depending on which node learned of the drop first. INVALID is what the client would
+ * have received had it sent the write a moment later. */
 static void fail_as_dropped(struct repl_outcome *outcome)
 {
     outcome->repeat_safe = false;
@@ -133,7 +134,8 @@ static void finish_write(struct transactional_write *p)
 {
     struct repl_write *write = p->write;
     struct repl_outcome *outcome = &write->outcome;
-    /* After a commit, the write must not fail with a code that means that nothing was written. */
+    /* If an earlier transaction of this write has committed, part of the write is stored. An error
+     * that promises that nothing was written would be wrong, so report UNKNOWN instead. */
     if (outcome->rc != BASE_OK && p->has_committed &&
         base_err_outcome(outcome->rc) != BASE_OUTCOME_MAYBE)
         outcome->rc =
@@ -239,6 +241,7 @@ static void write_as_transaction(struct nodei_cluster *cluster, struct repl_writ
         finish_write(p);
 }
 
+/* Returns true if `spec` is an unconditional write that includes a transactional table. */
 static bool is_transactional(const struct nodei_cluster *cluster, const struct base_write *spec)
 {
     const struct base_schema *schema = repl_schema(cluster->repl);
@@ -283,7 +286,8 @@ static void call_start(struct net_task *task)
     nodei_transaction_start(call->cluster, &call->transaction);
 }
 
-/* Not interruptible: the transaction is in the caller's memory, and has its own timeout. */
+/* The wait cannot be interrupted, because the loop uses the caller's memory until the transaction
+ * ends. The transaction has its own timeout. */
 int nodei_transact_in_cluster(struct node_session *session, struct base_transaction *spec,
                               struct base_err *err)
 {

@@ -30,7 +30,8 @@ struct target {
     struct base_read cmd;  /* reads that row; points to `row` */
 };
 
-/* Decodes the mutation at the start of `mutations`, which is our own encoding. */
+/* Fills *out from the first mutation in `mutations`. This process encoded it, so decoding cannot
+ * fail. */
 static void decode_target(struct base_slice mutations, int64_t now_s, struct target *out)
 {
     struct base_reader in = base_reader(mutations);
@@ -167,6 +168,8 @@ static int report_race(struct base_err *err)
                         "was written: run the statement again");
 }
 
+/* Decodes the mutation of the transaction's guard number `guard` from `spec`, the transaction's
+ * buffer. */
 static void decode_guarded(const struct node_session *session, const struct base_write *spec,
                            size_t guard, int64_t now_s, struct target *out)
 {
@@ -203,7 +206,8 @@ static int write_if_all_absent(struct base_transaction *t, struct base_err *err)
 }
 
 /* Tests all guards and writes the buffer in one transaction. Returns INVALID, having written
- * nothing, if the store turns out to belong to a cluster. */
+ * nothing, if this process forwards its requests to a cluster node, which cannot run a transaction
+ * on ordinary tables. */
 static int commit_atomically(struct node_session *session, const struct base_schema *schema,
                              const struct base_write *spec, struct base_err *err)
 {
@@ -237,8 +241,14 @@ static int commit_atomically(struct node_session *session, const struct base_sch
     return rc;
 }
 
-/* Appends a mutation that has no guard. If it was made after a guarded insert it may change that
- * row, whose lightweight transaction chose a later timestamp, so it gets a new timestamp too. */
+/* Appends `m`, a mutation without a guard whose encoding is `bytes`, to `out`, with a new timestamp
+ * if necessary.
+ *
+ * A transaction may insert a row with a guard and then update or delete it. In a cluster the insert
+ * is committed by a lightweight transaction, which chooses its timestamp at commit time. The later
+ * change still has the timestamp from when it was buffered, and would lose to the insert. A
+ * mutation that is newer than the first guard therefore gets the current time, unless its timestamp
+ * is already later. */
 static int put_unguarded(struct node_session *session, const struct base_mutation *m,
                          struct base_slice bytes, struct base_arena *arena, struct base_buf *out)
 {
@@ -253,6 +263,7 @@ static int put_unguarded(struct node_session *session, const struct base_mutatio
     return rc == BASE_OK ? base_buf_put_slice(out, bytes) : rc;
 }
 
+/* Appends the mutations of `spec` that have no guard to `out`, and adds their number to *count. */
 static int collect_unguarded(struct node_session *session, const struct base_write *spec,
                              struct base_buf *out, size_t *count)
 {

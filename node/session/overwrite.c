@@ -22,7 +22,7 @@ static int describe_failure(int rc, struct base_err *err)
 
 int64_t nodei_issue_commit_timestamp(struct node *node)
 {
-    (void)node_timestamp(node); /* a commit uses two */
+    (void)node_timestamp(node); /* reserves commit_us - 1, which the commit's tombstones use */
     return node_timestamp(node);
 }
 
@@ -38,7 +38,8 @@ static int make_read(struct node_session *session, const struct base_mutation *m
     return describe_failure(base_overwrite_find_slices(m, 1, arena, &cmd->slices), err);
 }
 
-/* Summarizes what the session sees of the data that `m` overwrites. */
+/* Reads the data that `m` overwrites, as the session sees it, and sets *out to its summary: the
+ * timestamps at or after `since_us`, without the values. */
 static int read_summary(struct node_session *session, const struct base_table *table,
                         const struct base_mutation *m, int64_t since_us, int consistency,
                         struct base_arena *arena, struct base_slice *out, struct base_err *err)
@@ -120,6 +121,8 @@ static bool is_transactional(const struct base_schema *schema, struct base_uuid 
     return table && table->options.transactional;
 }
 
+/* Fills c->read with the partitions that `t` reads, and sets c->is_serializable if one of them
+ * belongs to a transactional table. */
 static int list_reads(struct commit *c, const struct base_transaction *t, struct base_arena *arena)
 {
     c->read = base_arena_alloc(arena, (t->read_count + 1) * sizeof *c->read);
@@ -134,9 +137,13 @@ static int list_reads(struct commit *c, const struct base_transaction *t, struct
     return BASE_OK;
 }
 
-/* Assigns the final timestamps to the mutation of one partition. Without a transactional table the
- * commit is a set of conditional inserts, and writes to partitions that it has not read are plain
- * writes. */
+/* Assigns the final timestamps to the mutation of one partition.
+ *
+ * In a serializable commit, every mutation is raised above the stored data. It starts from the
+ * commit's time in a transactional table, and from the later of that and its own time in any other
+ * table. A commit that involves no transactional table comes from conditional inserts
+ * (insert_if_absent.c). There, only mutations of partitions that were read are raised. The others
+ * are plain writes and keep their timestamps. */
 static int stamp_partition(const struct commit *c, struct base_transaction_partition partition,
                            struct base_arena *arena, struct base_slice *mutation,
                            struct base_err *err)
@@ -192,9 +199,11 @@ int nodei_stamp_commit(struct node_session *session, const struct base_transacti
 
 /* Buffered writes. */
 
-/* Summarizes the lists that `m` extends in *out. A later statement of the transaction may address
- * list elements by index, so they get their final positions now. That reads the list, and the
- * commit fails if another write changes it. */
+/* Sets *out to the stored element positions of the lists that `m` appends or prepends to. A later
+ * statement of the transaction may address list elements by index, so the new elements need their
+ * final positions when they are buffered, not at commit. The read is recorded for validation, so
+ * the commit fails if another write changes the list meanwhile. Leaves *out unchanged if the
+ * session's reads are not validated. */
 static int read_list_positions(struct node_session *session, const struct base_table *table,
                                const struct base_mutation *m, struct base_arena *arena,
                                struct base_slice *out, struct base_err *err)
@@ -217,6 +226,8 @@ static int read_list_positions(struct node_session *session, const struct base_t
     return rc;
 }
 
+/* Replaces *mutation, the encoding of `m`, with one that has the current time and final positions
+ * for its new list elements. */
 static int stamp_buffered_mutation(struct node_session *session, const struct base_table *table,
                                    const struct base_mutation *m, struct base_arena *arena,
                                    struct base_slice *mutation, struct base_err *err)

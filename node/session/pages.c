@@ -192,7 +192,8 @@ int nodei_pages_read(struct node_session *session, const struct base_table *tabl
     int rc = nodei_txn_open_source(session, cmd, &own, err);
     if (rc != BASE_OK)
         return rc;
-    /* A remote index could omit rows that match once the transaction's writes are merged in. */
+    /* The transaction's writes can make a stored row match the filters. A remote index does not
+     * know those writes and would omit the row, so do not use one. */
     cmd->no_index |= own != NULL;
     rc = request_next(session, table, cmd, consistency, stream, err);
     if (rc == BASE_OK)

@@ -50,8 +50,8 @@ typedef int nodei_pages_open_fn(struct node_session *session, const struct base_
 BASE_MUST int nodei_pages_read(struct node_session *session, const struct base_table *table,
                                struct base_read *cmd, int consistency, struct nodei_stream *stream,
                                nodei_pages_open_fn *request_next, struct base_err *err);
-/* Implements the backend's `park`. Closes the pages and the source of the transaction's writes, and
- * keeps the stream's memory for reuse. */
+/* Implements nodei_backend.release_stream. Closes the pages and the source of the transaction's
+ * writes, and keeps the stream's memory for reuse. */
 void nodei_pages_release_stream(struct nodei_stream *stream);
 
 #endif

@@ -79,8 +79,10 @@ static void free_stream(struct node_read *read)
     read->stream = (struct nodei_stream){0};
 }
 
-/* A materialized view is updated at commit, so it cannot show the transaction's own writes. A
- * statement outside BEGIN does not expect to see them. */
+/* Returns INVALID if a materialized view cannot be read now. Views are updated at commit, so inside
+ * BEGIN a view would not show the transaction's own writes to its base table, and the read is
+ * rejected if there are any. A statement outside BEGIN does not expect to see its own writes. A
+ * view of a transactional table cannot be read inside a transaction at all. */
 static int check_view_readable(struct node_session *session, const struct base_table *view,
                                struct base_err *err)
 {
@@ -103,6 +105,8 @@ static int check_view_readable(struct node_session *session, const struct base_t
                         "base table; read the view first, or commit");
 }
 
+/* Opens read->stream, through read validation if the table requires it and otherwise through the
+ * backend. Reuses the previous stream's memory if the backend is the same. */
 static int open_stream(struct node_read *read, const struct base_table *table, int consistency,
                        struct base_err *err)
 {
@@ -117,7 +121,8 @@ static int open_stream(struct node_read *read, const struct base_table *table, i
     if (rc != BASE_OK)
         return rc;
     const struct nodei_backend *backend = node->backend;
-    /* inherited across fork(): the stream's threads do not exist here */
+    /* A stream that was inherited across fork() belongs to the parent's store, whose threads do not
+     * exist here. Abandon it without closing it. */
     if (read->age != node->age)
         read->stream = (struct nodei_stream){0};
     else if (read->backend != backend) /* the store has changed owners since the last read */
@@ -206,7 +211,8 @@ unsigned node_max_keys_per_read(const struct node_session *session, const struct
 {
     const struct node *node = session->node;
     unsigned ahead =
-        node->coordinator_only ? node->backend->keys_ahead : 0; /* a member has local rows */
+        /* a member stores rows itself, so only a coordinator-only node prefetches by key */
+        node->coordinator_only ? node->backend->keys_ahead : 0;
     return ahead && table->partition_key_count > 1 ? 1 : ahead;
 }
 

@@ -1,13 +1,14 @@
 /* Read validation (optimistic concurrency control) for SQL transactions on transactional tables.
  * The session records a digest of each read. Every further read, and the commit, repeats all
- * recorded reads in one atomic round (base/row/transaction.h) and fails with CONFLICT if a digest
- * has changed.
+ * recorded reads in one round, which is a single atomic backend transaction
+ * (base/row/transaction.h), and fails with CONFLICT if a digest has changed.
  *
  * Invariants:
  *  1. Everything that a transaction has read by partition key was true at one moment: that of its
  *     last read, or of its commit if it writes.
- *  2. After a conflict nothing more is read or written until the transaction ends. If the end
- *     cannot be learned (NODE_READS_UNKNOWN_START), the record is discarded instead.
+ *  2. After a conflict nothing more is read or written until the transaction ends. SQLite does not
+ *     always report the end of a transaction that has only read (NODE_READS_UNKNOWN_START). The
+ *     session would then fail forever, so in that case the record is discarded instead.
  *  3. A read is recorded as it would be sent to a replica, without filters and column selection.
  *     Rows that the statement did not return may therefore cause a conflict.
  *  4. A scan cannot be part of an atomic round, so only an autocommit statement may scan. Its
@@ -42,10 +43,11 @@ struct read_list {
     struct checked *all;
     size_t count, cap;
 };
+/* The record of a transaction's reads: those of single partitions, and scans. */
 struct nodei_checked_reads {
     struct base_arena arena;
     struct read_list partitions, scans;
-    bool conflict;
+    bool conflict; /* a conflict was detected (invariant 2) */
 };
 
 static int conflict(struct base_err *err)
@@ -142,10 +144,10 @@ struct round {
     struct node_session *session;
     struct base_arena arena;
     struct base_read *cmds;
-    const struct base_write *write; /* NULL if the round only reads */
-    struct base_buf *page, mutations;
+    const struct base_write *write;   /* NULL if the round only reads */
+    struct base_buf *page, mutations; /* receives the rows of each read in turn */
     size_t mutation_count;
-    bool conflict;
+    bool conflict; /* a digest has changed */
 };
 
 /* Serializes the rows of `read` into `page`. */
@@ -196,6 +198,7 @@ static int add_partition(struct round *round, const struct base_uuid *table_id,
     return BASE_OK;
 }
 
+/* Decodes `command`, and adds the read and its partition to the round. */
 static int add_read(struct round *round, const struct base_schema *schema,
                     const struct base_uuid *table_id, struct base_slice command,
                     struct base_err *err)
@@ -378,7 +381,13 @@ static int read_and_record(struct node_session *session, const struct base_table
     return rc;
 }
 
-/* Applies invariant 2 to the result of a read. */
+/* Processes `rc`, the result of a read, and returns the code to report. A conflict is remembered so
+ * that the rest of the transaction fails (invariant 2).
+ *
+ * That requires the session to learn when the transaction ends. If it might not, the record may
+ * hold reads of an earlier transaction, and is discarded after a conflict so that a retry starts
+ * afresh. For the same reason, with NODE_READS_UNKNOWN_START an exceeded limit is reported as a
+ * conflict: the leftover reads may have caused it, and a retry can succeed. */
 static int handle_read_result(struct node_session *session, int rc, struct base_err *err)
 {
     const bool may_be_stale = !session->txn.open && session->read_scope != NODE_READS_TRANSACTION;
@@ -390,7 +399,9 @@ static int handle_read_result(struct node_session *session, int rc, struct base_
     session->checked->conflict |= rc == BASE_E_CONFLICT;
     if (!may_be_stale || rc != BASE_E_CONFLICT)
         return rc;
-    /* When the callback is told of a write, the session's user learns when the transaction ends. */
+    /* Announce a write to the callback. That makes the SQL layer join SQLite's transaction, which
+     * opens session->txn and guarantees that its end is reported. If that fails, discard the
+     * record. */
     if (session->read_scope == NODE_READS_UNKNOWN_START)
         (void)call_access_callback(session, true, NULL);
     if (!session->txn.open)
@@ -407,7 +418,9 @@ int nodei_open_validated_read(struct node_session *session, const struct base_ta
         return base_err_set(err, BASE_E_INVALID,
                             "inside BEGIN a transactional table can be read only by partition "
                             "key: add = or IN on the whole key, or scan before BEGIN");
-    /* From its first read on, a transaction is atomic even in unlogged mode. */
+    /* In unlogged mode, writes are normally sent early and without atomicity. A transaction with a
+     * validated read is atomic from that read on, so first send the writes that were buffered
+     * before it. */
     int rc = node_session_is_batch_unlogged(session) ? node_txn_apply(session, err) : BASE_OK;
     if (rc == BASE_OK)
         rc = ensure_read_record(session, err);
@@ -471,7 +484,9 @@ static int record_written_partitions(struct nodei_checked_reads *reads,
     return rc;
 }
 
-/* Returns CONFLICT if a scan would now give other rows (invariant 4). */
+/* Repeats the recorded scans, and returns CONFLICT if one gives other rows (invariant 4). It first
+ * records the current digests of the partitions that `write` changes. The commit's round validates
+ * those, which detects a change to them between the repeated scan and the commit. */
 static int validate_scans(struct node_session *session, const struct base_write *write,
                           struct base_buf *page, struct base_err *err)
 {

@@ -58,7 +58,7 @@ BASE_MUST int nodei_write_unguarded(struct node_session *session, const struct b
 /* Like nodei_write_unguarded, but does not validate the reads. */
 BASE_MUST int nodei_txn_send(struct node_session *session, const struct base_write *spec,
                              struct base_err *err);
-/* Evaluates what->condition on the rows that the session sees. If it holds, passes the mutation to
+/* Evaluates spec->condition on the rows that the session sees. If it holds, passes the mutation to
  * node_write; otherwise returns CONDITION. The caller prevents or detects concurrent changes. */
 BASE_MUST int nodei_evaluate_and_write(struct node_session *session, const struct base_table *table,
                                        const struct base_write *spec, struct base_buf *current,
@@ -100,11 +100,14 @@ BASE_MUST int nodei_transact_now(struct node_session *session, struct base_trans
 
 /* Timestamps of conditional writes and transactions (overwrite.c). */
 
-/* Issues the timestamps of one commit, and returns base_overwrite.commit_us. */
+/* Reserves the two consecutive timestamps that a commit uses, and returns the later one
+ * (base_overwrite.commit_us). Tombstones of partitions, ranges, rows and collections get the
+ * earlier one, so that they do not shadow the commit's own cells. */
 int64_t nodei_issue_commit_timestamp(struct node *node);
-/* Passes the single mutation of `spec`, whose condition has been found to hold, to node_write. Its
- * timestamps are first raised above those of the data that the session sees, unless its commit will
- * do that. */
+/* Passes the single mutation of `spec`, whose condition has been found to hold, to node_write. The
+ * write must replace the data that the condition saw, even if that data has later timestamps, so
+ * the mutation's timestamps are first raised above them. This step is skipped for a transactional
+ * table, whose commit raises them, and for a backend whose replicas evaluate conditions. */
 BASE_MUST int nodei_write_above_stored(struct node_session *session, const struct base_table *table,
                                        const struct base_write *spec, struct base_err *err);
 /* Appends t->mutations to `out` with their final timestamps, one mutation for each partition, and
@@ -115,15 +118,17 @@ BASE_MUST int nodei_stamp_commit(struct node_session *session, const struct base
  * transaction's statements take effect in their order. The new mutations live in `arena`. */
 BASE_MUST int nodei_stamp_buffered(struct node_session *session, struct base_arena *arena,
                                    struct base_write *spec, struct base_err *err);
-/* Like nodei_txn_open_source, but the writes win against all rows of `page`, as they will at
- * commit. */
+/* Like nodei_txn_open_source, but shifts the timestamps of the buffered writes above all those in
+ * `page`, which holds the stored rows. The commit will raise them too, so a merge of the two shows
+ * what the transaction is going to store. */
 BASE_MUST int nodei_txn_open_source_above(struct node_session *session, const struct base_read *cmd,
                                           struct base_slice page, struct base_source **out,
                                           struct base_err *err);
 
-/* Opens the backend's read of an ordinary table. In a transaction that has used a transactional
- * table, the buffered writes win against the stored rows, as they will at commit. That costs a
- * second read if `cmd` covers any of them. */
+/* Opens the backend's read of an ordinary table. If the transaction has used a transactional table,
+ * its commit will raise the timestamps of all its writes above the stored data. The read then has
+ * to show the buffered writes in place of stored rows with later timestamps. If `cmd` covers any
+ * buffered write, that costs a second read, which finds the newest stored timestamp. */
 struct nodei_stream;
 BASE_MUST int nodei_read_ordinary(struct node_session *session, const struct base_table *table,
                                   struct base_read *cmd, int consistency,
@@ -151,12 +156,15 @@ BASE_MUST int nodei_open_validated_read(struct node_session *session,
                                         const struct base_table *table, const struct base_read *cmd,
                                         struct base_buf *page, struct base_source **out,
                                         struct base_err *err);
+/* Returns true if the session has a record of reads of transactional tables, which its commit must
+ * validate. */
 bool nodei_has_validated_reads(const struct node_session *session);
 /* Returns a hash that identifies a partition among those of one transaction. */
 uint64_t nodei_hash_partition(struct base_uuid table_id, struct base_slice pkey);
-/* Returns `count` plus the number of partitions that the transaction has read and whose hashes are
- * not among the `count` entries of `written`. The result may be too high if it does not exceed
- * BASE_TRANSACTION_PARTITIONS_MAX. Returns 0 if no partition has been read. */
+/* Counts the partitions that a transaction reads or writes, for comparison with
+ * BASE_TRANSACTION_PARTITIONS_MAX. `written` holds the `count` hashes of the written partitions.
+ * Duplicates are removed only while the total exceeds the limit, so a result within the limit may
+ * be too high. Returns 0 if no partition has been read. */
 size_t nodei_count_partitions_with_reads(const struct node_session *session,
                                          const uint64_t *written, size_t count);
 /* Returns CONFLICT if a recorded read has changed. The caller applies `write` afterwards. */
@@ -167,8 +175,10 @@ BASE_MUST int nodei_validate_and_write(struct node_session *session, const struc
                                        struct base_err *err);
 
 /* Fetches the members' liveness again after a request of a coordinator-only node has found too few
- * replicas. Blocks for about a second at most. Returns true if the request should be repeated, and
- * false on a member, after an interrupt, and if the contacts are silent. */
+ * replicas. Such a node learns liveness from its contact points, so a replica that it considers
+ * dead may be back. Blocks for about a second at most. Returns true if the request should be
+ * repeated. Returns false on a cluster member, after an interrupt, and if the fetch has not ended
+ * in time. */
 bool nodei_refresh_liveness(struct node_session *session);
 
 /* Releases the session's reference to its reusable write request. `call` may be NULL. */

@@ -117,7 +117,8 @@ static int read_progress(struct node_session *session, struct progress *p, struc
     return rc;
 }
 
-/* Builds one page of the view, and writes its rows and the build progress as one group. */
+/* Builds one page of the view from the base rows in the token range (`after`, `upto`], continuing
+ * where `scan` stopped. Writes the view's rows and the build progress as one group. */
 static int build_page(struct node_session *session, const struct base_schema *schema,
                       const struct base_table *view, struct base_view_scan *scan,
                       struct progress *p, int64_t after, int64_t upto, struct base_err *err)
@@ -192,7 +193,9 @@ static int build_remaining(struct node_session *session, const struct base_schem
     session->write_epoch = schema->epoch;
     while (rc == BASE_OK && !p->found.done)
         rc = build_page(session, schema, view, &scan, p, after, upto, err);
-    if (rc == BASE_E_STALE) { /* the rest was truncated, and later writes maintain the view */
+    /* The base table was truncated during the build. No old rows remain to be copied, and every
+     * later write updates the view itself, so the view is complete. */
+    if (rc == BASE_E_STALE) {
         base_err_clear(err);
         rc = mark_view_built(session, view, p, err);
     }
@@ -200,7 +203,8 @@ static int build_remaining(struct node_session *session, const struct base_schem
     return rc;
 }
 
-/* Takes build_mutex only for an incomplete view, so that a build delays no reads of other views. */
+/* Builds the rest of the view unless its recorded progress shows that it is complete. Takes
+ * build_mutex only for an incomplete view, so that a build delays no reads of other views. */
 static int build_if_incomplete(struct node_session *session, const struct base_schema *schema,
                                const struct base_table *view, struct base_err *err)
 {

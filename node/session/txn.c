@@ -188,7 +188,9 @@ static int append_write(struct node_session *session, const struct base_table *t
     return BASE_OK;
 }
 
-/* Returns false if no mutation is of a transactional table, or if Cassandra orders the writes. */
+/* Returns true if the write may include a transactional table and so needs append_stamped().
+ * `table` is the table of only one mutation, so any write of several mutations qualifies. Returns
+ * false for a backend without transactions (cassandra://), where the server orders the writes. */
 static bool may_be_transactional(const struct node_session *session, const struct base_table *table,
                                  const struct base_write *spec)
 {
@@ -210,7 +212,9 @@ static int append_stamped(struct node_session *session, const struct base_table 
     return rc;
 }
 
-/* Sends an unconditional write immediately, or buffers it in the open transaction. */
+/* Sends an unconditional write immediately, or buffers it in the open transaction. In unlogged
+ * mode, where a transaction is not atomic, the buffer is sent whenever it would exceed one
+ * chunk. */
 static int write_plain(struct node_session *session, const struct base_table *table,
                        const struct base_write *spec, struct base_err *err)
 {

@@ -59,7 +59,9 @@ int nodei_describe_full_buffer(const struct node_session *session, int rc, struc
         return base_err_set(err, BASE_E_LIMIT, "the transaction does not fit in memory: %s",
                             node_session_is_batch_unlogged(session) ? "commit more often"
                                                                     : SIZE_REMEDY);
-    if (node->coordinator_only || node->foreign) /* ringlet_connect has no option for the limit */
+    /* These nodes are opened by ringlet_connect, which has no transaction_size_max option, so the
+     * message must not name it. */
+    if (node->coordinator_only || node->foreign)
         return report_cluster_size_exceeded(session->txn.buf.len_max, err);
     return base_err_set(err, BASE_E_LIMIT,
                         "the transaction is larger than transaction_size_max (%zu KiB): %s",
@@ -86,8 +88,11 @@ static void count_partition(struct nodei_write_checks *checks, struct nodei_tall
     checks->partitions[tally->partition_count++] = hash;
 }
 
-/* A serializable transaction has a limit on every backend, and the partitions that it has read
- * count too. A cluster also runs a logged write to a transactional table as such a transaction. */
+/* Returns LIMIT if COMMIT would run as a serializable transaction over more than
+ * BASE_TRANSACTION_PARTITIONS_MAX partitions. It runs as one in two cases. If the transaction has
+ * validated reads, it does so on every backend, and the partitions that it has read count too.
+ * Without reads, it does so only for a logged write to a transactional table in a cluster, which a
+ * nonzero `cluster_size_max` indicates. */
 static int check_partition_count(const struct node_session *session,
                                  const struct nodei_tally *tally, struct base_err *err)
 {
@@ -219,7 +224,9 @@ int nodei_check_buffered_writes(struct node_session *session, const struct base_
     if (backend->check_available)
         rc = check_replicas(&walk, backend, &tally, consistency, err);
     else
-        checks->cluster_size_max = 0; /* this process may have become the owner */
+        /* The backend is a standalone store, so no cluster limit applies. An earlier backend may
+         * have set one, before this process became the owner of the data directory. */
+        checks->cluster_size_max = 0;
     if (walk.schema)
         base_schema_release(walk.schema);
 

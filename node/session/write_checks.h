@@ -4,7 +4,8 @@
  * the result of COMMIT. A write is therefore rejected when it is buffered if COMMIT is already
  * known to fail. The checks are advisory: COMMIT still enforces every rule itself.
  *
- * All functions run on the session's thread. */
+ * A transaction is logged, that is, atomic, unless the session has chosen
+ * ringlet_batch('unlogged'). All functions run on the session's thread. */
 #ifndef NODE_SESSION_WRITE_CHECKS_H
 #define NODE_SESSION_WRITE_CHECKS_H
 

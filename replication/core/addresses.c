@@ -41,6 +41,9 @@ void repli_route_set(struct repl *repl, const struct ring_member *member, uint32
     memcpy(repl->routes[at].address, address.data, address.len);
 }
 
+/* Drops the route of a host that has left the ring, or whose address in the ring has changed since
+ * the route was set. A change to a placeholder does not count: it only means that another member
+ * has taken the old address, so the route is still the only way to reach the host. */
 void repli_routes_prune(struct repl *repl)
 {
     for (size_t i = repl->route_count; i-- > 0;) {

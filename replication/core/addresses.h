@@ -1,10 +1,12 @@
-/* Routes to members that have moved, and the resolved addresses of the seeds' host names. These
- * addresses are neither in the configuration nor in the ring, and are kept in memory only.
+/* Routes to members whose address has changed, and the resolved addresses of the seeds' host names.
+ * These addresses are neither in the configuration nor in the ring, and are kept in memory only.
  *
- * A member's address is recorded in the metadata log, which cannot change until a majority of the
- * voters reach each other. A route bridges that gap: rpc.c sends every message for the member's
- * host ID along it. A wrong route is harmless, because the transport delivers a message only to the
- * host ID that it is addressed to. */
+ * A member's address is recorded in the metadata log, and recording a new one needs a majority of
+ * the log's voters. If most voters restart at new addresses, they cannot reach each other at the
+ * recorded ones, and so could never record the new ones. A route solves this by overriding the
+ * recorded address locally: rpc.c sends every message for the member's host ID to the route's
+ * address. A wrong route is harmless, because the transport delivers a message only to the host ID
+ * that it is addressed to. */
 #ifndef REPLICATION_CORE_ADDRESSES_H
 #define REPLICATION_CORE_ADDRESSES_H
 
@@ -14,7 +16,8 @@
 /* An address that overrides a member's address in the ring. A member has at most one route. */
 struct repli_route {
     struct base_uuid host_id;
-    uint32_t generation;     /* the member's generation when it announced the address */
+    /* the member's generation (number of starts) when it announced the address */
+    uint32_t generation;
     uint64_t logged_address; /* the hash of its address in the ring at that time */
     char address[RING_ADDRESS_LEN_MAX + 1];
 };

@@ -37,8 +37,9 @@ static const char *get_trace_name(const struct repl_store_op *op)
     return op->kind == REPL_STORE_WRITE ? "WRITE" : op->kind == REPL_STORE_READ ? "READ" : "STORE";
 }
 
-/* Undoes the accounting of repli_store_submit(), restores the submitter's `done`, and reports a
- * successful write to Paxos if that has unapplied proposals. */
+/* Undoes the accounting of repli_store_submit() and restores the submitter's `done`. While Paxos
+ * has proposals that are not in the store yet, it is told of each successful write, which may have
+ * applied one of them. */
 static void finish_store_op(struct repl *repl, struct repl_store_op *op)
 {
     if (BASE_UNLIKELY(op->observer))
@@ -64,8 +65,10 @@ static void store_op_done(struct repl_store_op *op)
     repli_event_end(repl);
 }
 
-/* Returns whether the operation must be refused while this replica's data is too old. Reads and
- * writes of internal tables are allowed, and so is importing blocks. */
+/* Returns whether the operation accesses the data of user tables. Such operations are refused while
+ * this node runs on an old copy of its data directory (`repl->is_too_old`), whose rows may have
+ * been deleted since. Reads and writes of internal tables are allowed, and so is importing blocks
+ * from other replicas. */
 static bool touches_user_table(const struct repl *repl, const struct repl_store_op *op)
 {
     struct base_reader in = base_reader(op->group);

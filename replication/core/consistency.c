@@ -4,13 +4,15 @@
  * Invariants:
  *  1. The requirement derives from the replication factor, not from the number of members. A
  *     cluster that is too small for it is unavailable.
- *  2. A write to a pending range must meet its level among both the previous and the future owners,
- *     so a later read of either set sees it. Each set's requirement derives from its size, because
- *     the replication options describe only the future owners. If a set has no replica in the data
- *     centre of a local level, its replicas in all data centres count. Otherwise only the new
- *     owners would have the row, and they might be lost before it is copied. (Cassandra instead
- *     waits for one more acknowledgment per pending replica, which means all three when the factor
- *     goes from 1 to 3.) */
+ *  2. A write to a pending range (one that is moving to new owners, `range->move`) must meet its
+ *     level among both the previous and the future owners, so a later read of either set sees it.
+ *     Each set's requirement derives from its size, because the replication options describe only
+ *     the future owners. (Cassandra instead waits for one more acknowledgment per pending replica,
+ *     which means all three when the factor goes from 1 to 3.)
+ *  3. At a local level such as LOCAL_QUORUM, one of those two sets may have no replica in the local
+ *     data centre, for example while that data centre is being added. The set's replicas in all
+ *     data centres then count. Otherwise a write could be acknowledged by new owners alone, and be
+ *     lost with them before it is copied. */
 #include "base/consistency.h"
 #include "replication/core/core.h"
 #include "replication/replication.h"
@@ -75,8 +77,9 @@ int repli_get_requirement(const struct repl *repl, const struct ring_placement *
     case BASE_CL_LOCAL_SERIAL:
         if (is_write)
             break;
-        /* Any majority sees an LWT that a majority has accepted, because replicas delay reads of it
-         * until it is written (replication/paxos/). */
+        /* A serial read needs only an ordinary quorum. A chosen lightweight transaction (LWT) has
+         * been accepted by a majority, so every quorum includes a replica that accepted it. That
+         * replica delays the read until it has written the value (replication/paxos/). */
         out->local_only = consistency == BASE_CL_LOCAL_SERIAL;
         out->required = quorum_of(out->local_only ? ring_placement_rf(placement, repl->config.dc)
                                                   : placement->rf_total);
@@ -114,7 +117,7 @@ static unsigned count_replicas(const struct repl *repl, const struct ring_placem
 }
 
 /* Returns the data centre in which the level must be met, or NULL if all replicas count (invariant
- * 2). */
+ * 3). */
 static const struct base_slice *get_required_dc(const struct repl *repl,
                                                 const struct repli_requirement *need,
                                                 const struct ring_placement *placement,

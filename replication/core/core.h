@@ -59,9 +59,9 @@ struct repli_timer {
 };
 /* Returns the monotonic time in nanoseconds at which the current event began. */
 uint64_t repli_now(const struct repl *repl);
-/* These return trusted time: the system clock while it agrees with the cluster time, and the
- * cluster time otherwise (base/timestamp/trusted_time.h). Only the comparison of clocks may read
- * the wall clock of the port directly. */
+/* These return trusted time: the system clock while it agrees with the cluster time (the median of
+ * the members' clocks), and the cluster time otherwise (base/timestamp/trusted_time.h). Only the
+ * code that measures clock skew may read the wall clock of the port directly. */
 int64_t repli_now_us(const struct repl *repl);
 int64_t repli_now_s(const struct repl *repl);
 /* Returns a timestamp for local bookkeeping, which needs order but not the time of day. Work that
@@ -93,13 +93,15 @@ struct repli_call {
     /* The shared buffer that holds the body (base/bytes.h). If NULL, the transport copies the
      * body. */
     struct base_shared *bytes;
-    struct base_uuid to; /* zero for a seed */
+    struct base_uuid to; /* the peer's host ID; zero for a seed whose ID is not known yet */
     uint64_t id, sent_ns;
     struct repli_timer timer;     /* the timeout; fires at once if sending failed */
     struct base_hash_entry by_id; /* in repl->calls */
     uint64_t observer;            /* trace observer id, or 0 */
     int send_rc;                  /* the error from sending, which `timer` reports; else 0 */
     uint8_t verb;
+    /* `pending` is set from the start of the call until it ends or is cancelled. `unanswered` is
+     * set if the transport reported that no reply will come. */
     bool pending, unanswered;
 };
 struct repli_peer {
@@ -182,11 +184,14 @@ struct repli_paxos_waiter {
      * continue. */
     void (*resume)(struct repl *repl, struct repli_paxos_waiter *wait);
     struct repli_paxos_waiter *next;
-    bool is_late; /* the read must restart on all replicas */
+    /* Paxos could not resolve the write here, so the coordinator must restart the read on all
+     * replicas. */
+    bool is_late;
 };
 struct repli_paxos_hooks {
-    /* Returns whether a proposal accepted here before the last ownership change is still
-     * unresolved. Streaming waits until there is none. */
+    /* Returns whether a proposal that this node accepted before range ownership last changed is
+     * still unresolved. It may have been chosen without being in the store yet, so streaming waits
+     * until there is none. */
     bool (*has_unresolved_before_move)(const struct repl *repl);
     /* Returns whether the read must wait, and queues `wait` if so. Called only while
      * `repl->undecided` is nonzero. */
@@ -232,9 +237,9 @@ struct repl {
     struct repl_config config; /* its slices point into `arena` */
     struct base_arena arena;
     struct repl_ports ports;
-    struct base_slice own_address;
-    uint64_t now_ns; /* monotonic time of the current event */
-    unsigned depth;  /* nesting depth of events; 0 outside any */
+    struct base_slice own_address; /* the configured address of this node */
+    uint64_t now_ns;               /* monotonic time of the current event */
+    unsigned depth;                /* nesting depth of events; 0 outside any */
     /* Current snapshots, always of the same epoch. */
     struct base_schema *schema;
     struct ring_state *ring;
@@ -244,9 +249,11 @@ struct repl {
      * cluster time from its contact and keeps the sample in `own_clock`. A member uses `own_clock`
      * only to record when its skew was logged. */
     int64_t cluster_wall_us, clock_ahead_us;
-    /* `cluster_wall_us` reflects all live members, or a majority that agrees. */
+    /* Whether `cluster_wall_us` is reliable enough to report to coordinator-only nodes: the clocks
+     * of all live members have been measured, or those of a majority agree. */
     bool has_all_clocks;
-    /* the measured cluster time minus the monotonic clock (base/timestamp/trusted_time.h) */
+    /* The last accepted cluster time minus the local monotonic clock. Trusted time checks the
+     * system clock against it (base/timestamp/trusted_time.h). */
     int64_t reference_us;
     /* When the local clock or the cluster time began to contradict `reference_us`, or 0. On a
      * coordinator-only node, when the reference was last contradicted. */
@@ -280,15 +287,17 @@ struct repl {
      * log. */
     size_t meta_ops;
     bool draining, closing, started;
-    /* This node runs on an old copy of its directory (replication/repair/old_copy.c). The store
-     * refuses all access to user tables meanwhile. */
+    /* This node was started from an old copy of its data directory, such as a backup, and may hold
+     * rows whose tombstones the other replicas have purged (replication/repair/old_copy.c). Access
+     * to user tables is refused while this is set. */
     bool is_too_old;
     /* The wall-clock time at which the data directory was last known to be current. */
     int64_t current_s;
-    /* An epoch since which the purge horizon (the time of the last recorded repair, before which
-     * tombstones may be purged) has not moved. A peer that is behind it may run on an old copy of
-     * its directory without having found out yet, so its reads and writes are refused until it
-     * catches up. */
+    /* An epoch since which the purge horizon has not moved. The horizon is the time of the last
+     * recorded repair, and older tombstones may be purged. A node that was restored from an old
+     * backup finds that out only by catching up with the metadata log, and until then it could
+     * bring deleted rows back. Reads and writes from a peer at an earlier epoch than this are
+     * therefore refused. */
     uint64_t horizon_epoch;
     /* The join was rejected. This node may be a copy of a live member, with the same identity. */
     bool is_refused;
@@ -299,12 +308,14 @@ struct repl {
     /* Replaces the store's `submit` for writes while materialized views exist
      * (replication/view/update.c). */
     enum repl_progress (*views_submit)(struct repl *repl, struct repl_store_op *op);
-    const struct repli_paxos_hooks *decisions;
-    size_t undecided;   /* partitions with a possibly chosen write that is not applied here yet */
-    bool is_abstaining; /* this node has lost Paxos state (replication/paxos/recovery.c) */
+    const struct repli_paxos_hooks *decisions; /* the entry points of Paxos */
+    size_t undecided; /* partitions with a possibly chosen write that is not applied here yet */
+    /* This node has lost Paxos state, and abstains from voting because it might break a promise
+     * that it has forgotten (replication/paxos/recovery.c). */
+    bool is_abstaining;
     struct repli_fence *fences; /* ranges where the store may have lost data (fences.h) */
     size_t fence_count;
-    struct repli_timer fences_timer;
+    struct repli_timer fences_timer; /* reloads `fences` after a delay */
     struct repl_stats stats;
     struct repl_trace_observer *observers; /* list of the registered trace observers */
     /* The trace observer for operations that start now (0 if none), and the last id assigned. */
@@ -335,8 +346,8 @@ struct repl {
     /* The schema leases that this member has granted. A lease lets another node rely on the schema
      * of one epoch for a while without asking (replication/core/leases.c). */
     struct {
-        uint64_t epoch, end_ns; /* of the latest lease */
-        uint64_t older_end_ns;  /* of the latest lease for an earlier epoch than that */
+        uint64_t epoch, end_ns; /* the epoch and the monotonic expiry time of the latest lease */
+        uint64_t older_end_ns; /* the expiry time of the latest lease for an epoch before `epoch` */
     } leases;
 };
 
@@ -355,7 +366,8 @@ int repli_self_index(const struct repl *repl);
 /* Returns whether a request planned at `epoch` must be planned again, because owners have changed
  * or a table was truncated since. */
 bool repli_is_outdated(const struct repl *repl, uint64_t epoch);
-/* Returns STALE if a peer's request at `epoch` is from before the purge horizon last moved. */
+/* Returns STALE if a peer's request at `epoch` is from before the purge horizon last moved (see
+ * `horizon_epoch` in struct repl). */
 BASE_MUST int repli_check_purge_horizon(const struct repl *repl, uint64_t epoch,
                                         struct base_err *err);
 /* Returns whether this node is being decommissioned. */
@@ -385,18 +397,20 @@ BASE_MUST int repli_check_change_supported(const struct repl *repl,
 /* Returns VERSION if the cluster uses a later version than this program supports. */
 BASE_MUST int repli_check_cluster_version(const struct repl *repl, struct base_err *err);
 
-/* Appends `mutations` for later application, stamped with `epoch`, under which they were accepted
- * (base_mutations_put_with_epoch). Every writer that stores or retries mutations must do this, so
- * that the store can discard them after a TRUNCATE. They are appended unchanged until all members
- * support stamps. Returns CORRUPT, NOMEM or LIMIT. */
+/* Appends `mutations` to `out`, stamped with `epoch`, the metadata epoch under which they were
+ * accepted (base_mutations_put_with_epoch). Every writer that stores mutations for later or retries
+ * them must do this: if the table is truncated in between, the stamp tells the store that the
+ * mutations predate the TRUNCATE and must be discarded. They are appended unchanged until all
+ * members support stamps. Returns CORRUPT, NOMEM or LIMIT. */
 BASE_MUST int repli_put_with_epoch(const struct repl *repl, struct base_buf *out,
                                    struct base_slice mutations, uint64_t epoch);
 /* Does the same in place. After a failure the contents of the buffer are undefined. */
 BASE_MUST int repli_stamp_epoch(const struct repl *repl, struct base_buf *mutations,
                                 uint64_t epoch);
 
-/* Submits an operation to the store port and counts it until it completes, which closing depends
- * on. Wraps the operation's `done` so that it runs inside an event. */
+/* Submits an operation to the store port. The operation counts as pending until it completes, and
+ * the module must not be closed meanwhile. Wraps the operation's `done` so that it runs inside an
+ * event. */
 enum repl_progress repli_store_submit(struct repl *repl, struct repl_store_op *op);
 /* Begin and end an event. Events may nest, and the outermost one reads the clock and sets the
  * alarm. A port's `done` callback must enclose its work in these calls. */
@@ -417,8 +431,9 @@ bool repli_batchlog_has_pending_removals(const struct repl *repl);
 
 /* Returns the time, in seconds since 1970, before which the table's tombstones may be purged:
  * gc_grace_seconds have elapsed and, if there are several replicas, all of them have the tombstones
- * (topology.c). The result is the same on every node, because other replicas must not return what
- * one has purged, and a deferred mutation must not resurrect it. */
+ * (topology.c). The result is the same on every node. Otherwise one replica could purge a tombstone
+ * that another still returns, or a hint or batchlog entry could bring back a row whose tombstone is
+ * gone. */
 int64_t repli_gc_before(struct repl *repl, const struct base_table *table, int64_t now_s);
 
 /* Consistency levels (consistency.c). */

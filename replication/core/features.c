@@ -137,7 +137,8 @@ int repli_check_change_supported(const struct repl *repl, const struct base_chan
                                  struct base_err *err)
 {
     enum repl_feature feature = required_feature(change);
-    /* Ignore features of versions later than this program's. */
+    /* A feature of a later version than this program supports means nothing to it, so the change is
+     * treated as an ordinary one. REPL_FEATURE_TEST_ONLY is such a feature. */
     if (feature == REPL_FEATURE_COUNT ||
         repl_features[feature].version > repl->config.versions.greatest)
         return BASE_OK;

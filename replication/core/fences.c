@@ -102,6 +102,8 @@ void repl_on_fences(struct repl *repl)
     repli_event_end(repl);
 }
 
+/* Returns whether the table has fences, none of which is blocked waiting for a replica or for the
+ * operator. */
 bool repli_fences_are_healing(struct repl *repl, struct base_uuid table_id)
 {
     bool any = false;
@@ -116,9 +118,12 @@ bool repli_fences_are_healing(struct repl *repl, struct base_uuid table_id)
     return any;
 }
 
-/* Streaming passes the source's fences on to the new replicas only if no other replica could supply
- * the data: the range has a single previous owner, that owner remains a replica, and some new
- * replica has yet to stream the range. */
+/* Returns whether the new replicas of a pending range may take over the fences of the replica that
+ * they stream from. Streaming normally waits for a fenced source to heal, but a sole replica has
+ * nowhere to refetch from. The new replica then fences the keys in its own store so that the move
+ * can finish, and later fetches what the source can still read. This requires that the range has a
+ * single previous owner, that this owner remains a replica, and that some new replica has yet to
+ * stream the range. */
 bool repli_can_move_inherit_fences(const struct ring_move *move)
 {
     return move && move->from.count == 1 && move->lacking.count > 0 &&

@@ -40,9 +40,12 @@ struct repli_fence *repli_fence_find(const struct repl *repl, uint64_t id);
 bool repli_table_has_fence(const struct repl *repl, struct base_uuid table_id);
 /* Returns whether the table has fences that are all expected to heal soon. Refreshes the list. */
 bool repli_fences_are_healing(struct repl *repl, struct base_uuid table_id);
-/* Returns whether the new replicas of a pending range (`move`, which may be NULL) inherit the
- * source's blocked fences instead of waiting for them to heal. That depends only on the replica
- * sets: it requires a single source that remains a replica. */
+/* Returns whether the new replicas of a pending range (`move`, which may be NULL) may inherit the
+ * fences of the replica that they stream from. Streaming normally waits for the source to heal. If
+ * the source is the only replica, it has nowhere to refetch the data from, and streaming would wait
+ * forever. The new replica then fences the keys in its own store, so that the move can finish. This
+ * function checks only the replica sets: there must be a single source, and it must remain a
+ * replica. */
 bool repli_can_move_inherit_fences(const struct ring_move *move);
 void repli_fences_close(struct repl *repl);
 

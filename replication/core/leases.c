@@ -11,6 +11,8 @@ void repli_lease_grant(struct repl *repl)
     repl->leases.end_ns = repli_now(repl) + repl->config.schema_lease_ns;
 }
 
+/* Returns the time, possibly past, at which the last lease for an epoch before the current one
+ * expires. */
 uint64_t repli_lease_get_outdated_end(const struct repl *repl)
 {
     return repl->leases.epoch < repl_epoch(repl) ? repl->leases.end_ns : repl->leases.older_end_ns;

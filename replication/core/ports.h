@@ -93,9 +93,13 @@ struct repl_fence {
 struct repl_store_repair {
     const struct base_uuid *tables; /* BEGIN */
     size_t table_count;
-    /* results of BEGIN: `bytes` per table, `mark`, and the times */
+    /* result of BEGIN: the total and unrepaired size of each table */
     struct base_repair_bytes *bytes;
+    /* Identifies the SSTables that existed when the repair began. BEGIN sets it, and END marks only
+     * those. */
     struct base_repair_watermark mark;
+    /* END records the ranges as repaired at `at_s`. In both steps, repairs from before `since_s` no
+     * longer count. Both are seconds since 1970. */
     int64_t at_s, since_s;
     const struct base_repaired *repaired; /* END */
     size_t repaired_count;
@@ -120,7 +124,9 @@ struct repl_blocks {
     struct base_uuid table_id;
     size_t span_count; /* at most REPL_BLOCKS_SPANS_MAX */
     const struct repl_span *spans;
-    uint64_t number, files, size_bytes; /* identifies the open export or import */
+    /* `number` identifies the open export or import. `files` and `size_bytes` give the size of an
+     * export. */
+    uint64_t number, files, size_bytes;
     /* COMMIT: the epoch of the request to the source. The result is STALE if the table was
      * truncated since. */
     uint64_t epoch;
@@ -156,8 +162,10 @@ struct repl_store_op {
     int (*consume)(struct repl_store_op *op, struct base_source *source, struct base_err *err);
     /* The read covers a few rows of one partition and should not queue behind full pages. */
     bool is_short;
-    /* READ: return what is left inside salvaged fences instead of failing with CORRUPT; BUSY at a
-     * pending fence. WRITE: the write restores a fenced range, so view updates read in that way. */
+    /* READ: a read of a fenced range normally fails with CORRUPT. With this flag it returns the
+     * rows that were salvaged, or BUSY if the corrupt file has not been salvaged yet. WRITE: the
+     * write restores a fenced range, so the reads that compute its materialized view updates use
+     * this flag too. */
     bool salvage;
     /* Set on a pending operation whose result is no longer needed. The store may skip work that has
      * not begun, and then sets `rc` to CLOSED. */
@@ -269,8 +277,8 @@ struct repl_feature_info {
 extern const struct repl_feature_info repl_features[REPL_FEATURE_COUNT];
 
 /* A trace observer, which is called for each replica request and response of a client request. The
- * callbacks run inside events and must not start any operation. `spec` is READ, WRITE and so on.
- * `address` is the replica's, which may be this node. */
+ * callbacks run inside events and must not start any operation. `spec` is the name of the request,
+ * such as "READ" or "WRITE". `address` is the replica's, which may be this node. */
 struct repl_trace_observer {
     void (*on_request)(struct repl_trace_observer *observer, const char *spec,
                        struct base_slice address);
@@ -363,14 +371,16 @@ struct repl_ports {
     /* Returns a value from the same sequence, but need not read the clock. If it is NULL,
      * `timestamp` is used. */
     int64_t (*take_sequence)(void *ctx);
-    /* Receives the reference of trusted time (base/timestamp/trusted_time.h) when the replication
-     * layer opens and after each measurement. May be NULL. */
+    /* Receives the reference of trusted time, which is the cluster time minus the local monotonic
+     * clock (base/timestamp/trusted_time.h). Called when the replication layer opens and after each
+     * measurement. May be NULL. */
     void (*set_time_reference)(void *ctx, int64_t reference_us);
     /* Returns the store's fences in an array that the caller frees, or NOMEM. Must not block. NULL
      * if the store never has any. */
     int (*list_fences)(void *ctx, struct repl_fence **out, size_t *count);
-    /* Permits the store to salvage the table's pending fences (lsm_fences_salvage). With `keep`,
-     * the store retains each corrupt file, because other replicas may lack some of its data. */
+    /* Permits the store to salvage the table's pending fences, that is, to replace their corrupt
+     * files by copies of the readable blocks (lsm_fences_salvage). With `keep`, the store also
+     * retains each corrupt file, because other replicas may lack some of its data. */
     void (*salvage)(void *ctx, struct base_uuid table_id, bool keep);
     /* Called when the published snapshots, a peer's liveness or client address, or this node's
      * stage have changed. May be NULL. */
@@ -391,7 +401,7 @@ struct repl_ports {
 };
 /* The durable state as of the last shutdown. repl_open() acquires its own references. */
 struct repl_initial {
-    struct base_schema *schema;
+    struct base_schema *schema; /* the last schema applied */
     struct ring_state *ring;    /* of the same epoch as `schema` */
     struct base_slice acceptor; /* the value last PUT under REPL_ACCEPTOR_KEY, or empty */
     /* when the data was last known to be current: the le64 last PUT under REPL_CURRENT_KEY, or 0 */

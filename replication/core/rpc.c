@@ -76,7 +76,9 @@ static uint32_t timeout_ms(uint64_t ns)
     return ms == 0 ? 1 : ms > UINT32_MAX ? UINT32_MAX : (uint32_t)ms;
 }
 
-/* Passes the message to the transport. A route (addresses.h) overrides the address in `to`. */
+/* Passes the message to the transport. A route, which records the new address of a member that has
+ * moved (addresses.h), overrides the address in `to`. Returns UNAVAILABLE if the member has only a
+ * placeholder address, because another member has taken its real one. */
 static int send_message(struct repl *repl, struct repli_peer to, enum repl_lane lane,
                         const struct base_message *message)
 {
@@ -148,7 +150,9 @@ void repli_drop(struct repl *repl, struct repl_inbound *in)
 }
 
 /* Adds timestamps for clock skew measurement to a reply. GOSSIP and ECHO replies carry the local
- * wall clock, and LIVENESS replies to coordinator-only nodes carry the cluster time. */
+ * wall clock. LIVENESS replies, which go to coordinator-only nodes, carry the cluster time (the
+ * median of the members' clocks), or no time while this node has measured too few clocks to know
+ * it. */
 static void add_clock_sample(const struct repl *repl, const struct repl_inbound *in,
                              struct base_message *message)
 {

@@ -49,6 +49,9 @@ bool repli_is_outdated(const struct repl *repl, uint64_t epoch)
     return epoch < repl->ring->fence || base_schema_truncated_since(repl->schema, epoch);
 }
 
+/* Returns STALE if the sender's `epoch` is before `horizon_epoch`. The sender may have been
+ * restored from an old backup, which it finds out only by catching up with the metadata log. Until
+ * then it could bring back rows whose tombstones have been purged. */
 int repli_check_purge_horizon(const struct repl *repl, uint64_t epoch, struct base_err *err)
 {
     if (BASE_LIKELY(epoch >= repl->horizon_epoch))
@@ -101,6 +104,9 @@ int64_t repli_gc_before(struct repl *repl, const struct base_table *table, int64
         base_gc_get_grace_s(&table->options), now_s);
 }
 
+/* Installs new snapshots, takes over both references, and notifies the subsystems. Also records how
+ * many store writes are still pending from before an ownership change or a schema with views, so
+ * that streaming and view builds can wait for them. */
 void repli_publish_snapshots(struct repl *repl, struct base_schema *schema, struct ring_state *ring)
 {
     BASE_ASSERT(schema->epoch == ring->epoch && ring->epoch >= repl->ring->epoch);

@@ -57,6 +57,8 @@ struct counter_request {
     uint64_t started_ns, timeout_ns;
     size_t admitted; /* bytes charged to admission control */
     int consistency;
+    /* `failed`: a mutation has failed. `maybe_applied`: a failed mutation may have been applied.
+     * `running`: advance_request() is active. */
     bool failed, maybe_applied, running;
     size_t task_count;
     struct repli_counter_task tasks[];
@@ -231,7 +233,9 @@ static void note_failure(struct counter_request *c, const struct repli_counter_r
     outcome->failures = result->failures;
     memset(outcome->failed, 0, sizeof outcome->failed);
     if (result->rc ==
-        BASE_E_NOTFOUND) { /* keeps the cause visible if the outcome becomes UNKNOWN */
+        /* Record NOTFOUND as a replica failure too. set_final_error() may replace the error code by
+         * UNKNOWN, and the caller could then not tell that the table was dropped. */
+        BASE_E_NOTFOUND) {
         outcome->failures = 1;
         outcome->failed[0] = (struct repl_replica_failure){.rc = result->rc};
     }
@@ -264,8 +268,10 @@ static void set_final_error(const struct counter_request *c)
 
 /* Individual mutations. */
 
-/* Returns whether to retry an update that certainly was not applied, and records a leader that is
- * at fault. A leader whose store rejects it is not retried once the others have been tried. */
+/* Returns whether to retry an update that failed with `rc` and certainly was not applied. If the
+ * leader is at fault, adds it to `task->failed`, so that the retry prefers another replica. After
+ * an error of the leader's store, the update is retried only if that made the set larger. A leader
+ * that fails twice was chosen again because no other is left. */
 static bool should_retry(struct repli_counter_task *task, int rc)
 {
     switch (rc) {
@@ -341,10 +347,15 @@ static void call_done(struct repl *repl, struct repli_call *call, int rc,
         decode_failure(reply, &result);
     else if (rc != BASE_OK)
         result.maybe_applied = rc != BASE_E_UNAVAILABLE && rc != BASE_E_OVERLOADED;
-    if (result.uptime_us > elapsed_us + CLOCK_DRIFT_US) /* the previous process never received it */
+    /* The leader rejected the request because it has restarted, and cannot know whether its
+     * previous process applied it. If it has been up for longer than the request has existed, that
+     * process never received it. */
+    if (result.uptime_us > elapsed_us + CLOCK_DRIFT_US)
         result.maybe_applied = false;
     if (rc == BASE_E_STALE && !result.maybe_applied && reply && before != reply->generation) {
-        start_task(repl, task); /* rejected only because the generation was not known yet */
+        /* The leader rejected the request only because it did not name the leader's current
+         * generation. The reply has supplied that, so retry at once. */
+        start_task(repl, task);
         return;
     }
     repli_counter_end_task(repl, task, &result);

@@ -15,8 +15,8 @@ struct repli_counter_result {
     /* On failure, true if the update may still have been applied; false if it never will be. */
     bool maybe_applied;
     unsigned required, received, alive, failures; /* replica counts, as in repl_outcome */
-    /* If not 0, the leader's uptime in µs. An older request may have been applied by its previous
-     * process. */
+    /* The leader's uptime in µs if it rejected the request because it has restarted, and otherwise
+     * 0. A request that was sent longer ago than this may have been applied before the restart. */
     uint64_t uptime_us;
     struct base_slice text; /* error message */
 };

@@ -1,9 +1,10 @@
 /* The counter leader: the replica that applies counter updates (docs/decisions/0034).
  *
- * A counter is the sum of its shards. Each shard is updated by one host only, and a merge keeps the
- * newest version of each shard. The leader therefore reads its own shard, adds to it and writes it
- * back, serially for each partition. Updates that are queued together share one read and one write,
- * called a round. The row is then replicated like any other write while the next round runs.
+ * A counter is the sum of its shards. Each shard is identified by a counter id and updated by one
+ * host only, and a merge keeps the newest version of each shard. The leader therefore reads its own
+ * shard, adds to it and writes it back, serially for each partition. Updates that are queued
+ * together share one read and one write, called a round. The row is then replicated like any other
+ * write while the next round runs.
  *
  * Invariants:
  *  1. Each queue (chosen by the partition's hash) has one round reading or writing at a time. That
@@ -11,13 +12,14 @@
  *  2. Nothing is sent to other replicas before it is in the local store. Otherwise the next round
  *     could start from an older value than theirs and undo an update.
  *  3. The local store has every version of this node's shard that was ever sent to another node.
- *     When that is not certain, the node switches to a new counter id: after an unclean shutdown
- *     (the code that opens the node generates the id), when it acquires token ranges, which it may
- *     have owned before, and when the store has lost data.
+ *     When that is not certain, the node switches to a new counter id, and so starts new shards
+ *     from zero: after an unclean shutdown (the code that opens the node generates the id), when it
+ *     acquires token ranges, which it may have owned before, and when the store has lost data.
  *  4. A message is applied at most once. Duplicates are detected among the last SEEN_MAX messages.
- *     A message that may have reached an earlier process of this node names a different generation
- *     and is rejected. The rejection includes this process's uptime, from which the sender can
- *     determine whether it sent the message before the restart. */
+ *     That record does not survive a restart, so each message names the generation (number of
+ *     starts) that it expects of this node, and is rejected if that differs. The rejection includes
+ *     this process's uptime, from which the sender can determine whether it sent the message before
+ *     the restart. */
 #include "replication/counter/counter_private.h"
 
 #include <stdlib.h>
@@ -179,21 +181,24 @@ static void fail_round(struct repl *repl, struct round *r, int rc, bool maybe_ap
 
 /* Replication. */
 
+/* Completes the round's updates with the outcome of replicating its shards. */
 static void replication_done(struct repl_write *write)
 {
     struct round *r = BASE_CONTAINER(write, struct round, write);
     const struct repl_outcome *o = &write->outcome;
     const struct base_table *table = base_schema_table_by_id(r->repl->schema, r->cmd.table_id);
     if (table && r->epoch < table->truncated_epoch) {
-        /* Every replica discards the shard, and the update may be later than the TRUNCATE if this
-         * node was behind. The coordinator repeats it. */
+        /* The table was truncated after the epoch at which the round read it. The shard is stamped
+         * with that epoch, so every replica discards it. The client may nevertheless have sent the
+         * update after the TRUNCATE, if this node learnt of the TRUNCATE late, and then it must not
+         * be lost. STALE makes the coordinator repeat it. */
         struct base_err err = {0};
         int rc = base_err_set(&err, BASE_E_STALE, "the table was truncated; try again");
         fail_round(r->repl, r, rc, false, &err);
         return;
     }
-    /* The local store has the update, so it counts or eventually will. After a timeout it is
-     * unknown whether other replicas have it. */
+    /* The local store has the update, so it is part of the counter even if replication failed, and
+     * will eventually reach the other replicas. It must not be retried. */
     const struct repli_counter_result result = {.rc = o->rc,
                                                 .maybe_applied = true,
                                                 .required = o->required,
@@ -213,6 +218,8 @@ static uint64_t time_left(const struct repl *repl, const struct round *r)
     return until > now + 16 ? until - now - (until - now) / 16 : 1;
 }
 
+/* Sends the shards that the round has written locally to the other replicas, and frees the queue
+ * for the next round. */
 static void replicate(struct repl *repl, struct round *r)
 {
     r->queue->round = NULL; /* the next round may start */
@@ -604,6 +611,8 @@ static bool was_acquiring(const struct ring_state *before, struct base_uuid host
     return false;
 }
 
+/* Returns whether this node is a pending owner of some range that it was not yet acquiring in the
+ * ring state `before`, which may be NULL. */
 static bool is_acquiring_new_range(const struct repl *repl, const struct ring_state *before)
 {
     const int self = repli_self_index(repl);
@@ -617,8 +626,9 @@ static bool is_acquiring_new_range(const struct repl *repl, const struct ring_st
     return false;
 }
 
-/* Abandons this node's counter shard if the new epoch makes it acquire a range, because it may have
- * owned that range before. */
+/* Abandons this node's counter id if the new epoch makes it acquire a range (invariant 3). The node
+ * may have owned that range before and dropped its rows since. Other replicas would then have newer
+ * versions of its shards than it has, and the merge would discard its updates. */
 static void leader_on_epoch(struct repl *repl)
 {
     struct repli_counter_leader *leader = repl->counter_leader;
@@ -632,9 +642,10 @@ static void leader_on_epoch(struct repl *repl)
     leader->ring = repl->ring->moves_count ? ring_state_acquire(repl->ring) : NULL;
 }
 
-/* Abandons this node's counter shard, whose latest value may be among the lost data. Any fence (a
- * key range in which the store may have lost data) counts, because the table that lost data is
- * unknown if `scrub` has already cleared its fence. */
+/* Abandons this node's counter id when the store's fences change (invariant 3). A fence is a key
+ * range in which the store may have lost data, which may include the latest version of a shard. The
+ * function does not check whether a counter table is affected: `scrub` may have added a fence and
+ * cleared it again before this call, and the list then no longer shows which table lost data. */
 static void leader_on_fences(struct repl *repl)
 {
     repl->counter_leader->has_counter_id = false;

@@ -65,7 +65,9 @@ void repli_clock_record_sample(const struct repl *repl, struct repli_clock_sampl
     uint64_t age_us = (now_ns - clock->at_ns) / 1000;
     const int64_t wall_us = ((reply->received_us - requested_us) + (reply->sent_us - now_us)) / 2;
     clock->checked_ns = requested_ns;
-    /* A slower reply replaces the sample only if it proves that the clock was stepped. */
+    /* Keep the old sample if the new one has a longer round trip, and thus a larger error. The
+     * exception is a new sample that differs by more than that error, which proves that the peer's
+     * clock was stepped. */
     if (clock->known &&
         (uint64_t)round_trip_us > clock->round_trip_us + age_us / AGE_PENALTY_DIVISOR &&
         !base_times_disagree(wall_us, clock->wall_us, (uint64_t)round_trip_us))
@@ -142,11 +144,14 @@ static void update_own_skew(struct repl *repl, int64_t cluster_us)
 }
 
 struct median {
-    int64_t us;        /* minus the local monotonic clock */
-    bool is_confirmed; /* it does not merely result from the local clock winning a tie */
+    int64_t us; /* the median wall clock minus the local monotonic clock */
+    /* False if the median is merely the local clock, which had no rival or won a tie against a
+     * clock that disagrees. */
+    bool is_confirmed;
 };
 
-/* Returns the median of our clock `own` and those of the live peers (invariants 2 and 4). */
+/* Returns the median of the local clock offset `own` and those of the live peers (invariants 2 and
+ * 4). An offset is a wall clock minus the local monotonic clock. */
 static struct median compute_median(const struct repl *repl, int64_t own)
 {
     const struct repli_gossip *gossip = repl->gossip;
@@ -159,7 +164,10 @@ static struct median compute_median(const struct repl *repl, int64_t own)
             offsets[count++] =
                 clock->checked_ns < repl->disputed_ns ? repl->reference_us : clock->wall_us;
     }
-    /* With more clocks, the two in the middle could each prefer the other, and none would write. */
+    /* A tie between two clocks is normally won by the local one. During a dispute the reference
+     * decides instead, but only if at most two members of a larger cluster have a usable clock. If
+     * it did so with more clocks, each of the two middle nodes could choose the other's time. Both
+     * would then regard their own clock as skewed, and no node might accept writes. */
     const bool prefers_reference = repl->disputed_ns && gossip->count > 2 && count <= 2;
     if (prefers_reference && count == 1)
         return (struct median){repl->reference_us, true};
@@ -201,7 +209,8 @@ static void update_reference(struct repl *repl)
         repl->disputed_ns = disputed_ns;
         median = compute_median(repl, own);
     }
-    /* A clock that was confirmed earlier and has not stepped needs no new confirmation. */
+    /* The median becomes the reference if it is confirmed. It also does if an earlier reference was
+     * confirmed and nothing contradicts that, because the clocks have not been stepped since. */
     const bool is_trusted =
         median.is_confirmed || (!repl->disputed_ns && base_reference_is_known(repl->reference_us));
     set_reference(repl, is_trusted ? median.us : BASE_REFERENCE_UNCONFIRMED);
@@ -243,6 +252,8 @@ void repli_clocks_evaluate_skew(struct repl *repl)
     }
 }
 
+/* Takes the cluster time from a member's reply, on a coordinator-only node, and makes it the
+ * reference. Records in `disputed_ns` when it has jumped. */
 void repli_clocks_adopt_cluster_time(struct repl *repl, uint64_t requested_ns,
                                      const struct base_message *reply)
 {
@@ -259,8 +270,10 @@ int repli_clocks_check_writable(const struct repl *repl, struct base_err *err)
 {
     if (!base_reference_is_known(repl->reference_us))
         return BASE_OK;
-    /* A coordinator-only node measures the time only when it is used, so this write's timestamp may
-     * predate the jump. */
+    /* A coordinator-only node measures the cluster time only when it is used, so it may notice a
+     * jump of that time only after a write has been given its timestamp. It therefore refuses
+     * writes for JUMP_BACKOFF_NS after a jump, because their timestamps may come from the old
+     * time. */
     if (repli_is_coordinator_only(repl) && repl->disputed_ns &&
         repli_now(repl) - repl->disputed_ns < JUMP_BACKOFF_NS)
         return base_err_set(err, BASE_E_UNAVAILABLE,

@@ -10,8 +10,8 @@
  * member do not delay its conviction.
  *
  * Unlike in Cassandra, the mean is at least one gossip interval, the period of the heartbeat. After
- * a local pause the queued heartbeats arrive in a burst, and their mean would convict the member
- * after one second of silence. */
+ * this node has been paused, the queued heartbeats arrive in a burst. Their tiny intervals would
+ * otherwise lower the mean so far that one second of silence convicts the member. */
 #ifndef REPLICATION_GOSSIP_FAILURE_DETECTOR_H
 #define REPLICATION_GOSSIP_FAILURE_DETECTOR_H
 

@@ -36,7 +36,8 @@
  * max_local_pause, 5 s). */
 #define PAUSE_INTERVALS 5
 #define ECHO_BACKOFF_MAX 3 /* doublings of the wait for an ECHO, up to 4 intervals */
-/* Number of fast rounds in a small cluster after startup or a membership change. */
+/* Number of fast rounds after startup or a membership change. These are extra rounds in which a
+ * node of a small cluster contacts the members that it has not heard from. */
 #define FAST_ROUNDS 10
 #define FAST_ROUNDS_PER_INTERVAL 4 /* fast rounds per gossip interval */
 #define SHUTDOWN_NOTICES_MAX 64
@@ -45,6 +46,8 @@
 
 /* Starts an exchange by sending a syn, unless a recent call to the peer still awaits its reply. */
 static void send_syn(struct repl *repl, struct repli_gossip_peer *peer);
+/* Handles the end of a syn or ECHO. Processes the reply, if any, and then sends what was waiting
+ * for this call to end. */
 static void call_done(struct repl *repl, struct repli_call *call, int rc,
                       const struct base_message *reply);
 
@@ -122,6 +125,8 @@ static void gossip_on_undelivered(struct repl *repl, struct base_uuid host_id)
 
 /* ECHO. */
 
+/* Sends a syn or an ECHO to the peer. An ECHO is an empty request whose reply proves that the peer
+ * is reachable. */
 static void call_start(struct repl *repl, struct repli_gossip_peer *peer, enum repl_verb verb,
                        struct base_slice body)
 {
@@ -149,9 +154,11 @@ static void send_echo(struct repl *repl, struct repli_gossip_peer *peer)
     call_start(repl, peer, REPL_VERB_ECHO, (struct base_slice){0});
 }
 
-/* Sends or queues an ECHO to a peer that is marked dead but shows a heartbeat. A call in flight
- * serves the same purpose, unless the peer may never have received it because it predates a restart
- * or is too old. The age limit doubles with each attempt, so that a slow peer has time to reply. */
+/* Sends or queues an ECHO to a peer that is marked DOWN but shows a heartbeat, so that its reply
+ * can mark it UP (invariant 2). Nothing is sent if the last call to the peer can still have that
+ * effect. It cannot if it was sent before the peer restarted or was marked DOWN, or so long ago
+ * that it is presumed lost. That age limit doubles with each attempt, so that a slow peer has time
+ * to reply. */
 static void request_echo(struct repl *repl, struct repli_gossip_peer *peer, bool restarted)
 {
     struct repli_gossip *gossip = repl->gossip;
@@ -243,7 +250,9 @@ static void apply_state(struct repl *repl, struct repli_gossip_peer *peer,
         return;
     bool restarted = stored->generation != entry->state.generation;
     if (restarted && !entry->has_detail)
-        return; /* the sender assumed that this node has the details */
+        /* A state of a new generation is useless without its details (epoch, load and so on). The
+         * sender omitted them because it assumed that this node has them. */
+        return;
     stored->generation = entry->state.generation;
     stored->version = entry->state.version;
     stored->shutdown = entry->state.shutdown;
@@ -374,8 +383,9 @@ static void on_ack(struct repl *repl, struct repli_gossip_peer *peer,
                        base_buf_view(&gossip->body));
 }
 
-/* Sends the local state to a live peer. A call in flight carries an older state, so in that case
- * call_done() sends it afterwards. */
+/* Sends this node's changed state to a live peer in a syn. Only one call per peer may be in flight,
+ * and a pending one was sent before the change. In that case `peer->push_state` stays set, and
+ * call_done() calls this function again. */
 static void push_state(struct repl *repl, struct repli_gossip_peer *peer)
 {
     if (!peer->alive || repli_gossip_is_reply_awaited(repl, peer))
@@ -453,6 +463,9 @@ static int compare_digests(struct repl *repl, struct base_reader *in,
     return rc;
 }
 
+/* Applies the sender's own state from a syn, and replies with an ack built by compare_digests(). If
+ * the syn names members by index into a different member list, the ack only asks for a retry with
+ * host IDs. */
 static void handle_syn(struct repl *repl, struct repl_inbound *in)
 {
     struct repli_gossip *gossip = repl->gossip;
@@ -598,7 +611,9 @@ static bool contact_new_peers(struct repl *repl)
     return any && gossip->fast_rounds_left > 0;
 }
 
-/* Requests the time from the live peers. A large cluster is covered in several rounds. */
+/* Sends ECHOs to the live peers, whose replies carry their wall clocks. This is done in every round
+ * while the cluster time is disputed (clock_skew.c). A large cluster is covered in several
+ * rounds. */
 static void measure_clocks(struct repl *repl)
 {
     const struct repli_gossip *gossip = repl->gossip;
@@ -616,7 +631,9 @@ static void round_fired(struct repl *repl, struct repli_timer *timer)
 {
     struct repli_gossip *gossip = repl->gossip;
     uint64_t now = repli_now(repl), interval = repl->config.gossip_interval_ns;
-    /* Fast rounds between two heartbeats do not count as rounds. */
+    /* The timer also fires for fast rounds, the extra rounds that contact new members
+     * (contact_new_peers()). The heartbeat and the regular exchange still happen only once per
+     * interval. */
     bool is_heartbeat_due =
         gossip->heartbeat_ns == 0 || now - gossip->heartbeat_ns >= interval - interval / 8;
     if (gossip->stale)

@@ -36,7 +36,8 @@ BASE_MUST bool repli_liveness_next(struct base_reader *in, struct repli_liveness
 /* Updates `clock` from the timestamps in a reply to a request that was sent at `requested_ns`. */
 void repli_clock_record_sample(const struct repl *repl, struct repli_clock_sample *clock,
                                uint64_t requested_ns, const struct base_message *reply);
-/* Adopts the cluster time from a contact's reply, on a coordinator-only node. */
+/* Adopts the cluster time (the median of the members' clocks) on a coordinator-only node. `reply`
+ * comes from its contact, the member that it is connected to. */
 void repli_clocks_adopt_cluster_time(struct repl *repl, uint64_t requested_ns,
                                      const struct base_message *reply);
 /* Recomputes the cluster time and logs skewed clocks. Called once per gossip round. */
@@ -64,16 +65,17 @@ double repli_snitch_latency_ms(const struct repl *repl, struct base_uuid host_id
  * there are too few samples. This is the threshold for speculative retry. */
 uint64_t repli_snitch_percentile_ns(const struct repl *repl, double fraction);
 /* Sorts member indexes by proximity: this node, the same rack, the same data centre, then the rest.
- * The order within a class is preserved. If the result exceeds the badness threshold, sorts by
- * latency instead. */
+ * The order within a class is preserved. If that would put a replica ahead of one that is faster by
+ * more than `dynamic_snitch_badness`, sorts by latency instead. */
 void repli_snitch_sort(struct repl *repl, uint16_t *members, size_t count);
 
 extern const struct repli_subsystem repli_snitch_subsystem;
 
-/* Returns false after a start while this node may still learn of a TRUNCATE that it missed
- * (docs/decisions/0006-truncate-by-epoch.md). The node must acknowledge no write meanwhile, because
- * it would discard the write later. No event announces the change: call it again every
- * REPLI_CATCH_UP_POLL_NS. Always returns true on a coordinator-only node. */
+/* Returns false after a start, until this node has caught up with its peers' metadata epoch or has
+ * stopped waiting for them. The node may have missed a TRUNCATE while it was down. On learning of
+ * it, the node discards everything that it accepted under an earlier epoch, so it must acknowledge
+ * no write until then (docs/decisions/0006-truncate-by-epoch.md). No event announces the change:
+ * call it again every REPLI_CATCH_UP_POLL_NS. Always returns true on a coordinator-only node. */
 bool repli_gossip_allows_writes(struct repl *repl);
 #define REPLI_CATCH_UP_POLL_NS UINT64_C(5000000)
 

@@ -75,8 +75,10 @@ struct repli_gossip {
     unsigned fast_rounds_left;
     size_t echo_count;                            /* ECHOs in flight */
     struct repli_gossip_peer *queue, **queue_end; /* peers that wait for an ECHO to be sent */
-    const struct repli_gossip_peer *ack_sender;   /* peer whose ack is being read; needs no ECHO */
-    struct base_buf body;                         /* scratch buffer for outgoing messages */
+    /* The peer whose ack is being processed, or NULL. The ack proves that it is alive, so it needs
+     * no ECHO. */
+    const struct repli_gossip_peer *ack_sender;
+    struct base_buf body;  /* scratch buffer for outgoing messages */
     uint64_t common_epoch; /* an epoch that all peers are known to have reached */
     /* The membership has changed, but `peers` could not be rebuilt for lack of memory. */
     bool stale;
@@ -115,8 +117,8 @@ struct repli_gossip_cursor {
 BASE_MUST int repli_gossip_put_header(struct repli_gossip *gossip, struct base_buf *body,
                                       enum repli_gossip_format form,
                                       struct repli_gossip_cursor *cursor);
-/* Decodes the header. Returns false if it is malformed or has an unknown format. Sets *fits if the
- * entries can be decoded: they are by host ID, or by index into the same member list. */
+/* Decodes the header. Returns false if it is malformed or has an unknown format. Sets *is_decodable
+ * if the entries can be decoded: they are by host ID, or by index into the same member list. */
 BASE_MUST bool repli_gossip_get_header(const struct repli_gossip *gossip, struct base_reader *in,
                                        struct repli_gossip_cursor *cursor, bool *is_decodable);
 /* Appends the state of peers[at] for a recipient that already has `known`. `at` must increase from

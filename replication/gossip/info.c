@@ -18,6 +18,8 @@ bool repli_gossip_is_alive(const struct repl *repl, struct base_uuid host_id)
     return peer->alive || repli_now(repl) < peer->presumed_alive_until_ns;
 }
 
+/* Returns false after a start until every peer has marked this node UP or has proved unreachable,
+ * but for at most STARTUP_WAIT_NS. */
 bool repl_is_seen_by_peers(struct repl *repl)
 {
     const struct repli_gossip *gossip = repl->gossip;
@@ -35,6 +37,9 @@ static uint64_t known_epoch(const struct repli_gossip_peer *peer)
     return peer->reported_epoch > peer->state.epoch ? peer->reported_epoch : peer->state.epoch;
 }
 
+/* Returns whether this node may acknowledge writes. After a start it may have missed a TRUNCATE,
+ * and on learning of that it would discard the writes that it has accepted meanwhile. It therefore
+ * first waits for its peers to report their metadata epochs, and catches up with the highest. */
 bool repli_gossip_allows_writes(struct repl *repl)
 {
     struct repli_gossip *gossip = repl->gossip;
@@ -48,14 +53,19 @@ bool repli_gossip_allows_writes(struct repl *repl)
             return false;
         has_contact |= peer->alive;
     }
-    if (!has_contact) /* an isolated node serves, and a waiting write must still have time */
+    /* No peer has responded yet. An isolated node must still serve, so the wait ends after half the
+     * write timeout, which leaves a delayed write enough time to complete. */
+    if (!has_contact)
         return repli_now(repl) - gossip->started_ns >= repl->config.write_timeout_ns / 2;
-    /* The first member to respond may have missed the same entries, so the others are awaited. */
+    /* This node has caught up with the peers that have responded, but those may have been down too
+     * and have missed the same entries. Wait for the others, for at most STARTUP_WAIT_NS after the
+     * start. */
     gossip->is_catching_up = !repl_is_seen_by_peers(repl);
     return !gossip->is_catching_up;
 }
 
-/* Drivers wait until all members report the same schema version. Taking the epoch from ordinary
+/* Records that a message from this host carried metadata epoch `epoch`. After a schema change,
+ * drivers wait until all members report the same schema version. Taking the epoch from ordinary
  * messages reaches that agreement sooner than gossip rounds would. */
 void repli_gossip_on_peer_epoch(struct repl *repl, struct base_uuid host_id, uint64_t epoch)
 {
@@ -110,7 +120,8 @@ void repli_gossip_refresh_degraded(struct repl *repl)
     if (!repl_has_feature(repl, REPL_FEATURE_DEGRADED_GOSSIP))
         return;
     repl_get_degraded(repl, &report);
-    /* Omit ISOLATED, because any member that receives this state disproves it. */
+    /* Omit ISOLATED, which says that this node reaches no other member. Whenever a member receives
+     * the state, it is no longer true. */
     const uint32_t states = report.states & ~(UINT32_C(1) << BASE_DEGRADED_ISOLATED);
     if (states == repl->gossip->own.degraded)
         return;
@@ -126,7 +137,8 @@ void repli_gossip_set_native(struct repl *repl, const struct repl_native *native
         return;
     repl->gossip->own.native = *native;
     repli_gossip_bump_own_version(repl);
-    repli_gossip_announce(repl); /* clients expect any member to know the addresses of all */
+    /* A client may ask any member for the addresses of all, so do not wait for a gossip round. */
+    repli_gossip_announce(repl);
 }
 
 void repli_gossip_bump_own_version(struct repl *repl)

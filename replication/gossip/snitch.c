@@ -180,8 +180,11 @@ void repli_snitch_observe(struct repl *repl, struct base_uuid host_id, uint64_t 
         add_to_histogram(repl, repl->snitch, latency_ns);
 }
 
-/* The sample enters the histogram although it underestimates the latency. It is among the slowest,
- * and omitting the reads that are abandoned at a percentile would keep lowering that percentile. */
+/* Records a read that was abandoned after `elapsed_ns` because another replica responded first. Its
+ * real latency is unknown but greater, so the sample may only raise the member's average. It always
+ * enters the histogram, from which the threshold for speculative retry is taken. Abandoned reads
+ * are the slowest ones: omitting them would lower the threshold, which would abandon more reads and
+ * lower it further. */
 void repli_snitch_observe_at_least(struct repl *repl, struct base_uuid host_id, uint64_t elapsed_ns)
 {
     struct entry *entry = entry_of(repl, host_id);

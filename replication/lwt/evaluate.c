@@ -1,12 +1,17 @@
 /* Condition evaluation for lightweight transactions (LWT). Runs on a store thread of the replica,
  * over the partition's stored data including tombstones.
  *
+ * If the conditions are false, it also checks whether the mutation is already stored (`is_stored`).
+ * The request may then be a duplicate whose own earlier write made its conditions false.
+ *
  * Invariants:
  *  1. Conditions are evaluated over the live rows at a single `now`. The check for whether the
- *     write is already applied uses all stored data, because the write may consist of tombstones.
+ *     mutation is already stored uses all stored data, because the mutation may consist of
+ *     tombstones.
  *  2. A row is examined only if the conditions or the mutation refer to it.
  *  3. `is_stored` is set only if all of the mutation's rows and deletions are stored with its
- *     timestamp. Another coordinator may have written the same data. */
+ *     timestamp. Even that does not prove a duplicate, because another coordinator may have written
+ *     the same data. */
 #include "replication/lwt/evaluate.h"
 
 #include "base/row/condition.h"
@@ -57,6 +62,8 @@ static struct base_slice find_row(const struct base_condition_row *rows, size_t 
     return (struct base_slice){0};
 }
 
+/* Returns whether the mutation's partition deletion, static row and rows are all present in the
+ * stored `partition` and its `rows`. Returns false for a mutation that has none of these. */
 static bool contains_mutation(const struct repli_evaluation *evaluation,
                               const struct base_partition *partition,
                               const struct base_condition_row *rows, size_t count)
@@ -78,6 +85,9 @@ static bool contains_mutation(const struct repli_evaluation *evaluation,
     return any;
 }
 
+/* Returns whether `m` may have to be adjusted so that it supersedes the stored data. That is so if
+ * stored cells or a column drop are not older than `m`, if `m` deletes rows that may not have been
+ * read, or if it adds list elements, which must be placed beyond the stored ones. */
 bool repli_lwt_may_conflict(const struct base_table *table, const struct base_mutation *m,
                             int64_t newest_us, int64_t *since_us)
 {

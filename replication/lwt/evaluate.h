@@ -15,9 +15,12 @@ struct repli_evaluation {
     struct base_slice conditions, mutation; /* already validated */
     const struct base_table *table;
     int64_t now_s;
-    bool holds;        /* the conditions are true */
-    bool is_stored;    /* the conditions are false, but the mutation itself is already stored */
-    int64_t newest_us; /* greatest timestamp in the data read, or BASE_TS_NONE */
+    bool holds; /* the conditions are true */
+    /* The conditions are false, but the mutation itself is already stored. The request may then be
+     * a duplicate whose own earlier write made its conditions false, so the caller cannot simply
+     * report that it was not applied. */
+    bool is_stored;
+    int64_t newest_us;       /* greatest timestamp in the data read, or BASE_TS_NONE */
     struct base_buf current; /* the values that the conditions saw (base/row/condition.h) */
     struct base_arena arena;
 };
@@ -27,9 +30,16 @@ struct repli_evaluation {
 BASE_MUST int repli_lwt_evaluate(struct repli_evaluation *evaluation, struct base_source *source,
                                  struct base_err *err);
 
-/* Returns true if `m` extends a list, or may overwrite data at or after its own timestamps, given
- * that the newest timestamp in its rows is `newest_us`. Its timestamps may then have to be raised.
- * Sets *since_us to its oldest timestamp, for base_overwrite_summarize(). */
+/* Returns whether `m` may have to be adjusted to the stored data before it is written
+ * (base/row/overwrite/overwrite.h). A conditional write must supersede the data that it has read,
+ * even if that was written by a node with a faster clock. `newest_us` is the newest timestamp in
+ * the rows read. The result is true in these cases:
+ *  - `newest_us`, or the time at which a column was dropped, is not older than all of `m`. The
+ *    timestamps of `m` may have to be raised.
+ *  - `m` deletes a range or the partition, which may cover newer rows that were not read.
+ *  - `m` appends or prepends to a list. The new elements must be placed beyond the stored ones.
+ *
+ * Sets *since_us to the oldest timestamp of `m`, for base_overwrite_summarize(). */
 bool repli_lwt_may_conflict(const struct base_table *table, const struct base_mutation *m,
                             int64_t newest_us, int64_t *since_us);
 

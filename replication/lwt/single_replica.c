@@ -53,9 +53,11 @@ struct condition {
     struct repl_inbound *in; /* a peer's request, or NULL */
     struct client *client;   /* a local client's request, or NULL */
     struct base_slice conditions, mutation;
-    uint64_t deadline_ns, epoch;    /* epoch: on arrival; Paxos may have taken over since */
+    /* `epoch` is the metadata epoch on arrival. If range ownership changes after it, the partition
+     * may need Paxos, so the request fails with STALE. */
+    uint64_t deadline_ns, epoch;
     struct repli_paxos_waiter wait; /* waits for earlier Paxos decisions */
-    /* is_read_only: the mutation is empty, so the request only evaluates its conditions */
+    /* `is_read_only`: the mutation is empty, so the request only evaluates its conditions. */
     bool durable, is_read_only; /* `durable`: the keyspace's durable_writes */
     struct base_schema *schema; /* keeps the table definition alive */
     struct base_read cmd;
@@ -85,7 +87,8 @@ struct client {
      * freed its own. */
     uint8_t bytes[];
 };
-struct past_result {         /* the result of an applied or rejected request */
+/* the result of a request that was applied or, if `refused` is set, not applied */
+struct past_result {
     struct base_uuid sender; /* zero for a client of this node */
     uint32_t generation;
     uint64_t id;
@@ -103,6 +106,8 @@ struct repli_lwt {
  * false. */
 struct lwt_result {
     int rc;
+    /* `applied`: the conditions held and the write succeeded. `maybe_written`: the request failed,
+     * but its write may be in the store. */
     bool applied, maybe_written;
     struct base_slice current, text;
 };
@@ -152,8 +157,12 @@ static const struct past_result *find_past_result(struct repl *repl, const struc
                : NULL;
 }
 
-/* Handles a false condition whose mutation is already stored (invariant 4). Returns INTERNAL if the
- * writer's result has been evicted, because the writer may have been this request. */
+/* Handles a peer's request whose conditions are false although its mutation is already stored
+ * (invariant 4). Either another request wrote identical data, or this message is a duplicate whose
+ * original was applied and has been evicted from `results`. The message has no recorded result of
+ * its own, so a recorded write with the same checksum must be another request's. In that case, and
+ * for a local client, whose requests are never duplicated, returns OK: the answer is "not applied".
+ * Otherwise returns INTERNAL, and the client is told that the outcome is unknown. */
 static int check_writer_known(struct repl *repl, struct condition *c)
 {
     const struct past_result *all = repl->lwt->results;
@@ -262,7 +271,9 @@ static enum repl_progress submit_read(struct repl *repl, struct condition *c, en
     store_op_init(c, REPL_STORE_READ);
     c->stage = stage;
     c->cmd.now_s = c->evaluation.now_s = repli_now_s(repl);
-    if (stage == STAGE_READING) /* the write belongs to the epoch of its condition */
+    /* The write is submitted under the epoch at which its conditions were read, so that the store
+     * refuses it if the table is truncated in between. */
+    if (stage == STAGE_READING)
         c->cmd.epoch = repl_epoch(repl);
     c->store_op.cmd = &c->cmd;
     c->store_op.consume = stage == STAGE_READING ? evaluate_conditions : raise_timestamps;
@@ -287,8 +298,10 @@ static void resume_after_wait(struct repl *repl, struct repli_paxos_waiter *wait
     run_queue(repl, BASE_CONTAINER(wait, struct condition, wait)->queue);
 }
 
-/* Starts the request at the head of its queue. If the partition used Paxos until recently, first
- * waits for those decisions to reach this replica. */
+/* Starts the request at the head of its queue by reading the rows. A known duplicate is not
+ * executed again: it gets the reply "applied" if the original was applied, and is otherwise
+ * dropped. If the partition used Paxos until recently, a write that Paxos chose may not be in the
+ * store yet, and the request first waits for it (invariant 6). */
 static enum repl_progress start_condition(struct repl *repl, struct condition *c)
 {
     const struct past_result *before = find_past_result(repl, c);
@@ -312,7 +325,8 @@ static enum repl_progress start_condition(struct repl *repl, struct condition *c
     return REPL_DONE;
 }
 
-/* Continues after the reads, whose result is `rc`. */
+/* Continues after the reads, whose result is `rc`. Submits the write if the conditions hold and
+ * range ownership has not changed, and otherwise completes the request. */
 static enum repl_progress write_or_end(struct repl *repl, struct condition *c, int rc)
 {
     if (rc == BASE_OK && c->epoch < repl->ring->fence)

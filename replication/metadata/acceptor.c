@@ -124,6 +124,7 @@ static void request_free(struct repli_acceptor_request *request)
     free(request);
 }
 
+/* Delivers the response, and frees the request. */
 static void respond(struct repl *repl, struct repli_acceptor_request *request,
                     const struct repli_acceptor_response *response)
 {
@@ -187,7 +188,8 @@ static int check_request(struct repl *repl, const struct repli_acceptor_request 
                                                : "this node has not applied the previous entry";
     if (request->epoch != repl_epoch(repl) + 1)
         return BASE_E_STALE;
-    /* non-voters may vote too, but only a quorum recovery needs them */
+    /* Any member may vote, even one that the ring does not list as a voter. A quorum recovery needs
+     * such members if no voter has survived. */
     *text = "this node is not a member";
     if (repli_self_index(repl) < 0)
         return BASE_E_INVALID;
@@ -214,9 +216,10 @@ static bool is_already_granted(const struct repli_acceptor *a,
     return false;
 }
 
-/* Rejects a value that cannot be applied, so that it is never chosen. Also rejects an ordinary
- * entry while this node has accepted a quorum recovery that may have been chosen
- * (quorum_recovery.c). */
+/* Checks the value of an ACCEPT. Rejects a value that cannot be applied, so that it is never
+ * chosen. Also rejects an ordinary entry while this node has accepted a quorum recovery that may
+ * have been chosen (quorum_recovery.c). An entry is ordinary if it stays in the current group, the
+ * range of epochs between two quorum recoveries. */
 static int check_value(struct repl *repl, const struct repli_acceptor_request *request,
                        const char **text)
 {
@@ -344,8 +347,8 @@ void repli_acceptor_process_queue(struct repl *repl)
     a->is_processing = true;
     while (a->first && !a->is_writing && !repl->metadata->learner.current && process_first(repl))
         ;
-    /* The learner cannot persist its entry, so invariant 4 would block these requests
-     * indefinitely. */
+    /* If the learner's write of the next entry keeps failing, invariant 4 would block the queued
+     * requests indefinitely. Refuse them instead. */
     while (a->first && !a->is_writing && repli_learner_get_failure(repl))
         refuse(repl, dequeue(a), BASE_E_STOPPED, repli_learner_get_failure(repl));
     a->is_processing = false;
@@ -403,6 +406,8 @@ static void reply_granted(struct repl *repl, struct repl_inbound *in,
     base_buf_fini(&body);
 }
 
+/* Sends the acceptor's response to the peer that made the request. A BUSY response carries the
+ * promised ballot, so that the proposer can choose a higher one. */
 static void respond_to_peer(struct repl *repl, struct repli_acceptor_request *request,
                             const struct repli_acceptor_response *response)
 {

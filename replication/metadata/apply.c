@@ -3,6 +3,8 @@
 #include "replication/metadata/metadata_private.h"
 #include "replication/replication.h"
 
+/* Sets the history of `after`, that is, the hashes of the latest entries by which nodes compare
+ * their logs, to the history of `before` followed by `entry`. */
 int repl_entry_record(const struct ring_state *before, struct base_slice entry,
                       struct ring_state *after)
 {
@@ -17,7 +19,9 @@ static int apply_topology(const struct base_schema *schema, const struct ring_st
     int rc = ring_change_decode(&out->arena, out->change.topology, &change, err);
     if (rc == BASE_OK)
         rc = ring_state_apply(ring, &change, epoch, schema, &out->ring, err);
-    if (rc == BASE_OK) /* the schema is not shared yet; a quorum recovery skips epochs */
+    /* A quorum recovery skips epochs, so the schema must take its epoch from the ring. It may still
+     * be modified, because it is not shared yet. */
+    if (rc == BASE_OK)
         out->schema->epoch = out->ring->epoch;
     return rc;
 }

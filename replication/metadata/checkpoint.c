@@ -45,6 +45,7 @@ void repli_checkpoint_close(struct repl *repl, struct repli_checkpoint *checkpoi
     base_buf_fini(&checkpoint->bytes);
 }
 
+/* Replaces the cached checkpoint with one of the current schema and ring. */
 static int build_checkpoint(struct repl *repl, struct repli_checkpoint *checkpoint)
 {
     struct base_buf part;

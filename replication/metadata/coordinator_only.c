@@ -1,10 +1,13 @@
-/* Coordinator-only nodes, which own no tokens and store nothing. Such a node gets the ring and
- * schema from a contact node's checkpoint and then from the following entries (META_FETCH). It gets
- * liveness reports with LIVENESS, and forwards schema changes with META_PROPOSE.
+/* Coordinator-only nodes, which own no tokens, store nothing and take no part in gossip. Such a
+ * node depends on one cluster member at a time, its contact. It gets the ring and schema from the
+ * contact's checkpoint and then from the following log entries (META_FETCH). It gets liveness
+ * reports, which say which members are up, with LIVENESS. It forwards schema changes with
+ * META_PROPOSE.
  *
  * Invariants:
  *  1. The node is ready (stage MEMBER) once it has a cluster's snapshot and one liveness report,
- *     and the cluster's time has been measured (docs/decisions/0053). It then stays ready.
+ *     and knows the cluster's time, against which it checks its own clock (docs/decisions/0053). It
+ *     then stays ready.
  *  2. An idle node sends nothing while all members are up. It requests liveness when a request
  *     begins and the last report is older than LIVENESS_MAX_AGE_NS, and entries when a reply shows
  *     a higher epoch. It polls until it is ready, and while any member is reported down. Otherwise
@@ -13,10 +16,12 @@
  *  3. The contacts are the configured seeds, followed by all members. When one fails, the next is
  *     tried.
  *  4. A change is sent to another contact only if the previous one certainly proposed nothing.
- *  5. A request does not fail on the basis of an old liveness report: it first waits for one that
- *     was requested after the failure (await_liveness, docs/decisions/0051).
- *  6. A liveness report is also a lease on the schema of its epoch. Only statements renew it
- *     (await_schema, docs/decisions/0054). */
+ *  5. A client request that finds too few live replicas does not fail at once, because the liveness
+ *     report may be old. It first waits for a newly requested report
+ *     (repli_coordinator_only_await_liveness(), docs/decisions/0051).
+ *  6. A liveness report is also a schema lease: for a short time, the cluster confirms no schema
+ *     change beyond the report's epoch, so the node may use its schema without asking. Only
+ *     statements renew the lease (repli_coordinator_only_await_schema(), docs/decisions/0054). */
 #include "base/log.h"
 #include "replication/gossip/gossip.h"
 #include "replication/metadata/metadata.h"
@@ -55,20 +60,27 @@ struct repli_coordinator_only {
     struct repli_timer poll;  /* polls liveness while a member is down */
     unsigned attempts;        /* consecutive failed requests */
     uint64_t target_epoch;    /* the epoch to catch up to */
+    /* The next fetch requests a checkpoint instead of entries; a new liveness report is needed;
+     * invariant 1 is satisfied; at least one report has arrived. */
     bool checkpoint_wanted, liveness_wanted, ready, has_liveness;
     struct repli_incoming_checkpoint incoming; /* the partially received checkpoint */
     uint64_t liveness_ns;                      /* when the latest report arrived */
-    uint64_t lease_epoch, lease_end_ns;        /* from the latest report */
+    /* the epoch of the latest report, and the end of its schema lease */
+    uint64_t lease_epoch, lease_end_ns;
     /* A sweep queries the contacts in turn, without backoff, until one returns a liveness
      * report. */
     size_t sweep_tries;      /* attempts that the current sweep has left; 0: there is no sweep */
     uint64_t sweep_began_ns; /* of the current or latest sweep */
-    uint64_t checked_ns;     /* when the latest report was requested, or a failed sweep began */
-    bool has_unknown_dc;     /* no member is in the configured data centre */
+    /* Callers of repli_coordinator_only_await_liveness() that began up to this time need not wait.
+     * It is when the latest report was requested, or when a sweep began in which every contact
+     * failed. */
+    uint64_t checked_ns;
+    bool has_unknown_dc;          /* no member is in the configured data centre */
     bool alive[RING_MEMBERS_MAX]; /* indexed like the ring's members */
     struct forwarded_change *changes;
-    uint8_t dc[RING_NAME_LEN_MAX], rack[RING_NAME_LEN_MAX]; /* taken from the first contact */
-    char text[600];                                         /* status text for repl_stage_text() */
+    /* storage for the location that is adopted from the contact if none is configured */
+    uint8_t dc[RING_NAME_LEN_MAX], rack[RING_NAME_LEN_MAX];
+    char text[600]; /* status text for repl_stage_text() */
 };
 
 /* Sends the next request at once or, after failures, with exponential backoff. */
@@ -85,7 +97,8 @@ static struct repli_peer contact_peer(const struct repl *repl, size_t at)
 {
     if (at >= repl->config.seed_count)
         return repli_member_peer(repl, at - repl->config.seed_count);
-    /* Do not look up the host ID in the ring, which is outdated if members have moved. */
+    /* Address a seed by the host ID in its last response. The ring cannot tell which member listens
+     * at the seed's address, because it is outdated if members have moved. */
     return (struct repli_peer){repl->coordinator_only->contact_id, repl->config.seeds[at]};
 }
 
@@ -184,6 +197,8 @@ static size_t find_member_in_dc(const struct ring_state *ring, struct base_slice
     return i;
 }
 
+/* Returns CONFIG, with a list of the cluster's data centres, if no member is in the configured
+ * one. */
 static int check_configured_dc(const struct repl *repl, struct base_err *err)
 {
     const struct ring_state *ring = repl->ring;
@@ -365,9 +380,12 @@ static void poll_fired(struct repl *repl, struct repli_timer *timer)
     schedule_request(repl);
 }
 
-/* Records the schema lease that a liveness report grants. The contact counts the lease from a time
- * after `sent_ns`. If the round trip took more than half of the lease, the lease is extended, or
- * else a distant client would do nothing but renew it. */
+/* Records the schema lease that a liveness report grants. The contact starts the lease when it
+ * receives the request, so counting from `sent_ns` is on the safe side.
+ *
+ * If the round trip took more than half of the lease, the lease would be due for renewal on
+ * arrival, and a distant client would do nothing but renew it. It then lasts for one more round
+ * trip from now, but no longer than a full lease. */
 static void record_lease(struct repl *repl, uint64_t sent_ns, uint64_t epoch)
 {
     const uint64_t lease_ns = repl->config.schema_lease_ns, trip_ns = repli_now(repl) - sent_ns;
@@ -503,6 +521,16 @@ bool repli_coordinator_only_await_liveness(struct repl *repl, uint64_t since_ns)
     return true;
 }
 
+/* Makes sure that a statement that began at `since_ns` sees every schema change that completed
+ * before then. Returns true while the statement must wait, either for a liveness report, which is
+ * requested if the lease had expired or `force` is set, or for the entries up to the epoch of that
+ * report.
+ *
+ * Statements that begin before *recheck_ns may skip this check. There are three cases:
+ *  1. The lease had expired. The next statement normally checks again.
+ *  2. More than half of the lease is left. No check is needed until its second half begins.
+ *  3. The lease is in its second half. A renewal starts now, and no check is needed until the lease
+ *     ends. */
 bool repli_coordinator_only_await_schema(struct repl *repl, uint64_t since_ns, bool force,
                                          uint64_t *recheck_ns)
 {
@@ -513,7 +541,9 @@ bool repli_coordinator_only_await_schema(struct repl *repl, uint64_t since_ns, b
         ((force || !is_leased) && repli_coordinator_only_await_liveness(repl, since_ns)) ||
         (repl_epoch(repl) < node->lease_epoch && repl_epoch(repl) < node->target_epoch);
     if (!is_leased) {
-        /* If silent contacts have delayed the statement, its next step does not wait again. */
+        /* If this check has already taken more than half a lease, the contacts are slow or not
+         * responding. The statement may check again at its next step and would then suffer the same
+         * delay, so checks are waived for half a lease. */
         *recheck_ns = now_ns > since_ns + half_ns ? now_ns + half_ns : 0;
     } else if (now_ns + half_ns < node->lease_end_ns) {
         *recheck_ns = node->lease_end_ns - half_ns;
@@ -530,8 +560,8 @@ int repli_coordinator_only_check_contacts(struct repl *repl, bool *is_outdated,
                                           struct base_err *err)
 {
     const struct repli_coordinator_only *node = repl->coordinator_only;
-    /* A busy node refreshes after LIVENESS_MAX_AGE_NS, so only an idle or isolated one is
-     * outdated. */
+    /* While requests arrive, the report is refreshed after LIVENESS_MAX_AGE_NS. A report of twice
+     * that age therefore means that this node has been idle or cannot reach its contacts. */
     *is_outdated = repli_now(repl) - node->liveness_ns >= 2 * LIVENESS_MAX_AGE_NS;
     if (!*is_outdated)
         refresh_liveness(repl);
@@ -542,8 +572,13 @@ int repli_coordinator_only_check_contacts(struct repl *repl, bool *is_outdated,
                         "no node of the cluster is responding; check that the nodes are running");
 }
 
-/* A member that was reported alive may have been stopped because one that was reported dead is
- * back. Paxos rounds and counter updates retry by themselves, and need to learn that in time. */
+/* Requests a new liveness report when a message could not be delivered to a member that is reported
+ * alive, while another member is reported dead and client requests are in progress.
+ *
+ * This is typical of a rolling restart: member A has come back and member B has been stopped since
+ * the last report, so this node skips A and sends to B. Most requests then fail, wait for a new
+ * report and are repeated (invariant 5). Paxos rounds and counter updates instead retry internally
+ * until their deadline. They succeed only if a new report arrives before then. */
 static void coordinator_only_on_undelivered(struct repl *repl, struct base_uuid host_id)
 {
     struct repli_coordinator_only *node = repl->coordinator_only;
@@ -582,6 +617,8 @@ const char *repli_coordinator_only_stage_text(const struct repl *repl)
 
 /* Forwarding changes. */
 
+/* Sends the change to the current contact. The request names the contact's generation (its number
+ * of starts), so that a restarted contact rejects it instead of proposing it a second time. */
 static void send_change(struct forwarded_change *forwarded);
 
 static void set_outcome(struct repl_change *change, int rc, struct base_slice text)
@@ -613,6 +650,9 @@ static void change_await_epoch(struct forwarded_change *forwarded, uint64_t epoc
     repli_coordinator_only_catch_up(repl, epoch);
 }
 
+/* Handles the contact's response to META_PROPOSE. If the contact certainly proposed nothing, the
+ * change is sent again (invariant 4). After OK or STALE, the change completes once this node has
+ * reached the resulting epoch, so that the client's next statement sees the new schema. */
 static void on_propose_response(struct repl *repl, struct repli_call *call, int rc,
                                 const struct base_message *reply)
 {
@@ -627,7 +667,9 @@ static void on_propose_response(struct repl *repl, struct repli_call *call, int 
         repli_now(repl) < forwarded->deadline_ns) {
         if (reply && reply->generation != repl->coordinator_only->contact_generation)
             repl->coordinator_only->contact_generation =
-                reply->generation; /* retry the same contact with its current generation */
+                /* The contact has a generation other than the one in the request, and rejected it
+                 * for that reason. Retry the same contact. */
+                reply->generation;
         else
             next_contact(repl);
         send_change(forwarded);

@@ -91,6 +91,7 @@ bool repli_seed_card_get(struct base_slice body, struct repli_seed_card *card)
     return true;
 }
 
+/* Returns true if this node is first in its own seed list, or has no seeds. */
 static bool is_first_seed(const struct repl *repl)
 {
     const struct repli_discovery *discovery = get_discovery(repl);
@@ -151,7 +152,9 @@ static void yield_to_founder(struct repl *repl, struct base_uuid peer_id,
             discovery->founder_address, BASE_SLICE_ARG(repl->config.cluster_name));
     } else if (discovery->yield_until_ns == UINT64_MAX &&
                base_slice_equal(card->address, base_slice_str(discovery->founder_address))) {
-        discovery->yield_until_ns = repli_now(repl) + YIELD_NS; /* it may be joining a cluster */
+        /* That node no longer intends to form a cluster, possibly because it is joining one. Allow
+         * time to discover that cluster. */
+        discovery->yield_until_ns = repli_now(repl) + YIELD_NS;
     }
 }
 
@@ -247,6 +250,8 @@ static bool is_searching(const struct repl *repl)
     return repl->join->phase == REPLI_JOIN_DISCOVERING || repl->join->phase == REPLI_JOIN_FETCHING;
 }
 
+/* Returns true if `card` describes a cluster that has the configured name but is not this
+ * node's. */
 static bool is_rival_cluster(const struct repl *repl, const struct repli_seed_card *card)
 {
     return !base_uuid_equal(card->cluster_id, zero_id) &&
@@ -261,7 +266,9 @@ void repli_discovery_on_foreign_contact(struct repl *repl, const struct base_mes
     if (members == 0 && (repl->config.replace.len || may_form(repl)) && is_searching(repl) &&
         is_rival_cluster(repl, card))
         follow_cluster(repl, message, card);
-    /* A reply means that this node is the one searching for its cluster. */
+    /* This node may have formed a second cluster if it is the only member or the first seed. Only a
+     * request is evidence of that. A reply means that this node was searching for its own peers and
+     * happened to reach the other cluster. */
     else if (!(message->flags & BASE_MESSAGE_REPLY) && (members == 1 || is_first_seed(repl)))
         repli_discovery_note_rival(repl, card);
 }
@@ -367,7 +374,8 @@ static void on_seed_response(struct repl *repl, struct repli_call *call, int rc,
         return;
     seed->responded_ns = repli_now(repl);
     if (repli_is_self(repl, reply->sender)) {
-        /* The slot of a resolved address may be reassigned, so it is never marked as this node. */
+        /* Only a configured seed is marked as SELF. The slot of a resolved address may later be
+         * reused for another node's address, and a slot marked SELF is never queried again. */
         seed->state = seed < get_discovery(repl)->seeds + get_discovery(repl)->count
                           ? REPLI_SEED_SELF
                           : REPLI_SEED_EMPTY;
@@ -404,7 +412,7 @@ static void query_seeds(struct repl *repl)
     struct repli_discovery *discovery = get_discovery(repl);
     for (size_t i = 0; i < repli_seed_count(repl); i++)
         query_seed(repl, &discovery->seeds[i], repli_seed_address(repl, i));
-    if (discovery->founder_address[0]) /* the founder need not be a seed */
+    if (discovery->founder_address[0]) /* the node that this one yields to need not be a seed */
         query_seed(repl, &discovery->seeds[discovery->count + EXTRA_SEEDS - 1],
                    base_slice_str(discovery->founder_address));
 }

@@ -39,6 +39,7 @@ struct repli_divergence {
     char refusal_reason[500]; /* why this node does not serve, or empty */
 };
 
+/* Returns the index of the member's conflict, or d->count if there is none. */
 static size_t find_conflict(const struct repli_divergence *d, struct base_uuid host_id)
 {
     size_t at = 0;
@@ -70,6 +71,7 @@ static bool has_matching_log(const struct repl *repl, struct base_uuid host_id)
     return info.alive && !repli_divergence_involves(repl, host_id);
 }
 
+/* Returns true if `predicate` holds for a majority of the voters. */
 static bool is_voter_majority(const struct repl *repl,
                               bool (*predicate)(const struct repl *repl, struct base_uuid host_id))
 {
@@ -132,6 +134,8 @@ static void await_majority(struct repl *repl, struct base_slice peer)
     repli_join_step_after(repl, 0);
 }
 
+/* Records that the log of `member` differs from this node's. Then stops or suspends this node's
+ * service if invariant 2 or 3 requires it. */
 static void record_conflict(struct repl *repl, const struct ring_member *member)
 {
     struct repli_divergence *d = repl->divergence;
@@ -177,9 +181,13 @@ void repli_divergence_reject(struct repl *repl, struct repl_inbound *in)
 }
 
 /* Returns whether epochs `a` and `b` result from two different quorum recoveries of the same
- * cluster state. Each recovery starts a new group, whose number is in the high bits of the epoch,
- * at a random branch number (ring_group_next()). A single log can reach the next branch number only
- * by growing into it, so its epochs are close together. */
+ * cluster state, whose logs have therefore diverged.
+ *
+ * An epoch consists of a group number, a branch number and a counter, from the high bits down. Each
+ * recovery increments the group and picks a random branch (ring_group_next()), so two such
+ * recoveries give the same group with different branches. The branch also changes within one log
+ * when the counter overflows into it. To exclude that case, the epochs must be at least one whole
+ * branch apart. */
 static bool are_rival_groups(uint64_t a, uint64_t b)
 {
     uint64_t distance = a > b ? a - b : b - a;

@@ -110,8 +110,9 @@ void repli_freshness_cancel_probes(struct repl *repl)
         repli_call_cancel(repl, &f->probes[i]);
 }
 
-/* The first response renews the lease. So does the last failure, because an isolated member still
- * serves. */
+/* Handles the end of one probe. The first successful response renews the lease and records the
+ * responder's epoch. If all probes fail, the lease is renewed anyway, because a member that is cut
+ * off from the others continues to serve with the schema that it has. */
 static void probe_ended(struct repl *repl, struct repli_call *call, int rc,
                         const struct base_message *reply)
 {
@@ -126,7 +127,9 @@ static void probe_ended(struct repl *repl, struct repli_call *call, int rc,
     }
     f->checked_ns = f->probed_ns;
     repli_freshness_cancel_probes(repl);
-    if (repl->deferred) /* liveness requests may be waiting for the lease */
+    /* LIVENESS requests from coordinator-only nodes may have been deferred until this lease was
+     * renewed */
+    if (repl->deferred)
         repli_timer_arm_after(repl, &repl->deferred_timer, 0);
 }
 

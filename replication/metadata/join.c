@@ -41,6 +41,8 @@
 
 static const struct base_uuid zero_id;
 
+/* Takes the next action of the state machine, depending on how the ring lists this node. Does
+ * nothing while a topology proposal is pending. */
 static void run_step(struct repl *repl);
 
 /* Stages. */
@@ -188,14 +190,16 @@ static uint64_t add_jitter(struct repl *repl, uint64_t ns)
 
 /* Proposing. */
 
-/* Does nothing. Non-members receive no META_LEARN, so they poll. The reply's frame carries the
- * responder's epoch, which by itself triggers a fetch of the missing entries. */
+/* Does nothing, because the reply has already had its effect. Every message carries its sender's
+ * epoch, and a higher one triggers a fetch of the missing entries. */
 static void on_epoch_poll_response(struct repl *repl, struct repli_call *call, int rc,
                                    const struct base_message *reply)
 {
     (void)repl, (void)call, (void)rc, (void)reply;
 }
 
+/* Requests the epoch of a random member. A node that is not a member must poll, because new entries
+ * are announced (META_LEARN) only to members. */
 static void poll_member_epoch(struct repl *repl)
 {
     struct repli_join *j = repl->join;
@@ -228,9 +232,10 @@ static void on_seed_poll_response(struct repl *repl, struct repli_call *call, in
                                  reply->epoch);
 }
 
-/* Queries the seeds in turn for newer entries, from the second attempt on. A node that is not a
- * member yet is not notified of new addresses, so all those in its copy of the log may be
- * outdated. */
+/* Queries the next seed for newer log entries, except on the first call while waiting for the
+ * reachability check. A node that is not a member yet is not notified when members move. If the
+ * check makes no progress, all member addresses in this node's copy of the log may thus be
+ * outdated, and only a seed can supply the new ones. */
 static void poll_seed_epoch(struct repl *repl)
 {
     struct repli_join *j = repl->join;
@@ -243,6 +248,8 @@ static void poll_seed_epoch(struct repl *repl)
         repli_join_step_after(repl, RETRY_NS);
 }
 
+/* Schedules the next step after a topology proposal. A permanent error in a change for this node
+ * makes it REFUSED. */
 static void on_proposal_done(struct repl *repl, struct repli_topology_proposal *topology,
                              const struct repl_outcome *outcome)
 {
@@ -321,9 +328,12 @@ void repli_join_form_cluster(struct repl *repl)
     propose_own_change(repl, RING_CHANGE_FORM);
 }
 
-/* Returns true if this node may propose a change that gives it its own address. `successor_of` is
- * the index of the member that may already have the address, or -1. On false another step
- * follows. */
+/* Returns true if this node may now propose a change that registers its address (invariant 4). The
+ * members must have connected to this node, and no other member may be listed at the address,
+ * except the one with index `successor_of` (-1 for none), which this node replaces.
+ *
+ * If another member is listed there, proposes to set that member's address to a placeholder.
+ * Whenever the result is false, another step of the state machine follows. */
 static bool claim_address(struct repl *repl, int successor_of)
 {
     char text[RING_ADDRESS_LEN_MAX + 1];
@@ -363,6 +373,8 @@ static void update_member(struct repl *repl, const struct ring_member *self)
 
 /* Steps. */
 
+/* Probes `address`, which the ring records for this node, for another process with the same host ID
+ * (invariant 3). */
 static void check_old_address(struct repl *repl, struct base_slice address);
 
 /* Another node with this host ID could be running at the address that the ring records for it. That
@@ -565,9 +577,10 @@ static bool has_pending_seed_queries(const struct repl *repl)
     return false;
 }
 
-/* Queries the seeds once if this node is the cluster's only member, since no other member knows its
- * address. This happens while the node serves and before it records a new address. It detects a
- * node that was started on a copy of the first node's directory. */
+/* Queries the seeds once if this node is the cluster's only member, to detect that it was started
+ * on a copy of a running node's data directory. A seed that responds with this node's host ID from
+ * another address is the original. The queries run while the node serves, and must end before it
+ * records a new address. */
 static void query_seeds_as_sole_member(struct repl *repl)
 {
     struct repli_join *j = repl->join;
@@ -643,7 +656,8 @@ static bool advance_catch_up(struct repl *repl)
     }
     for (size_t i = 0; i < REPLI_CATCH_UP_CALLS_MAX; i++)
         waits |= j->catch_up_calls[i].pending;
-    /* If this node has moved, the others may have too, and take a moment to find. */
+    /* A checked old address means that this node has moved. The other members may have moved too,
+     * so wait until one of them has been found. */
     waits |= j->checked_address[0] && !has_live_peer(repl);
     j->has_caught_up = !waits || repli_now(repl) >= j->catch_up_until_ns;
     if (!j->has_caught_up)
@@ -694,8 +708,8 @@ static void fetch_to_seed_epoch(struct repl *repl)
     repli_join_step_after(repl, RETRY_NS);
 }
 
-/* The members have cancelled this node's join, but the ring lists the node until the pending ranges
- * have moved. It joins again after that. */
+/* Runs a step for a node whose join the members have cancelled. The ring still lists the node until
+ * its pending ranges have been rolled back, so it polls until then and afterwards joins again. */
 static void await_removal(struct repl *repl)
 {
     if (repl->join->phase != REPLI_JOIN_COPYING)

@@ -20,9 +20,9 @@ enum repli_join_phase {
     /* A restarted member that does not serve yet. It checks that no other process uses its host ID
      * at its old address, catches up on the log, or waits for a divergence to be resolved. */
     REPLI_JOIN_CHECKING,
-    REPLI_JOIN_MEMBER,
+    REPLI_JOIN_MEMBER,  /* a NORMAL member that serves requests */
     REPLI_JOIN_LEAVING, /* streaming rows out to other members */
-    REPLI_JOIN_LEFT,
+    REPLI_JOIN_LEFT,    /* decommissioned and no longer in the ring; final */
     REPLI_JOIN_REFUSED, /* this node must not serve; final */
 };
 
@@ -49,6 +49,7 @@ BASE_MUST int repli_seed_query(struct repl *repl, struct repli_call *call,
 /* What is known about a seed: it has not responded (SILENT), is in no cluster (EMPTY), is this node
  * (SELF), or rejects this node's credentials (REJECTS). */
 enum repli_seed_state { REPLI_SEED_SILENT, REPLI_SEED_EMPTY, REPLI_SEED_SELF, REPLI_SEED_REJECTS };
+/* The request to one seed, and what its responses have shown. */
 struct repli_seed {
     struct repli_call call;
     enum repli_seed_state state;
@@ -62,18 +63,20 @@ struct repli_discovery {
     struct repli_timer timer; /* starts the next round of META_SEED requests */
     uint64_t began_ns;
     unsigned rounds; /* rounds of requests so far, for the backoff */
-    /* Set when another first seed has a smaller host ID, so that it forms the cluster instead. */
+    /* A first seed is a node that is first in its own seed list, and may therefore form the
+     * cluster. If another first seed has a smaller host ID, this node yields to it: it forms no
+     * cluster before this time. */
     uint64_t yield_until_ns;                        /* UINT64_MAX while that node intends to form */
     char founder_address[RING_ADDRESS_LEN_MAX + 1]; /* address of that node, or empty */
-    /* A member of another cluster of the same name, and when that observation expires (0: none
-     * seen). */
+    /* The address of a member of a rival, that is, of another cluster with the same name, and when
+     * that observation expires (0: none seen). */
     char rival_address[RING_ADDRESS_LEN_MAX + 1];
     uint64_t rival_until_ns;
     struct base_uuid cluster_id;                    /* the cluster that was found, or zero */
     struct repli_peer peer;                         /* the node through which it was found */
     uint8_t peer_address[RING_ADDRESS_LEN_MAX + 1]; /* storage for the address in `peer` */
-    uint64_t peer_epoch;
-    bool following; /* the ID of that cluster is being made durable */
+    uint64_t peer_epoch; /* the epoch of `peer` when the cluster was found */
+    bool following;      /* the ID of that cluster is being made durable */
 };
 /* The state of this node's membership state machine. */
 struct repli_join {
@@ -88,7 +91,9 @@ struct repli_join {
     int64_t *tokens;          /* buffer for the `num_tokens` tokens to propose */
     unsigned joins;           /* number of join attempts started */
     bool loss_logged;         /* the data loss warning for the replaced member has been logged */
-    bool is_bootstrapping;    /* in COPYING: this node has never been a full member */
+    /* in COPYING: this is the node's first join, not a renewed streaming of an existing member's
+     * rows */
+    bool is_bootstrapping;
     /* When this node began to wait for the member that it replaces to be marked down, or 0. */
     uint64_t replace_since_ns;
     struct repli_call check_call;      /* probes the previous address */
@@ -101,9 +106,10 @@ struct repli_join {
     char checked_address[RING_ADDRESS_LEN_MAX + 1];
     char checking_address[RING_ADDRESS_LEN_MAX + 1]; /* destination of `check_call` */
     unsigned checks;                                 /* failed attempts of `check_call` */
-    /* One per seed. A cluster's only member uses them to detect that its directory is a copy. */
+    /* One META_SEED request per seed. A cluster's only member sends them to find out whether
+     * another process has its host ID, which would mean that its data directory is a copy. */
     struct repli_call *seed_calls;
-    bool seeds_queried;
+    bool seeds_queried; /* `seed_calls` have been sent */
     /* State of membership_monitor.c. */
     struct repli_timer monitor_timer;
     struct base_uuid dead_joining_id; /* the first dead joining node, or zero */
@@ -120,9 +126,10 @@ void repli_discovery_close(struct repl *repl);
 void repli_seed_handle(struct repl *repl, struct repl_inbound *in);
 /* Returns this node's card. Its slices are borrowed from `repl`. */
 struct repli_seed_card repli_seed_card_get_own(const struct repl *repl);
-/* Handles a message from a member of another cluster that is searching for its own peers. A node
- * that would form a cluster or is to replace a member follows that cluster. A node that may have
- * formed one records a rival, meaning a second cluster of the same name. */
+/* Handles a message from a member of a cluster that this node is not in. That member is searching
+ * for its own peers. If this node is still in no cluster, and would either form one or is to
+ * replace a member, it starts to join the sender's cluster. If this node may already have formed a
+ * cluster of the same name, it records the sender's as a rival. */
 void repli_discovery_on_foreign_contact(struct repl *repl, const struct base_message *message,
                                         const struct repli_seed_card *card);
 /* Records a rival if `card` describes another cluster with the same name as this node's. */

@@ -70,6 +70,8 @@ static struct repli_chosen_entry *queue_pop(struct repli_learner *l)
     return first;
 }
 
+/* Inserts a copy of the entry in epoch order. Does nothing if it is already queued, the queue is
+ * full or memory runs out; a missing entry is fetched later. */
 static void queue_insert(struct repl *repl, uint64_t epoch, uint32_t parent,
                          struct base_slice entry)
 {
@@ -129,6 +131,8 @@ const char *repli_learner_get_failure(const struct repl *repl)
     return learner_of(repl)->failures ? learner_of(repl)->failure : NULL;
 }
 
+/* Handles a failed write of `current`: records the failure, schedules another attempt with backoff
+ * and fails the waiting proposals (invariant 8). */
 static void schedule_retry(struct repl *repl)
 {
     struct repli_learner *l = learner_of(repl);
@@ -246,8 +250,10 @@ static bool is_excluded_by_recovery(const struct repl *repl, const struct ring_s
            ring_member_find(ring, repl->config.host_id) < 0;
 }
 
-/* Returns whether `epoch` belongs to a group that this node may have left (quorum_recovery.c,
- * invariant 4). If so, discards the queue and resumes the quorum recovery. */
+/* Returns true if the entry or checkpoint for `epoch` must not be applied because of an unfinished
+ * quorum recovery. That is the case if this node has accepted a RECOVER for the next entry, which
+ * may have been chosen, and `epoch` continues the old log instead (quorum_recovery.c, invariant 4).
+ * The function then discards the queue and resumes the recovery. */
 static bool defer_to_recovery(struct repl *repl, uint64_t epoch)
 {
     struct repli_learner *l = learner_of(repl);
@@ -398,6 +404,7 @@ static void apply_pending(struct repl *repl)
 
 /* Fetching. */
 
+/* Makes `peer` the source of the next fetch, and copies its address. */
 static void set_source(struct repli_learner *l, struct repli_peer peer)
 {
     if (peer.address.len > sizeof l->source_address)
@@ -532,7 +539,8 @@ static int process_fetch_response(struct repl *repl, const struct base_message *
     }
 }
 
-/* Starts a rate-limited recovery round when no reachable peer can supply the next entry. */
+/* Starts a recovery round when no reachable peer can supply the next entry. That is a Paxos round
+ * which obtains the chosen value from the voters' acceptors. At most one starts per RECOVER_NS. */
 static void start_recovery_round(struct repl *repl)
 {
     struct repli_learner *l = learner_of(repl);
@@ -561,7 +569,9 @@ static void on_fetch_response(struct repl *repl, struct repli_call *call, int rc
     if (count == 0 && reply->epoch <= last_contiguous_epoch(repl) &&
         l->target > last_contiguous_epoch(repl) && l->attempts >= 3)
         l->target =
-            last_contiguous_epoch(repl); /* no peer has the target; it will be reported again */
+            /* No peer has the target, so give up. Fetching resumes when a peer reports that epoch
+             * again. */
+            last_contiguous_epoch(repl);
     apply_pending(repl);
 }
 
@@ -570,8 +580,9 @@ static void send_fetch(struct repl *repl, struct repli_timer *timer)
 {
     (void)timer;
     struct repli_learner *l = learner_of(repl);
-    /* The source checks the request's frame against its log, so fetch only from the applied
-     * epoch. */
+    /* Do not fetch while entries are waiting to be applied. A request carries the hash of this
+     * node's last applied entry, and the source uses it to verify that the two logs match. That
+     * check protects only a fetch that starts right after that entry. */
     if (l->call.pending || l->target <= last_contiguous_epoch(repl) ||
         last_contiguous_epoch(repl) > repl_epoch(repl))
         return;
@@ -624,7 +635,8 @@ void repli_metadata_catch_up(struct repl *repl, struct base_uuid peer_id, uint64
     int member = ring_member_find(repl->ring, peer_id);
     if (repl->ring->member_count == 0)
         return; /* a node in no cluster fetches only through repli_learner_fetch_from() */
-    /* Also for a known target, because this peer may be the only one that has the entry. */
+    /* Prefer this peer even if `epoch` was already known, because it may be the only one that has
+     * the entry. */
     if (epoch >= l->target && member >= 0 && !repli_is_self(repl, peer_id))
         set_source(l, repli_member_peer(repl, (size_t)member));
     if (epoch > l->target) {

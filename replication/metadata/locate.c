@@ -2,14 +2,15 @@
  *
  * While some member is down, this node periodically exchanges LOCATE with the seeds, with one live
  * member, and with any node that listens at the recorded address of a missing member. Both sides
- * send their own address and their routes (replication/core/addresses.h). Once a majority of the
- * voters reach each other, every member that has moved records its address in the log (join.c).
+ * send their own address and their routes. A route is a member's new address that the metadata log
+ * does not record yet (replication/core/addresses.h). Once a majority of the voters reach each
+ * other, every member that has moved records its address in the log (join.c).
  *
  * Invariants:
  *  1. A route is learned only for a member that is down, so a copy of a running node's directory
  *     cannot divert that node's traffic.
  *  2. A member's report of its own address replaces any route. A second-hand report must be of a
- *     later generation.
+ *     later generation, that is, a later start of that member.
  *  3. Nothing is sent while all members are up, except that a cluster's only member keeps checking
  *     whether its seeds have formed another cluster. */
 #include "base/clock.h"
@@ -30,8 +31,8 @@
 struct repli_locator {
     struct repli_call calls[CALLS_MAX];
     struct repli_timer round;
-    unsigned quick_rounds;
-    size_t next_probe; /* an index into the members */
+    unsigned quick_rounds; /* remaining rounds that run at the short interval */
+    size_t next_probe;     /* index of the member whose recorded address is considered next */
 };
 
 static struct repl_peer_info get_peer(const struct repl *repl, struct base_uuid host_id)
@@ -90,6 +91,8 @@ static int put_route(struct base_buf *body, struct base_uuid host_id, uint32_t g
     return rc == BASE_OK ? base_buf_put_bytes(body, address) : rc;
 }
 
+/* Appends a LOCATE body: this node's seed card (its cluster and address), then the routes that it
+ * knows, including the one to itself. */
 static int put_body(const struct repl *repl, struct base_buf *body)
 {
     struct repli_seed_card own = repli_seed_card_get_own(repl);
@@ -145,7 +148,8 @@ static bool process_body(struct repl *repl, const struct base_message *message)
         repli_discovery_on_foreign_contact(repl, message, &card);
         return true;
     }
-    /* A member that joined while this node was away may be its only contact. */
+    /* The sender is in this cluster but not in this node's ring, so it joined while this node was
+     * down. It may be the only member that this node can reach, so fetch the log from it. */
     if (ring_member_find(repl->ring, message->sender) < 0 && !repli_divergence_check(repl, message))
         repli_learner_fetch_from(repl, (struct repli_peer){message->sender, card.address},
                                  message->epoch);
@@ -201,6 +205,8 @@ static void send_locate(struct repl *repl, struct repli_peer peer, const struct 
                      TIMEOUT_NS);
 }
 
+/* Sends LOCATE to all seeds, to one random live member, and to the recorded addresses of up to
+ * PROBES_MAX missing members. */
 static void run_round(struct repl *repl, const struct base_buf *body)
 {
     struct repli_locator *l = repl->locator;
@@ -234,8 +240,10 @@ static void on_seed_response(struct repl *repl, struct repli_call *call, int rc,
         repli_discovery_note_rival(repl, &card);
 }
 
-/* Checks whether a seed belongs to another cluster of the same name. Uses META_SEED, because LOCATE
- * would make a healthy cluster's first seed report this node. */
+/* Checks whether a seed belongs to another cluster of the same name, which would mean that this
+ * sole member formed its own by mistake. The check uses META_SEED rather than LOCATE. A first seed
+ * that receives LOCATE from another cluster concludes that its own cluster is the mistaken one, and
+ * would report itself as degraded although it is healthy. */
 static void probe_for_rivals(struct repl *repl)
 {
     for (size_t i = 0; i < repli_seed_count(repl); i++) {

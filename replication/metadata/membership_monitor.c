@@ -13,14 +13,16 @@
 
 #define JOIN_CHECK_INTERVAL_NS UINT64_C(4000000000)
 #define JOINING_DEAD_NS UINT64_C(30000000000)
-#define BLOCKING_DEAD_NS UINT64_C(2000000000) /* used if the node blocks writes at every level */
+/* replaces JOINING_DEAD_NS if the node blocks writes at every consistency level */
+#define BLOCKING_DEAD_NS UINT64_C(2000000000)
 #define VOTER_CHECK_INTERVAL_NS UINT64_C(60000000000) /* interval between checks of the voters */
 #define VOTER_DEAD_NS UINT64_C(600000000000)
 
 static const struct base_uuid zero_id;
 
-/* Returns the first JOINING member that is down, or zero. Members that were excluded from repair
- * are ignored, because they may stay down for a long time. */
+/* Returns the first JOINING member that is down, or zero. Members marked `excluded` are ignored.
+ * They are not new nodes: they were down when the others repaired without them, and are JOINING
+ * because they must stream their rows again. They may stay down for a long time. */
 static struct base_uuid find_dead_joining_node(const struct repl *repl)
 {
     for (size_t i = 0; i < repl->ring->member_count; i++) {
@@ -31,7 +33,8 @@ static struct base_uuid find_dead_joining_node(const struct repl *repl)
     return zero_id;
 }
 
-/* Returns true if the member is the only future owner of a pending range. */
+/* Returns true if the member is the only future owner of a pending range. While it is down, no
+ * write to that range can succeed at any consistency level. */
 static bool blocks_all_writes(const struct ring_state *ring, struct base_uuid host_id)
 {
     const int member = ring_member_find(ring, host_id);
@@ -44,6 +47,7 @@ static bool blocks_all_writes(const struct ring_state *ring, struct base_uuid ho
     return false;
 }
 
+/* Proposes the removal of the first dead joining node once it has been down for long enough. */
 static void remove_dead_joining_node(struct repl *repl)
 {
     struct repli_join *j = repl->join;
@@ -138,6 +142,8 @@ static void spread_voters(struct repl *repl)
                                                    .other = from->host_id});
 }
 
+/* Proposes at most one voter change: the replacement of a voter that has long been down, or else a
+ * move that spreads the voters more evenly. */
 static void maintain_voters(struct repl *repl)
 {
     for (size_t i = 0; i < repl->ring->member_count && !repl->join->topology.pending; i++) {

@@ -1,6 +1,12 @@
 /* Entry points of the metadata log: client changes and their outcomes, dispatch of peer requests,
  * and the subsystem's lifecycle.
  *
+ * Two mechanisms have "recovery" in their name. A recovery round is an ordinary Paxos round without
+ * a value of its own, which completes a value that the voters have already accepted. A quorum
+ * recovery is the forced reconfiguration after most voters are lost (quorum_recovery.c). A node
+ * that has accepted one but does not know whether it was chosen is "in doubt", and finds out with a
+ * recovery round.
+ *
  * Invariants:
  *  1. A change is proposed only if it applies to the current snapshots, and only for the next
  *     entry. Otherwise it fails immediately.
@@ -40,8 +46,9 @@ static void proposal_free(struct repli_proposal *proposal)
     free(proposal);
 }
 
-/* Frees the proposal and completes its change, after schema agreement if that was requested. The
- * change's outcome must already be set. */
+/* Frees the proposal and completes its change, whose outcome must already be set. If the change
+ * succeeded and has `agreed` set, completion first waits for schema agreement, that is, until the
+ * other live members have applied the change. */
 static void proposal_finish(struct repl *repl, struct repli_proposal *proposal)
 {
     struct repl_change *change = proposal->change;
@@ -100,6 +107,8 @@ static struct repli_proposal *detach_proposals(struct repl *repl)
     return list;
 }
 
+/* A sole voter decides an entry by its own durable write, without Paxos (`standalone`). The other
+ * members have not heard of such an entry yet, so it is announced to them here. */
 void repli_metadata_publish_entry(struct repl *repl, struct base_slice entry,
                                   struct base_schema *schema, struct ring_state *ring)
 {
@@ -112,7 +121,8 @@ void repli_metadata_publish_entry(struct repl *repl, struct base_slice entry,
         repli_proposer_announce(repl, epoch, entry);
     for (struct repli_proposal *next; list; list = next) {
         next = list->next;
-        BASE_ASSERT(list->epoch <= epoch); /* less after a quorum recovery */
+        /* less if the entry is a quorum recovery, which skips epochs */
+        BASE_ASSERT(list->epoch <= epoch);
         list->change->epoch = epoch;
         bool ours = base_slice_equal(base_buf_view(&list->entry), entry);
         outcome_set(list->change, ours ? BASE_OK : BASE_E_STALE,
@@ -213,7 +223,10 @@ static int prepare_entry(struct repl *repl, const struct base_change *change,
                             "this node cannot change the schema or the ring now (%s); use another "
                             "node, or retry when the cause is removed",
                             repli_learner_get_failure(repl));
-    /* Without tables, a cluster that was formed by mistake accepts no writes. */
+    /* Refuse schema changes if this node is the only member and has seen a rival, that is, another
+     * cluster of the same name. The node has then probably lost its data directory and formed a new
+     * cluster by mistake. As long as no table can be created in that cluster, clients cannot write
+     * data to it. */
     if (change->kind != BASE_CHANGE_TOPOLOGY && repl->ring->member_count == 1 &&
         repli_discovery_check_no_rival(repl, err) != BASE_OK)
         return base_err_wrap(err, BASE_E_UNAVAILABLE, "cannot change the schema");
@@ -224,6 +237,8 @@ static int prepare_entry(struct repl *repl, const struct base_change *change,
     return repli_change_encode(repl, change, entry, err);
 }
 
+/* Queues `proposal` for the next entry on behalf of `change`, arms its deadline, and starts the
+ * proposer if it is idle. */
 static void proposal_begin(struct repl *repl, struct repli_proposal *proposal,
                            struct repl_change *change)
 {
@@ -275,11 +290,13 @@ void repli_change_submit(struct repl *repl, struct repl_change *change)
     proposal_begin(repl, proposal, change);
 }
 
+/* Does nothing, because no client waits for a recovery round. */
 static void on_recovery_done(struct repl_change *change)
 {
     (void)change;
 }
 
+/* Starts a recovery round by queueing a proposal with an empty entry. */
 void repli_metadata_recover(struct repl *repl)
 {
     struct repl_change *change = &repl->metadata->recovery;
@@ -362,8 +379,10 @@ static void on_forwarded_change_done(struct repl_change *change)
 }
 
 /* Returns true if this request was received before, and otherwise records it. A duplicate must not
- * be proposed, because the response to the original may have stated that nothing was changed. The
- * records do not survive a restart, so each request names the generation that it is meant for. */
+ * be proposed: the sender may already have been told that the original failed and changed nothing.
+ *
+ * The records do not survive a restart. Each request therefore names this node's generation (its
+ * number of starts), and handle_propose() rejects one that was meant for an earlier run. */
 static bool check_duplicate(struct repl *repl, const struct base_message *message)
 {
     struct repli_metadata *m = repl->metadata;
@@ -384,6 +403,8 @@ static bool decode_proposal(const struct base_message *message, uint64_t *genera
            !base_reader_left(&reader);
 }
 
+/* Handles META_PROPOSE: proposes a coordinator-only node's schema change, and replies when it has
+ * completed. */
 static void handle_propose(struct repl *repl, struct repl_inbound *in)
 {
     static const struct base_slice none;
@@ -444,6 +465,7 @@ static void handle_propose(struct repl *repl, struct repl_inbound *in)
 
 /* Requests from peers. */
 
+/* Handles META_LEARN, the one-way announcement of a chosen entry. */
 static void handle_learn(struct repl *repl, struct repl_inbound *in)
 {
     struct base_reader reader = base_reader(in->message.body);
@@ -453,7 +475,11 @@ static void handle_learn(struct repl *repl, struct repl_inbound *in)
     if (base_get_raw(&reader, sizeof id.b, &cluster_id) &&
         repl_entry_get(&reader, &epoch, &entry) && entry.len && !base_reader_left(&reader)) {
         memcpy(id.b, cluster_id.data, sizeof id.b);
-        /* Unless the frame identifies the entry before it, the entry is fetched instead. */
+        /* The message header has the hash of the last entry that the sender has applied. The
+         * learner compares it with the local predecessor of the new entry, to detect diverged logs.
+         * That works only if the sender's last entry is that predecessor. If it is another one,
+         * ignore the announcement; the entry is fetched later. If the sender supplies no hash,
+         * there is nothing to compare, and the entry is accepted. */
         bool has_parent = !in->message.entry_hash || in->message.epoch + 1 == epoch;
         if (repli_cluster_is_ours(repl, id) && has_parent)
             repli_metadata_learn(repl, epoch, in->message.entry_hash, entry);
@@ -507,6 +533,7 @@ static void epoch_check_fired(struct repl *repl, struct repli_timer *timer)
         repli_metadata_catch_up(repl, peer_id, greatest);
 }
 
+/* Resumes a quorum recovery by firing the epoch check now, unless a proposal is in progress. */
 void repli_metadata_resume_recovery(struct repl *repl)
 {
     if (!proposer_of(repl)->first)

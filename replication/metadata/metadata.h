@@ -1,5 +1,11 @@
 /* Cluster metadata: the Paxos-replicated log of topology and schema changes, bootstrap, and
- * coordinator-only nodes. Comparable to Cassandra's Transactional Cluster Metadata (CEP-21). */
+ * coordinator-only nodes. Comparable to Cassandra's Transactional Cluster Metadata (CEP-21).
+ *
+ * The subsystems are declared at the end of this file. The metadata subsystem runs the log and
+ * handles the META_* verbs except META_SEED. The locator finds members that have restarted at other
+ * addresses. Of a subsystem's hooks, `open` only allocates, and `start` runs after all subsystems
+ * are open. `on_epoch` announces new snapshots. `close` cancels RPCs and timers and ends client
+ * requests. */
 #ifndef REPLICATION_METADATA_METADATA_H
 #define REPLICATION_METADATA_METADATA_H
 
@@ -12,9 +18,7 @@ struct repli_peer;
 struct repli_timer;
 struct ring_change;
 
-/* Subsystem hooks: `open` only allocates, and `start` runs after all subsystems are open.
- * `on_epoch` announces new snapshots. `close` cancels RPCs and timers and ends client requests. */
-/* The metadata subsystem handles the META_* verbs except META_SEED. */
+/* Learning chosen entries (learner.c). */
 /* Records that `peer_id` has applied `epoch`, which this node has not, and fetches the missing
  * entries from that node or another member. Repeated calls are cheap. */
 void repli_metadata_catch_up(struct repl *repl, struct base_uuid peer_id, uint64_t epoch);
@@ -31,10 +35,11 @@ struct repli_topology_proposal {
     void (*done)(struct repl *repl, struct repli_topology_proposal *topology,
                  const struct repl_outcome *outcome);
     struct repl *repl;
+    /* the request that is submitted to the log; it points to `decoded` */
     struct repl_change change;
-    struct base_change decoded;
-    struct base_buf bytes;
-    bool pending;
+    struct base_change decoded; /* the contents of the log entry, which wrap `bytes` */
+    struct base_buf bytes;      /* the encoded ring change */
+    bool pending;               /* a proposal is in progress, and `done` has not been called yet */
 };
 /* Proposes `what` against the current epoch. The outcome is STALE if another change comes first. */
 void repli_topology_propose(struct repl *repl, struct repli_topology_proposal *topology,
@@ -47,8 +52,8 @@ void repli_coordinator_only_change_start(struct repl *repl, struct repl_change *
 /* Puts this node permanently into stage REFUSED and logs the reason, for example that its host ID
  * is in use elsewhere. */
 void repli_join_refuse(struct repl *repl, const char *fmt, ...) BASE_PRINTF(2, 3);
-/* Handles this member's exclusion by a quorum recovery. It becomes REFUSED, also after a
- * restart. */
+/* Call when a quorum recovery (`ringlet cluster recover`) has declared this member lost and
+ * continued without it. The node enters stage REFUSED, and remains there after a restart. */
 void repli_join_handle_exclusion(struct repl *repl);
 
 /* Reachability (reachability.c). */
@@ -58,13 +63,15 @@ void repli_join_handle_exclusion(struct repl *repl);
  * lives until repl_close, is then fired when the check has ended. */
 bool repli_reachability_confirm(struct repl *repl, struct repli_timer *wake);
 
-/* Diverged logs (divergence.c). */
+/* Diverged logs (divergence.c). Two logs have diverged if they have different entries for one
+ * epoch. */
 
 /* Returns true if a request or reply shows that its sender's log has diverged from this node's.
  * Records the conflict, which may end this node's service (stage REFUSED). */
 bool repli_divergence_check(struct repl *repl, const struct base_message *message);
-/* Reply to such a request with a rejection, without executing it, and recognize that rejection. */
+/* Rejects a request from a node whose log has diverged, without executing it. */
 void repli_divergence_reject(struct repl *repl, struct repl_inbound *in);
+/* Returns true if `reply` was sent by repli_divergence_reject(). */
 bool repli_divergence_is_rejection(const struct base_message *reply);
 /* Returns true if a conflict with this member has been recorded recently. */
 bool repli_divergence_involves(const struct repl *repl, struct base_uuid host_id);
@@ -72,14 +79,20 @@ bool repli_divergence_involves(const struct repl *repl, struct base_uuid host_id
  * borrowed. */
 const char *repli_divergence_get_refusal_reason(const struct repl *repl);
 
-/* Records that the cluster has reached `epoch`, and fetches the missing entries from a contact. */
+/* Coordinator-only nodes (coordinator_only.c) own no tokens and take no part in gossip. They get
+ * the metadata, and liveness reports that say which members are up, from a member called the
+ * contact.
+ *
+ * This function records that the cluster has reached `epoch`, and fetches the missing entries from
+ * a contact. */
 void repli_coordinator_only_catch_up(struct repl *repl, uint64_t epoch);
 /* Returns true while a liveness report that was requested at or after `since_ns` is awaited, and
  * requests one if necessary. Returns false once it has arrived or every contact has failed, and
  * always on a member. */
 bool repli_coordinator_only_await_liveness(struct repl *repl, uint64_t since_ns);
-/* Implements repl_check_schema() on a member. Returns true while the caller must wait and call
- * again. */
+/* Implements repl_check_schema() on a member (freshness.c): makes sure that this node has every
+ * schema change that completed before `since_ns`. Returns true while the caller must wait and call
+ * again. The arguments are those of struct repl_schema_check. */
 bool repli_freshness_await_schema(struct repl *repl, uint64_t since_ns, bool force,
                                   uint64_t *recheck_ns);
 /* Does the same on a coordinator-only node. */
@@ -89,9 +102,11 @@ bool repli_coordinator_only_await_schema(struct repl *repl, uint64_t since_ns, b
  * outdated and every contact has failed to respond. */
 BASE_MUST int repli_coordinator_only_check_contacts(struct repl *repl, bool *is_outdated,
                                                     struct base_err *err);
-/* Returns MEMBER once the ring, the schema and a liveness report have arrived, and STARTING before.
- * Returns REFUSED while the configured data centre has no member. */
+/* Returns MEMBER once the ring, the schema and a liveness report have arrived and, if clocks are
+ * checked, the cluster's time is known. Returns STARTING before that, or REFUSED while the
+ * configured data centre has no member. */
 enum repl_stage repli_coordinator_only_stage(const struct repl *repl);
+/* Returns a description of that stage for the operator. The text is borrowed. */
 const char *repli_coordinator_only_stage_text(const struct repl *repl);
 /* Returns the member's last reported liveness, or false if `host_id` is not a member. */
 bool repli_coordinator_only_is_alive(const struct repl *repl, struct base_uuid host_id);

@@ -73,6 +73,7 @@ struct repli_acceptor_request {
                       const struct repli_acceptor_response *response);
     struct repli_acceptor_request *next;
 };
+/* The state that the acceptor stores on disk. */
 struct repli_acceptor_record {
     struct base_uuid cluster_id; /* set by FOLLOW and kept in later records, or zero */
     uint64_t epoch;              /* the entry that the ballots refer to, or 0 */
@@ -85,6 +86,7 @@ struct repli_acceptor {
     struct repli_acceptor_record written; /* the record that the pending PUT writes */
     struct base_buf bytes;                /* the encoding of `written` */
     struct repl_meta_op put;              /* the durable write of the record */
+    /* `put` is pending; the queue is being processed (a guard against recursion) */
     bool is_writing, is_processing;
     /* The queue of requests. A pending `put` belongs to the first. */
     struct repli_acceptor_request *first, **last;
@@ -194,8 +196,8 @@ struct repli_learner {
     uint64_t failed_to_apply;     /* the last entry that failed to apply */
     unsigned apply_failures;      /* consecutive failures of that entry */
     /* Fetching missing entries. */
-    uint64_t target; /* an epoch that another node is known to have reached */
-    struct repli_call call;
+    uint64_t target;         /* an epoch that another node is known to have reached */
+    struct repli_call call;  /* the pending META_FETCH */
     uint32_t call_parent;    /* hash of the entry that precedes those requested by `call` */
     struct repli_timer wait; /* backoff before the next fetch */
     unsigned attempts;       /* consecutive fetches without progress */
@@ -207,12 +209,12 @@ struct repli_learner {
     uint64_t recovered_ns; /* start of the last recovery round */
     /* The source has truncated the missing entries, so a checkpoint is being fetched. */
     bool needs_checkpoint;
-    struct repli_incoming_checkpoint incoming;
+    struct repli_incoming_checkpoint incoming; /* the pieces of that checkpoint received so far */
     struct base_schema *schema; /* the checkpoint that awaits installation, or NULL */
     struct ring_state *ring;
     /* Serving META_FETCH. */
     struct repli_checkpoint checkpoint;
-    struct repli_fetch_request *serving;
+    struct repli_fetch_request *serving; /* the peers' requests whose entries are being read */
     size_t serving_count;
 };
 void repli_learner_open(struct repl *repl);
@@ -238,7 +240,7 @@ BASE_MUST int repli_fetch_request_put(struct base_buf *out, struct base_uuid clu
 struct repli_proposal { /* one client change; stored in its repl_change's `state` */
     struct repl *repl;
     struct repl_change *change;
-    struct base_buf entry;    /* empty for a recovery round (proposer.c, invariant 5) */
+    struct base_buf entry;    /* empty for a recovery round; see repli_metadata_recover() */
     uint64_t epoch;           /* the entry that it competes for */
     struct repli_timer timer; /* fires at the deadline */
     uint64_t deadline_ns, began_ns;
@@ -272,7 +274,8 @@ struct repli_proposer {
         highest_accepted;    /* `highest_accepted`: highest accepted ballot in the promises */
     struct base_buf value;   /* this node's entry, or the value accepted at `highest_accepted` */
     uint64_t greatest_round; /* highest round seen so far */
-    /* Decided by a local durable write, without Paxos. The entry is announced after that write. */
+    /* This node is the sole voter, so it decides the entry by a local durable write, without Paxos.
+     * The entry is announced to the other members after that write. */
     bool standalone;
     /* Rounds for this entry, and consecutive rounds in which no majority responded. */
     unsigned attempts, minority_rounds;
@@ -294,17 +297,20 @@ void repli_proposer_describe_failure(struct repl *repl, const struct repli_propo
 /* Sends a chosen entry to all other members as a one-way META_LEARN. */
 void repli_proposer_announce(struct repl *repl, uint64_t epoch, struct base_slice entry);
 
-/* Metadata freshness (freshness.c). */
+/* Metadata freshness (freshness.c): whether this node's schema and ring can be trusted to be as new
+ * as the cluster's. */
 
 struct repli_freshness {
     bool has_contact;         /* a member has been up since this node started */
     bool was_current;         /* after that, this node has had the cluster's epoch once */
     uint64_t wanted_epoch;    /* an epoch that a live member has reached */
     uint64_t wanted_since_ns; /* monotonic: when that became known */
-    /* This member's own lease on its schema (docs/decisions/0054). Times are monotonic. */
+    /* This member's lease on its schema, which is the period after an epoch check in which it
+     * relies on the schema without checking again (docs/decisions/0054). The probes are ECHO
+     * requests for other members' epochs. Times are monotonic. */
     struct repli_call probes[3];
-    uint64_t probed_ns;                     /* when the latest probes were sent */
-    uint64_t checked_ns;                    /* probed_ns of the latest probes that have ended */
+    uint64_t probed_ns;  /* when the latest probes were sent */
+    uint64_t checked_ns; /* start of the lease: `probed_ns` of the latest probes that have ended */
     uint64_t probed_epoch, probed_epoch_ns; /* highest epoch reported; when this node fell behind */
 };
 void repli_freshness_cancel_probes(struct repl *repl);
@@ -312,6 +318,7 @@ void repli_freshness_start(struct repl *repl);
 /* Call when this node's epoch has advanced or a greater one has been received. */
 void repli_freshness_update(struct repl *repl);
 void repli_freshness_on_alive(struct repl *repl, struct base_uuid host_id);
+/* Adds the degraded states `isolated` and `metadata_stale` to `report` if they apply. */
 void repli_freshness_report(const struct repl *repl, struct base_degraded *report);
 
 /* The subsystem as a whole (metadata.c). */
@@ -348,8 +355,10 @@ size_t repli_quorum_recovery_list_acceptors(const struct repl *repl,
  * of the old group, that is, of the membership before the recovery (quorum_recovery.c, invariant
  * 4). */
 bool repli_quorum_recovery_in_doubt(const struct repl *repl);
-/* Reports the `value` that phase 1 among repli_quorum_recovery_list_acceptors() has selected.
- * Returns whether that quorum may choose it. If not, the next round uses the ordinary voters. */
+/* Call when phase 1 among the members of repli_quorum_recovery_list_acceptors() has selected
+ * `value`. Returns whether phase 2 may run among the same members. That is so if `value` is a
+ * RECOVER, or if `change` is the recovery that the operator requested on this node. Otherwise the
+ * next round uses the ordinary voters. */
 bool repli_quorum_recovery_may_complete(struct repl *repl, const struct repl_change *change,
                                         struct base_slice value);
 void repli_quorum_recovery_close(struct repl *repl);
@@ -362,14 +371,17 @@ struct repli_metadata {
     struct repli_freshness freshness;
     struct repl_change recovery; /* placeholder change for recovery rounds; has no client */
     struct repli_timer epoch_check_timer; /* periodically compares the epoch with those in gossip */
+    /* changes that are being proposed for coordinator-only nodes */
     struct repli_forwarded_proposal *serving;
     struct repli_proposal_message_id
         proposed[REPLI_PROPOSED_MAX]; /* ring buffer of the latest requests */
     size_t proposed_next;
-    struct repli_agreement *agreements;
+    struct repli_agreement *agreements; /* committed changes that wait for schema agreement */
     struct repli_quorum_recovery *quorum_recovery; /* in progress, or NULL */
-    uint64_t ordinary_entry_epoch; /* an entry for which no RECOVER was chosen, or 0 */
-    bool stopped;                  /* an entry cannot be applied, or the node has left */
+    /* An epoch whose entry is known not to be a RECOVER, or 0. This node is no longer in doubt
+     * about that entry (repli_quorum_recovery_in_doubt()). */
+    uint64_t ordinary_entry_epoch;
+    bool stopped; /* an entry cannot be applied, or the node has left */
     char stopped_text[256];
 };
 /* Encodes `change` as a log entry with a unique proposal ID, and appends it to `entry`. Returns
@@ -379,9 +391,10 @@ BASE_MUST int repli_change_encode(struct repl *repl, const struct base_change *c
 /* Proposes `change` from this node, which may be a member or about to join. Unlike
  * repl_change_start(), it does not check the stage or whether the node is draining. */
 void repli_change_submit(struct repl *repl, struct repl_change *change);
-/* Starts a recovery round, which completes any value that the voters have accepted for the next
- * entry. Used when that entry is known to be chosen but cannot be fetched. Does nothing while a
- * proposal is in progress, because that has the same effect. */
+/* Starts a recovery round: a Paxos round without a value of its own, which completes any value that
+ * the voters have accepted for the next entry. It is used when that entry is known to be chosen but
+ * cannot be fetched. It does not start a quorum recovery, but does finish one that this node is in
+ * doubt about. Does nothing while a proposal is in progress, because that has the same effect. */
 void repli_metadata_recover(struct repl *repl);
 /* Resumes, from a later event, the RECOVER that this node is in doubt about. */
 void repli_metadata_resume_recovery(struct repl *repl);

@@ -33,7 +33,9 @@
 
 #define WAIT_MIN_NS UINT64_C(4000000)
 #define WAIT_SHIFT_MAX 7u
-#define MINORITY_ROUNDS_MAX 3u               /* rounds before a minority gives up early */
+/* A node that reaches only a minority of the voters gives up before the deadline, after this many
+ * rounds. */
+#define MINORITY_ROUNDS_MAX 3u
 #define MINORITY_MIN_NS UINT64_C(2000000000) /* minimum time before it does so */
 
 static struct repli_proposer *proposer_of(const struct repl *repl)

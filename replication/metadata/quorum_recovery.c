@@ -1,5 +1,6 @@
 /* Quorum recovery (`ringlet cluster recover`). Forms a new group from the surviving members when a
- * majority of the metadata log's voters is permanently lost.
+ * majority of the metadata log's voters is permanently lost. A group is one incarnation of the log.
+ * Its number is in the high bits of the epoch (ring_group()).
  *
  * The node first probes all members. A member that does not respond in time counts as lost. One
  * that responds has by then applied this node's epoch, and any entries that it has beyond that are
@@ -10,14 +11,15 @@
  *  1. Nothing is proposed while a majority of the voters responds, because that majority can change
  *     the membership normally.
  *  2. The new group consists of the members that responded. Entries that only the others had are
- *     lost, and those members are fenced off by the epoch (ring_group).
+ *     lost. Those members are shut out, because every epoch of the new group is higher than any
+ *     that they can reach.
  *  3. A node runs one recovery at a time. Two nodes that run one concurrently are two proposers for
  *     the same entry.
  *  4. The quorum of a RECOVER need not intersect a majority of the old voters, which may be alive.
  *     So a survivor that has accepted one is "in doubt": it neither accepts nor learns an ordinary
- *     entry for that epoch, also after a restart, and it runs the instance to its end. The doubt
- *     ends when another survivor turns out to have accepted or applied an ordinary entry, which
- *     proves that the RECOVER was not chosen. */
+ *     entry for that epoch, also after a restart, and it runs the Paxos instance to its end. The
+ *     doubt ends when another survivor turns out to have accepted or applied an ordinary entry,
+ *     which proves that the RECOVER was not chosen. */
 #include "base/clock.h"
 #include "base/log.h"
 #include "replication/gossip/gossip.h"
@@ -120,7 +122,8 @@ static size_t list_acceptors(const struct repl *repl, const struct base_uuid *lo
     return count;
 }
 
-/* Returns the number of acceptors that `entry` needs if it is a RECOVER, and 0 otherwise. */
+/* If `entry` is a RECOVER, stores the members that must all accept it in `acceptors` and returns
+ * their number. Returns 0 for any other entry. */
 static size_t list_entry_acceptors(const struct repl *repl, struct base_slice entry,
                                    struct base_uuid acceptors[RING_VOTERS_MAX])
 {
@@ -138,7 +141,9 @@ static size_t list_entry_acceptors(const struct repl *repl, struct base_slice en
     return count;
 }
 
-/* Returns the number of acceptors of the RECOVER that this node is in doubt about, or 0. */
+/* If this node is in doubt about a RECOVER (invariant 4), stores its acceptors in `acceptors` and
+ * returns their number. Otherwise returns 0. There is no doubt if gossip shows that one of those
+ * acceptors has advanced within the old group, because it has then applied an ordinary entry. */
 static size_t list_doubt_acceptors(const struct repl *repl,
                                    struct base_uuid acceptors[RING_VOTERS_MAX])
 {
@@ -212,6 +217,7 @@ static void on_proposal_done(struct repl *repl, struct repli_topology_proposal *
     finish(r);
 }
 
+/* Returns true if the operator listed the member as lost, or gave no list. */
 static bool is_confirmed_lost(const struct repli_quorum_recovery *r, struct base_uuid host_id)
 {
     return r->client->expected_count == 0 ||

@@ -19,7 +19,7 @@
 
 #define CALLERS_MAX 32 /* maximum number of members in one check */
 #define SERVING_MAX 64
-#define WAKE_MAX 2                               /* join.c and streaming */
+#define WAKE_MAX 2 /* maximum number of waiters: join.c and streaming */
 #define CONNECT_TIMEOUT_NS UINT64_C(2500000000)  /* longer than the transport's own */
 #define RESPONSE_TIMEOUT_NS UINT64_C(3500000000) /* of CALL_BACK */
 #define RETRY_NS UINT64_C(500000000)
@@ -105,7 +105,9 @@ static void on_call_back_response(struct repl *repl, struct repli_call *call, in
 {
     struct caller *c = BASE_CONTAINER(call, struct caller, call);
     struct base_slice detail, cause;
-    if (reply && (rc == BASE_OK || rc == BASE_E_VERSION)) { /* an older member cannot check */
+    /* A member of an older release does not know CALL_BACK and returns VERSION. It counts as
+     * connected. */
+    if (reply && (rc == BASE_OK || rc == BASE_E_VERSION)) {
         c->state = CALLER_CONNECTED;
     } else if (reply && rc == BASE_E_UNAVAILABLE) {
         (void)repli_failure_get(reply, &detail, &cause);
@@ -148,6 +150,8 @@ static void start_check(struct repl *repl)
     repli_timer_arm_after(repl, &r->retry, RETRY_NS);
 }
 
+/* Repeats CALL_BACK to the live members that failed to connect, and ends the check if nothing is
+ * left to wait for. */
 static void retry_fired(struct repl *repl, struct repli_timer *timer)
 {
     struct repli_reachability *r = repl->reachability;
@@ -190,6 +194,8 @@ bool repli_reachability_confirm(struct repl *repl, struct repli_timer *wake)
 
 /* Serving CALL_BACK. */
 
+/* Replies to a CALL_BACK once the attempt to connect to the requester has ended. The reply is a
+ * success only if the requester itself responded at its address. */
 static void call_back_ended(struct repl *repl, struct repli_call *call, int rc,
                             const struct base_message *reply)
 {
@@ -208,6 +214,7 @@ static void call_back_ended(struct repl *repl, struct repli_call *call, int rc,
     repli_reply_failure(repl, in, BASE_E_UNAVAILABLE, (struct base_slice){0}, err.text);
 }
 
+/* Handles CALL_BACK by sending a request to the address in its body. */
 static void reachability_handle(struct repl *repl, struct repl_inbound *in)
 {
     struct call_back *back = repl->reachability->serving, *end = back + SERVING_MAX;

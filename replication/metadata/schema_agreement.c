@@ -46,6 +46,7 @@ struct repli_agreement {
     struct probe probes[];
 };
 
+/* Returns true for a TRUNCATE that waits for schema agreement. */
 static bool is_truncate(const struct repl_change *change)
 {
     return change->agreed && change->change->kind == BASE_CHANGE_TABLE_TRUNCATE;
@@ -69,9 +70,12 @@ static enum progress get_progress(const struct repl *repl, const struct repli_ag
     return PROGRESS_DOWN;
 }
 
-/* Returns whether the replicas of the range that missed the change form a quorum in the data centre
- * of `member`, or in the cluster if the strategy has no data centres. Only the read set counts,
- * because writes to a moving range must meet their level in that set too. */
+/* Returns whether the replicas of the range that missed the change could form a quorum by
+ * themselves, so that a quorum request might involve no replica that has applied it. The quorum is
+ * that of the data centre of `member`, or of the cluster if the strategy has no data centres.
+ *
+ * Only the range's current replicas (its read set) are counted. Pending replicas do not matter,
+ * because a write to a moving range must also meet its consistency level among the current ones. */
 static bool has_stale_quorum(const struct repl *repl, const struct ring_placement *placement,
                              const struct ring_range *range, const uint8_t *progress,
                              uint16_t member)
@@ -162,6 +166,7 @@ static void check_truncate(struct repl *repl, struct repl_change *change,
                      BASE_SLICE_ARG(name));
 }
 
+/* Frees the agreement and calls its change's `done`, after checking the outcome of a TRUNCATE. */
 static void agreement_end(struct repli_agreement *agreement)
 {
     struct repl *repl = agreement->repl;
@@ -240,8 +245,9 @@ bool repli_agreement_begin(struct repl *repl, struct repl_change *change)
         check_truncate(repl, change, count ? NULL : &(struct repli_agreement){0});
         return false;
     }
-    /* Using half of the timeout leaves time to report the missing replica to a coordinator-only
-     * node. */
+    /* A TRUNCATE waits for only half of the timeout. If a coordinator-only node forwarded it, the
+     * error that names the missing replica then arrives before that node's own request times
+     * out. */
     uint64_t timeout_ns =
         change->timeout_ns ? change->timeout_ns : repl->config.metadata_timeout_ns;
     agreement->deadline_ns = repli_now(repl) + (is_truncate(change) ? timeout_ns / 2 + 1 : WAIT_NS);

@@ -34,8 +34,11 @@
 #include "replication/write/write.h"
 #include "ring/members.h"
 
-/* Ballots are reserved ahead of the clock. After a restart they continue from the reservation, and
- * only a short step is added to such a ballot, so that restarts do not push them ever further. */
+/* Promises are not written to disk one by one. The acceptor stores an upper limit for them, the
+ * reservation, which it sets RESERVE_US ahead of the clock. After a restart, new ballots must
+ * exceed the stored limit and are thus ahead of the clock too. For such a ballot the limit is set
+ * only RESERVE_STEP_US above it, so that repeated restarts do not push ballots ever further into
+ * the future. */
 #define RESERVE_US UINT64_C(10000000)
 #define RESERVE_STEP_US UINT64_C(500000)
 #define BALLOT_AHEAD_US_MAX (UINT64_C(86400) * 1000000)
@@ -59,8 +62,10 @@ struct repli_paxos_request {
     /* `previous_ballot` is the proposer's previous ballot, and `epoch` is that of its plan. */
     uint64_t ballot, previous_ballot, deadline_ns, epoch;
     size_t admitted_bytes; /* bytes charged by repli_admit() */
-    /* `accept` distinguishes ACCEPT from PREPARE. The next five are the REPLI_PREPARE_ flags. The
-     * last is set once the reads have advanced to the last done ballot. */
+    /* `accept` distinguishes ACCEPT from PREPARE. The next five mirror the flags
+     * REPLI_PREPARE_DEEP, REPLI_PREPARE_WAITS, REPLI_PREPARE_READS, REPLI_PREPARE_CONFIRM and
+     * REPLI_PREPARE_OWN_TRANSACTION. `reading_done_ballot` is set once the reads have advanced to
+     * the last done ballot. */
     bool accept, deep, waits, has_reads, is_confirmation, is_own_transaction, reading_done_ballot;
     /* PREPARE only: the encoded conditions or read commands, and the proposer's mutation. */
     struct base_slice read_spec, mutation;
@@ -159,8 +164,8 @@ static int find_newest_timestamp(struct base_slice page, int64_t *newest, struct
     return rc;
 }
 
-/* Consumes the result of a store read. Runs where it may block, and uses only the request's
- * memory. */
+/* Consumes the result of a store read: the last done ballot, the summary, or a page of rows for the
+ * response. The store may call it on a worker thread, so it uses only the request's memory. */
 static int consume(struct repl_store_op *op, struct base_source *source, struct base_err *err)
 {
     const struct base_page_limits limits = {UINT64_MAX, UINT64_MAX, READ_BYTES_MAX, true};
@@ -271,7 +276,9 @@ static int build_next_read(struct repl *repl, struct repli_paxos_request *reques
     *any = true;
     if (base_reader_left(&request->read_spec_left) > 0)
         return build_rows_read(repl, request, err);
-    /* The page of a lightweight transaction has covered the rows of its mutation. */
+    /* A summary needs a read of its own. For a lightweight transaction, the page just read already
+     * covers the rows that the mutation writes, so that read is skipped if the page's highest
+     * timestamp rules out a conflict. */
     int64_t since_us;
     request->reading_summary =
         request->needs_summary && request->promise.agreed &&
@@ -457,10 +464,11 @@ static bool is_undecided(const struct repl *repl, const struct repli_instance *i
     return lacks_write(i) && !i->recovering && i->recover_at_ns > repli_now(repl);
 }
 
-/* Returns whether this PREPARE must wait for an undecided value. A deep one does not, unless the
- * value is a recent part of another coordinator's transaction. A coordinator that resolves its own
- * transaction never waits, because it can determine the outcome only until other nodes begin to
- * resolve it. */
+/* Returns whether this PREPARE must wait for an undecided value. A deep PREPARE is sent to complete
+ * such a value, so it normally does not wait. It does wait for a recent part of another
+ * coordinator's transaction, which is probably still running and would be aborted. A coordinator
+ * that resolves its own transaction never waits: it can tell whether the transaction has committed
+ * only during the short time before other nodes start to resolve it too. */
 static bool is_blocked_by_undecided(const struct repl *repl, const struct repli_instance *i,
                                     const struct repli_paxos_request *request)
 {
@@ -519,7 +527,10 @@ static void try_promise(struct repl *repl, struct repli_paxos_request *request)
 
 /* Leases. */
 
-/* After a write, most waiting proposers find that their conditions fail, and need no promise. */
+/* Offers the free lease to the waiting PREPAREs in ballot order, until one takes it. If the
+ * partition has just been written (`changed`), the remaining ones receive the new rows without a
+ * promise instead of waiting further. Most of their proposers will find that their conditions now
+ * fail, and then need no promise. */
 void repli_instance_grant_next_lease(struct repl *repl, struct repli_instance *i, bool changed)
 {
     struct repli_paxos_request **at = &i->waiting_prepares;
@@ -568,6 +579,9 @@ void repli_instance_reject_waiters(struct repl *repl, struct repli_instance *i)
         read->is_late = true;
 }
 
+/* Runs when a lease ends or an accepted value is overdue. For an overdue value it starts a recovery
+ * round, or drops the value if this node no longer replicates the partition. It then serves the
+ * waiting PREPAREs. */
 void repli_instance_on_timer(struct repl *repl, struct repli_timer *timer)
 {
     struct repli_instance *i = BASE_CONTAINER(timer, struct repli_instance, timer);
@@ -604,7 +618,9 @@ void repli_instance_on_recovery_done(struct repl *repl, const struct base_uuid *
 static void handle_accept(struct repl *repl, struct repli_paxos_request *request)
 {
     struct repli_instance *i = request->instance;
-    /* DONE has overtaken this ACCEPT. Accepting the value would block reads again. */
+    /* The DONE notification for this ballot arrived before the ACCEPT, so a majority has already
+     * written the value. The ACCEPT is acknowledged but not stored: storing it would make reads
+     * wait for a round that has ended. */
     if (request->ballot == i->done) {
         request->promise = (struct repli_promise){.agreed = true, .newest_us = BASE_TS_NONE};
         send_promise(repl, request);
@@ -751,6 +767,8 @@ static void handle_prepare(struct repl *repl, struct repli_paxos_request *reques
     try_promise(repl, request);
 }
 
+/* Admits and decodes a request and passes it to its handler. Fails it if the acceptor's state is
+ * not loaded yet, or if the acceptor has lost state and may not vote on the partition. */
 static void start_request(struct repl *repl, struct repli_paxos_request *request)
 {
     struct base_err err = {0};

@@ -1,9 +1,12 @@
-/* Streams the records of completed Paxos rounds to a new replica of a range (decision 47).
+/* Streams the records of completed Paxos rounds to a new replica of a range (decision 47). A record
+ * holds the last ballot of a partition whose value a majority has written.
  *
- * A replica that was down may hold a value that was never chosen. Only the record of a later round
- * keeps a majority from completing that value, so a new replica needs these records as well as the
- * rows. replication/streaming/range_streamer.c requests them, and docs/formats/messages.md
- * describes the format. */
+ * Suppose that a replica accepts a value that is never chosen, and is then down while a later round
+ * completes on the other replicas. When it returns, it reports its old value to the next proposer.
+ * That proposer discards the value only if another replica in its majority has the record of the
+ * later round; otherwise it would complete the obsolete value. A new replica therefore needs these
+ * records as well as the rows. replication/streaming/range_streamer.c requests them, and
+ * docs/formats/messages.md describes the format. */
 #include <stdlib.h>
 
 #include "base/type/key.h"
@@ -23,8 +26,8 @@ struct page_read {
     struct base_buf reply;
 };
 
-/* Builds the reply: the last token that the page covers (le64), followed by the records. Runs where
- * it may block. A page ends only between two tokens. */
+/* Builds the reply: the last token that the page covers (le64), followed by the records. A page
+ * ends only between two tokens. The store may call this on a worker thread. */
 static int collect_page(struct repl_store_op *op, struct base_source *source, struct base_err *err)
 {
     struct page_read *read = BASE_CONTAINER(op, struct page_read, store_op);
@@ -58,7 +61,14 @@ static void send_page(struct repl_store_op *op)
     free(read);
 }
 
-/* Returns whether a round in (after, upto] that began under earlier owners may lack its record. */
+/* Returns whether a round in the tokens (after, upto] may have begun before range ownership last
+ * changed and not have its record in the store yet. The new replica took no part in such a round
+ * and would miss the record, so its request is rejected with BUSY for now.
+ *
+ * That is the case while an instance in the range still holds a value from before the change. It
+ * also cannot be ruled out, for any range, while the accepted values are not loaded from disk,
+ * while the write of such a round's record is pending (`older_prune_writes`), or while any store
+ * write submitted before the change is pending (`writes_before_move`). */
 static bool has_unrecorded_round(const struct repl *repl, int64_t after, int64_t upto)
 {
     const struct repli_paxos *subsystem = repl->paxos;
@@ -69,6 +79,9 @@ static bool has_unrecorded_round(const struct repl *repl, int64_t after, int64_t
     return !subsystem->loaded || subsystem->older_prune_writes > 0 || repl->writes_before_move > 0;
 }
 
+/* Serves one page of records. The request holds the token range (after, upto] as two le64. If this
+ * acceptor has lost state (`is_abstaining`), an ordinary read could fail with CORRUPT in the
+ * damaged range, so the read sets `salvage` and returns the records that are left. */
 void repli_paxos_handle_records(struct repl *repl, struct repl_inbound *in)
 {
     const struct base_slice body = in->message.body, none = {0};
@@ -108,6 +121,9 @@ void repli_paxos_handle_records(struct repl *repl, struct repl_inbound *in)
         send_page(&read->store_op);
 }
 
+/* Runs on the new replica. Converts the received records into mutations that store them, appends
+ * these to `group` and sets *count to their number. Skips the records of tables outside `keyspace`.
+ * Returns CORRUPT if `records` is malformed. */
 int repli_paxos_decode_records(const struct repl *repl, struct base_slice keyspace,
                                struct base_slice records, struct base_buf *group, size_t *count)
 {

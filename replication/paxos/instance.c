@@ -1,5 +1,7 @@
-/* Paxos instances: the acceptor's in-memory state for each partition with a recent proposal, and
- * the reads that wait for it. Implements invariants 1 and 6 of acceptor.c. */
+/* Paxos instances: the acceptor's in-memory state for each partition with a recent proposal. An
+ * instance keeps the highest promised ballot, so that lower ones are rejected (invariant 1 of
+ * acceptor.c). It also queues the reads that must wait while a value is "undecided", that is,
+ * accepted but not yet written to the table here (invariant 6). */
 #include <stdlib.h>
 
 #include "base/row/mutation.h"

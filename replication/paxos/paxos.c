@@ -120,7 +120,9 @@ static void paxos_start(struct repl *repl)
 {
     if (repli_is_coordinator_only(repl))
         return;
-    repl->undecided++; /* Reads wait until the accepted values are loaded. */
+    /* Reads check for accepted but unwritten values only while this count is nonzero. The extra
+     * count makes them wait until those values are loaded from disk. */
+    repl->undecided++;
     repli_paxos_load(repl);
 }
 

@@ -86,7 +86,9 @@ BASE_MUST int repli_value_put_transaction(struct base_buf *out, struct base_uuid
 struct repli_instance {
     struct base_hash_entry by_key;
     LIST_ENTRY(repli_instance) undecided_link;
-    bool is_in_undecided_list; /* in repli_paxos.undecided: accepted, not yet written here */
+    /* The instance is in repli_paxos.undecided, because its value is accepted but not yet written
+     * here. */
+    bool is_in_undecided_list;
     /* The highest promised ballot, and the monotonic time at which its lease ends. */
     uint64_t promised, lease_until_ns;
     /* A ring buffer of recent ballots that their proposers abandoned before the PREPARE arrived,
@@ -95,16 +97,22 @@ struct repli_instance {
     uint64_t accepted;         /* ballot, or 0 if none */
     struct base_shared *value; /* holds the accepted value */
     struct base_slice value_bytes;
-    size_t mutation_len;          /* prefix of the value; an id or a transaction may follow */
-    uint64_t epoch;               /* the epoch in which this value was first accepted */
-    uint64_t first_accepted_ns;   /* monotonic time of that; 0 if loaded from disk */
+    /* The length of the mutation at the start of `value_bytes`. A proposal id or the description of
+     * a transaction may follow it. */
+    size_t mutation_len;
+    uint64_t epoch; /* the epoch in which this value was first accepted */
+    /* The monotonic time at which this value was first accepted, or 0 if it was loaded from
+     * disk. */
+    uint64_t first_accepted_ns;
     uint64_t done, done_until_ns; /* last done ballot, cached for a short time */
     bool written;                 /* the value is in the local store or changes nothing */
     unsigned busy;                /* references held by operations in progress */
     /* The monotonic time of the next recovery round, and the delay before jitter that led to it. */
     uint64_t recover_at_ns, recovery_delay_ns;
-    uint64_t fresh_until_ns; /* until then a part is left to its coordinator */
-    bool recovering;         /* a recovery round that this acceptor started is running */
+    /* Until this monotonic time, other nodes leave a part to the coordinator of its transaction and
+     * do not try to resolve it. */
+    uint64_t fresh_until_ns;
+    bool recovering; /* a recovery round that this acceptor started is running */
     struct repli_paxos_request *waiting_prepares; /* waiting PREPAREs, in ascending ballot order */
     struct repli_paxos_waiter *reads;             /* reads that wait for the undecided value */
     struct repli_timer timer;
@@ -119,8 +127,9 @@ struct repli_paxos {
     /* The highest promised ballot of all partitions that hash to a slot. A collision may cause a
      * ballot to be rejected needlessly, and the proposer then retries. */
     uint64_t *promises;
-    /* Promises made before this process started are not known individually, but `floor` bounds
-     * them. New promises may go up to `reserved`, which is on disk. */
+    /* Promises are not stored individually. Instead, `reserved` is a ballot on disk that no promise
+     * exceeds. After a restart it becomes `floor`, and ballots up to `floor` are rejected because
+     * any of them may have been promised. */
     uint64_t floor, reserved;
     /* A FIFO of the PREPAREs that wait for `reserved` to be raised, and its last link. */
     struct repli_paxos_request *awaiting_reservation, **awaiting_reservation_end;
@@ -143,7 +152,10 @@ struct repli_paxos {
     /* Unsent DONE notifications, one batch per member, and the timer that sends them (prune.c). */
     struct repli_paxos_done_batch *batches;
     struct repli_timer notify_done;
-    size_t older_prune_writes; /* pending writes that record a round of earlier owners as done */
+    /* The number of pending store writes that end a round which began before range ownership last
+     * changed. The records of done rounds are not handed to a new replica until these writes have
+     * completed (handover.c). */
+    size_t older_prune_writes;
 };
 
 /* The acceptor. */
@@ -166,16 +178,20 @@ enum {
     /* An le64 timestamp follows the flags. The promise is to carry a summary of the data since then
      * that the mutation would overwrite (base/row/overwrite/overwrite.h). */
     REPLI_PREPARE_SUMMARY = 0x10,
-    /* With DEEP: a coordinator is resolving its own transaction and will end no other, so it need
-     * not wait for recent parts. Older programs ignore this flag. */
+    /* Used with REPLI_PREPARE_DEEP by a coordinator that resolves its own interrupted transaction.
+     * A deep PREPARE normally waits while a part is recent, so that it does not abort a transaction
+     * that is still running. This coordinator aborts no transaction but its own, so it need not
+     * wait. Older versions ignore this flag. */
     REPLI_PREPARE_OWN_TRANSACTION = 0x20,
 };
 
 /* A decoded response to PREPARE or ACCEPT (docs/formats/messages.md). The slices borrow from it. */
 struct repli_promise {
-    bool agreed;       /* the acceptor has promised or accepted the ballot */
-    bool rows_only;    /* rows only: another proposer has the lease; nothing is undecided */
-    bool is_partial;   /* the acceptor has lost state: it counts only if all replicas agree */
+    bool agreed;    /* the acceptor has promised or accepted the ballot */
+    bool rows_only; /* rows only: another proposer has the lease; nothing is undecided */
+    /* The acceptor has lost state and may have forgotten an accepted value. Its promise counts only
+     * if all replicas promise. */
+    bool is_partial;
     uint64_t ballot;   /* if not agreed, the highest promised ballot */
     uint64_t accepted; /* ballot of an accepted value not known to be done, or 0 */
     bool written;      /* the acceptor has written that value to its table */
@@ -219,8 +235,9 @@ struct repli_instance *repli_instance_find(const struct repl *repl,
 struct repli_instance *repli_instance_find_or_create(struct repl *repl,
                                                      const struct base_uuid *table_id,
                                                      struct base_slice pkey);
-/* Returns whether this node is a replica of the partition. If not, the table was dropped and the
- * value is not needed, or the current replicas have whatever was chosen. */
+/* Returns whether the instance's table still exists and this node is a replica of the partition.
+ * Otherwise the accepted value can be dropped: either the table is gone, or the range has moved and
+ * its new replicas have received whatever was chosen. */
 bool repli_instance_is_locally_replicated(struct repl *repl, const struct repli_instance *instance);
 /* Frees the instance if it holds nothing but its promised ballot. */
 void repli_instance_free_if_idle(struct repl *repl, struct repli_instance *instance);
@@ -238,7 +255,8 @@ static inline bool repli_instance_is_part(const struct repli_instance *instance)
 {
     return instance->mutation_len + REPLI_PROPOSAL_ID_LEN < instance->value_bytes.len;
 }
-/* Returns whether it holds a value that may have been accepted before the owners last changed. */
+/* Returns whether the instance holds a value that may have been accepted before range ownership
+ * last changed. A value loaded from disk counts, because its epoch is not stored. */
 bool repli_instance_predates_ring_change(const struct repl *repl,
                                          const struct repli_instance *instance);
 /* Arms the instance's timer for its next deadline, or disarms it if there is none. */
@@ -248,7 +266,7 @@ void repli_instance_on_timer(struct repl *repl, struct repli_timer *timer); /* t
  * `after_ns` is capped at REPLI_PAXOS_RECOVER_MAX_NS. Does not arm the timer. */
 void repli_instance_schedule_recovery(struct repl *repl, struct repli_instance *instance,
                                       uint64_t after_ns);
-/* resumes waiting reads */
+/* Resumes the reads that wait for the instance's undecided value. */
 void repli_instance_resume_reads(struct repl *repl, struct repli_instance *instance);
 /* Records that the proposer has abandoned `ballot`. Ends its lease, rejects its waiting PREPARE, or
  * arranges to reject a PREPARE that is still in flight (acceptor.c). */
@@ -259,7 +277,9 @@ void repli_instance_abandon_ballot(struct repl *repl, struct repli_instance *ins
 void repli_instance_grant_next_lease(struct repl *repl, struct repli_instance *instance,
                                      bool changed);
 /* Rejects the waiting PREPAREs and marks the waiting reads as late, so that they are repeated on
- * all replicas. This node may lack a write that the others did not have yet when they responded. */
+ * all replicas. Called when a ballot later than the accepted one turns out to be done. This node
+ * may lack that ballot's write, and the other replicas may have responded to the same requests
+ * before they had it, so a response from here could complete a majority that misses the write. */
 void repli_instance_reject_waiters(struct repl *repl, struct repli_instance *instance);
 void repli_instance_free(struct repl *repl, struct repli_instance *instance);
 /* Removes the instance from the undecided list and resumes the reads that wait for it. */
@@ -315,12 +335,13 @@ void repli_paxos_on_fences(struct repl *repl);
 /* Handles PAXOS_STATUS, with which a recovering acceptor polls the other members. */
 void repli_paxos_handle_status(struct repl *repl, struct repl_inbound *in);
 void repli_paxos_recovery_close(struct repl *repl);
-/* Finds tokens of a table that no other node replicates, for which an accepted value may be lost,
- * and that are not fenced yet. Returns false if there are none. Sets no id and no keys. */
+/* Finds a token range of a user's table that must be fenced because this node has lost accepted
+ * values there and no other node replicates it. Returns false if every such range is fenced
+ * already. Sets only the table id and the tokens of *out. */
 bool repli_paxos_find_unfenced_loss(struct repl *repl, struct repl_fence *out);
-/* Return whether an acceptor that has lost state may nevertheless vote on the partition, or serve
- * the read. They apply only while repl->is_abstaining. `completes` is true for an ACCEPT, and for
- * the PREPARE of a round that completes an earlier value. */
+/* While repl->is_abstaining, the acceptor has lost state and takes part only where that is safe.
+ * These return whether it may vote on the partition, and whether it may serve the read. `completes`
+ * is true for an ACCEPT, and for the PREPARE of a round that completes an earlier value. */
 bool repli_paxos_may_vote(struct repl *repl, const struct repli_instance *instance, bool completes);
 bool repli_paxos_may_read(struct repl *repl, const struct base_read *cmd);
 /* Returns whether a live member may still hold a chosen value that this node has forgotten. */
@@ -365,11 +386,12 @@ struct repli_round {
     /* The responses required for a majority, and for the client's consistency level. */
     struct repli_requirement serial, level;
     uint64_t ballot, previous_ballot,
-        highest_rejected;          /* current, previous, highest seen in a rejection */
-    uint64_t found;                /* highest accepted ballot in the promises */
-    unsigned busy;                 /* nonzero while sending; suppresses `on_response` */
-    bool has_summaries;            /* the last PREPARE requested them */
-    bool outdated;                 /* a replica has rejected the plan as stale */
+        highest_rejected; /* current, previous, highest seen in a rejection */
+    uint64_t found;       /* highest accepted ballot in the promises */
+    unsigned busy;        /* nonzero while sending; suppresses `on_response` */
+    bool has_summaries;   /* the last PREPARE requested them */
+    /* A replica has responded with STALE: the round must be planned again in a newer epoch. */
+    bool outdated;
     struct base_shared *value;     /* body of the last ACCEPT: ballot and value */
     struct base_slice value_bytes; /* the value within that body */
     struct repli_vote *votes;
@@ -397,7 +419,9 @@ void repli_round_stop(struct repl *repl, struct repli_round *round);
 void repli_round_notify_acceptors(struct repl *repl, const struct repli_round *round,
                                   uint64_t ballot, bool is_done);
 /* Replaces *mutation with a copy in `arena` that is stamped with the round's epoch. A proposer does
- * this to its own mutation, so that recovery after a TRUNCATE cannot restore the rows. */
+ * this to its own mutation. If the table is truncated and a recovery round completes the value
+ * afterwards, the stamp shows that the mutation predates the TRUNCATE, so its rows do not come
+ * back. */
 BASE_MUST int repli_round_stamp_epoch(const struct repl *repl, const struct repli_round *round,
                                       struct base_arena *arena, struct base_slice *mutation);
 /* Picks a ballot above all that this node has used and that the round has seen rejected with. */
@@ -411,6 +435,10 @@ BASE_MUST int repli_round_prepare(struct repl *repl, struct repli_round *round,
 BASE_MUST int repli_round_accept(struct repl *repl, struct repli_round *round,
                                  struct base_slice value);
 unsigned repli_round_count_votes(const struct repli_round *round, enum repli_vote_state state);
+/* A test that selects the votes to count. repli_vote_agreed() selects the replicas that have
+ * promised or accepted, repli_vote_has_rows() those that returned rows with or without a promise,
+ * repli_vote_may_agree() those that have agreed or have yet to respond, and repli_vote_written()
+ * those that have written the value of the highest accepted ballot to their table. */
 typedef bool repli_vote_predicate(const struct repli_vote *vote);
 repli_vote_predicate repli_vote_agreed, repli_vote_has_rows, repli_vote_may_agree,
     repli_vote_written;
@@ -421,8 +449,10 @@ repli_vote_predicate repli_vote_has_current_rows;
  * and the new replicas must satisfy it. */
 bool repli_round_is_met(const struct repl *repl, const struct repli_round *round,
                         const struct repli_requirement *need, repli_vote_predicate *counts);
-/* Returns whether the client's level needs every replica of the cluster or of a data centre. A read
- * at ONE or LOCAL_ONE must then see the write, although it does not wait for accepted values. */
+/* Returns whether the client's consistency level needs every replica of the cluster or of a data
+ * centre. The client may then expect a read at ONE or LOCAL_ONE to see the write. Such a read does
+ * not wait for accepted values, so the mutation must be written to the table before the client gets
+ * its result. */
 bool repli_round_level_needs_all(const struct repl *repl, const struct repli_round *round);
 /* Returns the promise with the highest accepted ballot, or NULL if there is none or that ballot is
  * known to be done. Sets *done to the highest done ballot in the promises, and updates `found`. */
@@ -486,9 +516,9 @@ void repli_paxos_commit(struct repl *repl, uint64_t ballot, struct base_shared *
 void repli_paxos_notify_done(struct repl *repl, struct base_uuid host_id, uint64_t ballot,
                              const struct base_uuid *table_id, struct base_slice pkey,
                              bool written);
-/* Schedules the deletion of the accepted value. The round is not recorded as done: the value may
- * never have been chosen, and another acceptor that learned of such a record would apply its
- * copy. */
+/* Schedules the deletion of the accepted value without recording its round as done. The value may
+ * never have been chosen. If the round were recorded as done, another acceptor that holds the same
+ * value would learn of the record, take the value as chosen and write it to the table. */
 void repli_instance_drop_value(struct repl *repl, struct repli_instance *instance);
 void repli_paxos_notify_close(struct repl *repl);
 

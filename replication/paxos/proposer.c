@@ -192,9 +192,11 @@ static bool has_local_replica(const struct repl *repl, const struct ring_set *se
     return false;
 }
 
-/* Returns whether this node's acceptor holds a value that was proposed at LOCAL_SERIAL. A global
- * majority need not intersect the local one that chose or superseded it, so it must not complete
- * the value, unless the range is leaving the data centre. */
+/* Returns whether a recovery round must run at LOCAL_SERIAL, because this node's acceptor holds a
+ * value that was proposed at that level. Such a value was chosen or superseded by a majority of
+ * this data centre only. A majority of the whole cluster need not overlap with that majority, so it
+ * could complete a value that has been superseded. The exception is a range that is moving out of
+ * this data centre altogether: its value is completed by a global majority. */
 static bool holds_local_value(struct repl *repl, const struct repli_round *round)
 {
     const struct repli_instance *i = repli_instance_find(repl, &round->table_id, round->pkey);
@@ -300,6 +302,8 @@ static void propose(struct repl *repl, struct repli_proposal *p, struct base_sli
 
 /* Evaluating conditions. */
 
+/* Ends a proposal that has nothing to write, because its conditions failed or its mutation is
+ * empty. `current` holds the rows on which the conditions were evaluated. */
 static void respond_with_result(struct repl *repl, struct repli_proposal *p, bool conditions_hold,
                                 struct base_slice current)
 {
@@ -343,7 +347,8 @@ static int make_value(struct repl *repl, struct repli_proposal *p, struct base_s
     return rc == BASE_OK ? append_id(repl, p, out) : rc;
 }
 
-/* Identifies the set of replicas by their host IDs. Returns 0 if the range is pending. */
+/* Returns a hash of the replicas' host ids, which shows whether two rounds had the same replicas.
+ * Returns 0 if the range is pending, that is, moving to other replicas. */
 static uint64_t hash_replicas(const struct repli_round *round)
 {
     uint64_t hash = 0;
@@ -353,8 +358,10 @@ static uint64_t hash_replicas(const struct repli_round *round)
 }
 
 /* Returns true if the promises show that no value, ours included, has been chosen since we first
- * proposed ours. A majority would have accepted it, and one of them would report it as accepted or,
- * in a deep round, as done. That argument needs the same replicas in both rounds. */
+ * proposed ours. A chosen value was accepted by a majority, which overlaps with the majority that
+ * has now promised. So at least one promise would report its ballot, either as accepted or, in a
+ * deep round, as done. The majorities are certain to overlap only if both rounds have the same
+ * replicas. */
 static bool is_nothing_chosen_since(struct repli_proposal *p)
 {
     uint64_t done;
@@ -375,6 +382,8 @@ static int make_empty_mutation(struct repli_proposal *p, struct base_uuid table_
     return rc;
 }
 
+/* Reports an unknown but final outcome: our mutation has either taken effect already or never
+ * will. */
 static void fail_as_superseded(struct repl *repl, struct repli_proposal *p)
 {
     p->is_final = true;
@@ -382,8 +391,13 @@ static void fail_as_superseded(struct repl *repl, struct repli_proposal *p)
                   "interrupted by a concurrent write or a change of replicas");
 }
 
-/* Ends a proposal whose mutation may have been written and overwritten (invariant 4). Needs a
- * majority's promises, which report no open value. */
+/* Ends a proposal whose outcome cannot be determined: our mutation may have been written and then
+ * overwritten (invariant 4). Requires promises from a majority that report no open value.
+ *
+ * A minority of the acceptors may still hold our mutation, and a later round could complete it
+ * after the client has been given the error. To prevent that, an empty value is first chosen under
+ * the current, higher ballot. That step is skipped if the promises show that our last ballot or a
+ * later one has been chosen already. */
 static void seal_outcome(struct repl *repl, struct repli_proposal *p)
 {
     struct base_slice empty;
@@ -476,24 +490,32 @@ static void majority_promised(struct repl *repl, struct repli_proposal *p)
         return;
     }
     if (last && !p->write && p->round.serial.local_only && !value.is_local) {
-        release_promises(repl, p); /* Its holder completes it with a global majority. */
+        /* This recovery round has only a majority of the data centre, but the value was proposed at
+         * SERIAL. The acceptor that holds it will complete it with a global majority. */
+        release_promises(repl, p);
         end_proposal(repl, p, BASE_OK);
         return;
     }
     const bool open =
         last && !repli_round_is_met(repl, &p->round, &p->round.serial, repli_vote_written);
     if (open && !p->deep) {
-        p->deep = p->waits = true; /* leases that we hold carry over */
+        /* The value may be done already, which only a deep round shows reliably. The leases that we
+         * hold carry over to the new ballot. */
+        p->deep = p->waits = true;
         begin_round(repl, p);
     } else if (open) {
-        /* Without an id, equal bytes under another ballot may be another client's write. */
+        /* Determine whether the open value is our own earlier proposal. If our value ends with a
+         * proposal id, equal bytes prove that. Without an id, another client may have proposed an
+         * identical mutation, so the ballot must be ours too. */
         p->own = p->may_be_accepted && base_slice_equal(last->promise.value, p->own_mutation) &&
                  (value.mutation.len < p->own_mutation.len ||
                   last->promise.accepted == p->last_own_ballot);
         struct base_slice mutation;
         int rc = base_arena_copy(&p->arena, last->promise.value, &mutation);
         if (rc == BASE_OK && value.is_local && !p->round.serial.local_only) {
-            mutation.len = value.mutation.len; /* Other data centres will hold it too. */
+            /* A global round is completing a LOCAL_SERIAL value, so acceptors in other data centres
+             * will hold it too. Replace its id with one that is not marked as local. */
+            mutation.len = value.mutation.len;
             rc = append_id(repl, p, &mutation);
         }
         if (rc == BASE_OK)
@@ -529,9 +551,12 @@ static void on_level_write_done(struct repl_write *write)
     free(w);
 }
 
-/* Responds to the client once our chosen value is written at its consistency level. This is needed
- * if reads at ONE must see the value, or if too few replicas have accepted it: a replica rejects a
- * ballot after a restart or after a promise to a competitor, but still applies a write. */
+/* Writes our chosen mutation at the client's consistency level, and responds to the client when
+ * that write completes. The acceptances alone are not enough in two cases. First, the level may
+ * need all replicas, so that reads at ONE, which do not wait for accepted values, must see the
+ * mutation. Second, fewer replicas than the level needs may have accepted it. A replica that
+ * rejected the ballot, after a restart or a promise to a competitor, still applies an ordinary
+ * write. */
 static void write_at_level(struct repl *repl, struct repli_proposal *p)
 {
     struct repli_value value;
@@ -570,7 +595,9 @@ static void finish_accept(struct repl *repl, struct repli_proposal *p, bool leve
         write_at_level(repl, p);
     } else if (p->is_sealing) {
         fail_as_superseded(repl, p);
-    } else if (p->write) { /* retry ours; replicas respond once they have written the other value */
+        /* We have completed another proposer's value, so start again with ours. The replicas respond
+     * once they have written that value. */
+    } else if (p->write) {
         p->deep = false;
         begin_round(repl, p);
     } else {
@@ -586,7 +613,8 @@ static void on_rejected(struct repl *repl, struct repli_proposal *p)
                                 0;
     p->waits = true;
     if (p->phase == PHASE_ACCEPT && p->own) {
-        /* Unanimous rejection rules out only this ACCEPT, not an earlier one. */
+        /* Our mutation is certainly not accepted anywhere only if this was its first ACCEPT and
+         * every replica that was contacted has rejected it. */
         p->may_be_accepted = p->round.ballot != p->first_own_ballot ||
                              repli_round_count_votes(&p->round, REPLI_VOTE_AGREED) +
                                      repli_round_count_votes(&p->round, REPLI_VOTE_REQUESTED) +
@@ -608,10 +636,11 @@ static void on_rejected(struct repl *repl, struct repli_proposal *p)
     }
 }
 
-/* Continues after a majority has promised, except that a recovery round also needs the promise of
- * the local acceptor. That acceptor may be the only one with the value, and also the slowest or,
- * after a restart, the only one to reject the ballot. The others would then report every time that
- * nothing is open. */
+/* Continues after a majority has promised. A recovery round also waits for the promise of the local
+ * acceptor, and retries if that rejects the ballot. The round was started for the local acceptor's
+ * value, which no other replica may hold. If the local acceptor is always the slowest, or after a
+ * restart the only one to reject the ballot, a majority without it would report every time that
+ * nothing is open, and the value would never be resolved. */
 static void check_local_promise(struct repl *repl, struct repli_proposal *p)
 {
     enum repli_vote_state own = REPLI_VOTE_NOT_REQUESTED;

@@ -1,5 +1,7 @@
-/* DONE notifications, which end Paxos rounds and prune the acceptors' state. Notifications for the
- * same replica are batched briefly into one message:
+/* DONE notifications, which end Paxos rounds and prune the acceptors' state. A round is "done" once
+ * a majority has written its value to the table. An acceptor then deletes its copy of the value and
+ * records only the ballot. The same message releases the promise of a proposer that gives up.
+ * Notifications for the same replica are batched briefly into one message:
  *
  * entries := (ballot le64, enum round_end u8, table id 16 bytes, pkey as bytes)* */
 #include <stdlib.h>
@@ -10,7 +12,9 @@
 
 #define BATCH_DELAY_NS (UINT64_C(2) * 1000000u)
 #define BATCH_BYTES_MAX ((size_t)64 << 10) /* bytes at which a batch is sent without delay */
-/* How long an instance caches its last done ballot. Replicas receive DONE at different times. */
+/* How long an instance keeps its last done ballot in memory and reports it in promises. Replicas
+ * receive DONE at different times, so another one may still report the value as accepted. The
+ * cached ballot shows the proposer that this value needs no completion. */
 #define DONE_CACHE_NS (UINT64_C(200) * 1000000u)
 
 enum round_end {
@@ -116,9 +120,11 @@ struct prune_write {
     struct repl_store_op store_op;
     struct repl *repl;
     struct base_buf group,
-        deferred_entries; /* late: entries to process again once `group` is written */
-    /* it ends a round that began before range ownership last changed, and counts in
-     * `older_prune_writes` */
+        /* The entries whose accepted value `group` writes to the table first. They are processed
+         * again once that write has completed. */
+        deferred_entries;
+    /* The write ends a round that began before range ownership last changed, and is counted in
+     * `older_prune_writes`. */
     bool is_older;
 };
 
@@ -147,9 +153,10 @@ static void on_prune_write_done(struct repl_store_op *op)
     finish_prune_write(BASE_CONTAINER(op, struct prune_write, store_op));
 }
 
-/* Returns whether this node accepted a done ballot but has not written its value. It must write the
- * value before it serves waiting requests. Otherwise a read of this replica and of another one that
- * did not have the value yet would miss it. */
+/* Returns whether this node has accepted `ballot`, which is now done, but has not written its value
+ * to the table. The node must then write the value itself before it ends the round and serves the
+ * waiting reads. Otherwise a majority read could miss the value: another replica may have responded
+ * before it received the write, and this one would respond without it too. */
 static bool is_unwritten_here(struct repl *repl, const struct repli_instance *i, uint64_t ballot)
 {
     return i && i->accepted == ballot && !i->written &&

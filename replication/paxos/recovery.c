@@ -30,7 +30,8 @@
 
 #define POLL_NS UINT64_C(250000000)
 #define STATUS_LEN (1 + 8 + 8)
-/* An older program cannot report its open rounds. It is assumed to complete each in this time. */
+/* A member that runs an older version cannot report the rounds that it has not completed. It is
+ * assumed to complete each within this time. */
 #define ASSUMED_AGE_NS (3 * REPLI_PAXOS_RECOVER_MAX_NS)
 
 /* What a recovering acceptor knows about another member. The steps are those listed above. */
@@ -177,8 +178,10 @@ static void on_status_response(struct repl *repl, struct repli_call *call, int r
                   base_get_le64(reply->body.data + 9));
 }
 
-/* Returns whether the member has passed step 3. It is polled again even then, because abstaining
- * acceptors must agree on which replicas are intact, or each would wait for the other's vote. */
+/* Requests the member's status if it is alive and no request is pending. Returns whether it has
+ * passed step 3. A member that has passed is still polled, to learn whether it is abstaining
+ * itself. An abstaining acceptor votes only if it sees too few intact replicas, so two of them that
+ * each took the other for intact would wait for each other's vote forever. */
 static bool poll_member(struct repl *repl, struct repli_paxos_recovery *r, size_t member)
 {
     const struct repli_peer to = repli_member_peer(repl, member);
@@ -323,9 +326,11 @@ static bool is_fenced(const struct repl *repl, struct base_uuid table_id, int64_
     return false;
 }
 
-/* Returns whether a multi-partition transaction may have written the table. With one replica only
- * transactions use Paxos. A transaction needs a transactional table, but an SQL transaction may
- * write the user's other tables with it. */
+/* Returns whether a multi-partition transaction may have written the table. This decides whether a
+ * table with a single replica can have lost an accepted value, because lightweight transactions do
+ * not use Paxos there. A transaction needs at least one transactional table, but an SQL transaction
+ * may write ordinary user tables along with it. So all user tables qualify once any table is
+ * transactional. Views and system tables qualify only if they are transactional themselves. */
 static bool may_be_in_transaction(const struct base_schema *schema, const struct base_table *table)
 {
     static const char system[] = "system_";
@@ -419,7 +424,9 @@ bool repli_paxos_may_vote(struct repl *repl, const struct repli_instance *i, boo
         return false;
     const int64_t token = base_token_get(i->pkey);
     const struct ring_range *range = ring_placement_find(placement, token);
-    /* A vote would let a transaction's other partitions abort it because this part is missing. */
+    /* This node is the only replica and may have lost the value that a committed multi-partition
+     * transaction stored here. If it voted, a node that resolves that transaction would find the
+     * value missing and abort the transaction in its other partitions. */
     if (range->read.count == 1 && is_fenced(repl, i->table_id, token, token))
         return false;
     const enum progress progress = get_range_progress(repl, range);

@@ -111,8 +111,9 @@ int repli_round_stamp_epoch(const struct repl *repl, const struct repli_round *r
     return rc;
 }
 
-/* Returns this node's number for ballots. Nodes use distinct ballots so that one does not release
- * another's promise. Nodes that share a number cost each other at most one round. */
+/* Returns the number that this node's ballots equal modulo BALLOT_NODE_SLOTS. A promise is released
+ * by naming its ballot. If two nodes picked the same ballot, the one that lost could release the
+ * promise that the other holds. Nodes whose numbers coincide cost each other at most one round. */
 static uint64_t get_ballot_node_slot(const struct repl *repl)
 {
     const int member = ring_member_find(repl->ring, repl->config.host_id);
@@ -166,9 +167,12 @@ bool repli_vote_written(const struct repli_vote *vote)
 
 /* Counts the votes that `counts` selects among the replicas in `replica_set`, which is the range's
  * write set or, while the range moves, its old or new replica set. `dc`, if not NULL, restricts
- * them to one data centre. Promises of acceptors that have lost state count only if all votes do. A
- * majority of such acceptors would otherwise overlook a chosen value that an intact one holds
- * (recovery.c). */
+ * them to one data centre.
+ *
+ * An acceptor that has lost state marks its promise as partial (recovery.c), because it may have
+ * forgotten a chosen value. A majority that relied on it could miss that value although another
+ * replica still holds it. Partial promises therefore count only if the votes of all the replicas
+ * are selected. */
 static unsigned count_set_votes(const struct repl *repl, const struct repli_round *r,
                                 const struct repli_requirement *need,
                                 const struct ring_set *replica_set, const struct base_slice *dc,
@@ -278,6 +282,8 @@ static bool should_contact(const struct repl *repl, const struct repli_round *r,
            (!r->serial.local_only || base_slice_equal(member->dc, repl->config.dc));
 }
 
+/* Stores a replica's response or failure in its vote, and notifies the owner of the round unless
+ * requests are still being sent. */
 static void record_vote(struct repl *repl, struct repli_vote *vote, int rc, struct base_slice body)
 {
     struct repli_round *r = vote->of;

@@ -19,7 +19,9 @@
 
 #define CKEY_LEN 18u
 #define LOAD_RETRY_NS (UINT64_C(1) * 1000000000u)
-/* The last done ballot is retained longer than hints are. A node that was down for longer has its
+/* The time to live of a partition's last done ballot, that is, the last ballot whose value a
+ * majority has written. The record tells a replica that returns after an outage that its accepted
+ * value is obsolete. It is retained longer than hints are. A node that was down for longer has its
  * ranges repaired before any earlier data is purged. */
 #define DONE_TTL_S (10 * 86400)
 
@@ -182,7 +184,8 @@ int repli_paxos_collect_rows(struct base_source *source, struct base_slice pkey,
     return rc;
 }
 
-/* Collects all rows. Runs where it may block, and uses only the operation's memory. */
+/* Collects all rows into load->found. The store may call it on a worker thread, so it uses only the
+ * operation's memory. */
 static int collect_all_rows(struct repl_store_op *store_op, struct base_source *source,
                             struct base_err *err)
 {

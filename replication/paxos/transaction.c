@@ -67,7 +67,9 @@ struct part {
     /* An empty mutation that names the partition, the encoded read commands, and the value to
      * propose. */
     struct base_slice empty_mutation, read_spec, value;
-    struct base_slice footprint; /* what may be written; empty if unknown */
+    /* A mutation that covers what the transaction may write in this partition. The acceptors
+     * summarize the timestamps of the data that it would overwrite. Empty if unknown. */
+    struct base_slice footprint;
     enum found found;
     bool is_contacted;
     bool holds_own_value; /* the value that it accepts belongs to this transaction */
@@ -322,6 +324,8 @@ static void begin_attempt(struct repl *repl, struct transaction *t)
 
 /* Committing. */
 
+/* An ordinary write of the committed mutations, which `group` holds. It keeps a reference to the
+ * transaction. */
 struct commit_write {
     struct repl_write write;
     struct repl *repl;
@@ -368,7 +372,10 @@ static void on_level_written(struct repl_write *write)
     free_commit_write(h);
 }
 
-/* Returns whether a read that overlaps the client's level could miss the accepted part. */
+/* Returns whether the partition's mutation must be written at the client's consistency level before
+ * the client gets its result (invariant 6). That applies only to a table that is not transactional,
+ * in two cases: the level needs all replicas, so reads at ONE, which do not wait for accepted
+ * values, must see the mutation; or fewer replicas have accepted the part than the level needs. */
 static bool needs_level_write(const struct repl *repl, const struct repli_round *r)
 {
     return !r->table->options.transactional &&
@@ -432,7 +439,7 @@ static void commit(struct repl *repl, struct transaction *t)
 
 /* Executing a client's transaction. */
 
-/* Encodes the read commands for this partition into part->wanted. */
+/* Encodes the read commands for this partition into part->read_spec. */
 static int put_reads(struct transaction *t, const struct base_transaction *spec, struct part *part)
 {
     struct base_buf read_spec, command;
@@ -506,8 +513,10 @@ static int open_read_rows(struct repl *repl, struct transaction *t, struct base_
     return rc;
 }
 
-/* Assigns timestamps to the partition's mutation (invariant 4). If the replicas returned no
- * summaries, the ballot orders the write after those that it has not seen. */
+/* Assigns timestamps to the partition's mutation (invariant 4). The acceptors normally return
+ * summaries of the timestamps that it overwrites. If they did not, the transaction may overwrite
+ * data that it has not read, and the ballot serves as a lower bound for the timestamps, which
+ * orders the write after that data. */
 static int assign_timestamps(struct transaction *t, struct part *part, int64_t commit_us,
                              struct base_err *err)
 {
@@ -527,7 +536,9 @@ static int build_part_values(struct transaction *t, const struct base_transactio
     struct base_reader in = base_reader(spec->mutations);
     const struct repl_ports *ports = &t->repl->ports;
     int rc = BASE_OK;
-    (void)ports->timestamp(ports->ctx); /* a commit uses two timestamps */
+    /* Tombstones get commit_us - 1 and all other data gets commit_us, so two timestamps are
+     * drawn. */
+    (void)ports->timestamp(ports->ctx);
     const int64_t commit_us = ports->timestamp(ports->ctx);
     for (size_t i = 0; i < t->part_count; i++) {
         t->parts[i].value = t->parts[i].empty_mutation;
@@ -640,11 +651,18 @@ static int classify_promises(struct transaction *t, struct part *part, bool *is_
     return base_arena_copy(&t->arena, last->promise.value, &part->value);
 }
 
-/* Returns whether promises that lack a part prove that the transaction has not committed. They
- * would also lack it if another node had completed the transaction, which none does before
- * REPLI_PAXOS_RECOVER_NS. Later, the proof is a partition whose replicas are unchanged and have
- * chosen nothing since our ACCEPT. An abort marker is no proof, because a node that finds nothing
- * proposes one even after the transaction has been completed. */
+/* Returns whether a missing part, if this resolution finds one, proves that the client's
+ * transaction has not committed, so that it is safe to retry.
+ *
+ * A part is also missing if another node has completed the transaction and the acceptors have
+ * pruned it. That can be ruled out in two ways:
+ *  - Less than REPLI_PAXOS_RECOVER_NS has passed since our ACCEPT. No other node resolves the
+ *    transaction that early.
+ *  - Some partition still has the same replicas, and its promises show that nothing has been chosen
+ *    since our ACCEPT, not even our part.
+ *
+ * An abort marker is no proof. A node that starts to resolve the transaction after it was completed
+ * finds no part, and proposes abort markers too. */
 static bool is_resolution_conclusive(struct repl *repl, struct transaction *t)
 {
     if (repli_now(repl) - t->proposed_ns < REPLI_PAXOS_RECOVER_NS)
@@ -676,6 +694,8 @@ static void finish_abort(struct repl *repl, struct transaction *t)
     }
 }
 
+/* Sets the part's `value` to an abort marker: an empty mutation with the transaction's description,
+ * flagged as aborted. */
 static int put_abort_marker(struct transaction *t, struct part *part)
 {
     struct base_buf value;

@@ -158,9 +158,11 @@ static int add_row_key(struct key_collector *collector, struct base_slice pkey, 
     return rc == BASE_OK ? base_buf_put_slice(&collector->bytes, ckey) : rc;
 }
 
-/* Adds the keys of one partition of a read of unrepaired data. Data that is unrepaired on one
- * replica may be among the repaired data of another. The partition's deletion and static row are
- * returned with any of its keys. */
+/* Adds the keys of one partition for a read of unrepaired data, as in incremental repair. Such a
+ * read is filtered like an index read: a row that one replica returns as unrepaired may be missing
+ * from another's page only because it counts as repaired there. All these keys are therefore read
+ * again without the filter. The partition's deletion and static row are returned with any of its
+ * keys, so a key before all rows is added to request them. */
 static int add_unrepaired_keys(struct key_collector *collector, struct base_source *source,
                                const struct base_partition *p)
 {

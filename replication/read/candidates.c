@@ -5,8 +5,9 @@
 #include "replication/replication.h"
 #include "ring/members.h"
 
-/* Streaming proceeds without a departing replica only when it has been down for this long. A node
- * that has just started considers all its peers down. */
+/* Streaming proceeds without a departing replica (one that loses the range) only when it has been
+ * down for this long. A node that has just started considers all its peers down until it hears from
+ * them, and would otherwise skip live replicas. */
 #define DEPARTING_DOWN_NS UINT64_C(5000000000)
 
 static bool is_local_dc(const struct repl *repl, uint16_t member)

@@ -310,7 +310,9 @@ static void start_partition_fetch(struct read_state *s)
 
 /* Rounds. */
 
-/* Returns true while fresh liveness is awaited for a page that found too few replicas. */
+/* Returns true if the retry of a page that found too few replicas should wait, because a subsystem
+ * is still checking whether this node's view of the members was outdated. The wait ends after
+ * LIVENESS_WAIT_NS, or when the deadline is near. */
 static bool await_liveness(struct read_state *s)
 {
     const uint64_t now = repli_now(s->repl);
@@ -323,8 +325,10 @@ static bool await_liveness(struct read_state *s)
     return pending;
 }
 
-/* Ends a page whose last round was STALE when its deadline passed. Replicas also return STALE just
- * to restart a round, so a client receives STALE only if its metadata really is outdated. */
+/* Ends a page whose deadline has passed and whose last round failed with STALE. STALE normally
+ * means outdated metadata, but a replica also returns it just to restart a round, for example when
+ * it lacks a Paxos write. A client therefore receives STALE only if a peer has reported a newer
+ * epoch or the table has changed, and TIMEOUT otherwise. */
 static void end_stale_page(struct read_state *s)
 {
     const struct repl *repl = s->repl;
@@ -349,9 +353,13 @@ static void retry_timer_fired(struct repl *repl, struct repli_timer *timer)
         round_begin(s);
 }
 
-/* Returns true, once for each page, if the round may have failed only because this node's view of
- * the owners or of their liveness was outdated. A timeout before the deadline means that a
- * connection broke. */
+/* Returns whether to retry a round that failed with `rc`, because this node's view of the replicas
+ * or of their liveness may have been outdated. Returns true at most once for each page.
+ *
+ * A member retries after UNAVAILABLE if the epoch has changed since the round began. A
+ * coordinator-only node (one without tokens or data) may not have learned of a change yet, so it
+ * always retries after UNAVAILABLE. It also retries after a TIMEOUT well before the deadline, which
+ * means that a connection broke. */
 static bool retry_unavailable(struct read_state *s, int rc)
 {
     const bool may_be_outdated =
@@ -420,9 +428,10 @@ static bool needs_another_round(const struct read_state *s, uint64_t rows, bool 
  * pass.
  *
  * Replicas respond at different times, so the merge of differing pages may be a state that never
- * existed. One replica may lack a write made after it responded, while another lacks a write that
- * went to a majority without it and yet has a later one. A page is accepted if all replicas agree,
- * or if two consecutive rounds produced the same merged page. */
+ * existed. For example, replica A responds, and then writes 1 and 2 complete in that order. Replica
+ * B, which missed write 1 but received write 2, responds next. The merge shows write 2 without
+ * write 1. A page is therefore accepted only if all replicas agree, or if two consecutive rounds
+ * produced the same merged page. */
 static bool is_consistent_snapshot(struct read_state *s, const struct repli_fetch *f)
 {
     int level = s->read->consistency;

@@ -78,8 +78,8 @@ static void mark_contact_failed(struct repli_contact *c, int rc, const char *tex
     struct repli_fetch *f = c->fetch;
     c->state = REPLI_CONTACT_FAILED;
     c->rc = rc;
-    /* At EACH_QUORUM a replica that has lost data in the range can be replaced only by another of
-     * its own data centre. */
+    /* CORRUPT and BUSY mean that the replica has lost data in the range. At EACH_QUORUM only
+     * another replica of the same data centre can take its place. */
     if (f->each_dc && (rc == BASE_E_CORRUPT || rc == BASE_E_BUSY))
         repli_fetch_restrict_to_dc(f, c->peer.host_id);
     if (rc != BASE_E_TIMEOUT && f->failures < REPL_FAILED_MAX)
@@ -179,6 +179,8 @@ static void on_peer_read_done(struct repl *repl, struct repli_call *call, int rc
     fetch_step(f);
 }
 
+/* Passes the result of a local replica read to the contact, as if a peer had sent it, and releases
+ * the read. */
 static void take_local_result(struct repli_contact *c, struct repli_replica_read *r)
 {
     struct repli_fetch *f = c->fetch;
@@ -206,6 +208,8 @@ static void on_local_read_done(struct repl *repl, struct repli_replica_read *r)
     fetch_step(c->fetch);
 }
 
+/* Sends the encoded request to the contact's replica, asking for a digest if `digest` is set. The
+ * local replica may respond before this returns. */
 static void send_request(struct repli_contact *c, bool digest)
 {
     struct repli_fetch *f = c->fetch;
@@ -524,8 +528,9 @@ static void compare_pages(struct repli_fetch *f)
  * it lacks. */
 static void begin_repair(struct repli_fetch *f)
 {
-    /* A streaming read repairs no replica, because a departing one with a full disk would block
-     * it. */
+    /* A read that streams data to a new replica sends no repairs. It would have to wait for them,
+     * and a replica that is giving up the range because its disk is full could never acknowledge
+     * one. */
     bool blocking =
         f->repair_bytes || (!f->copies && !base_slice_equal_nocase(f->table->options.read_repair,
                                                                    BASE_SLICE_LIT("NONE")));
@@ -621,8 +626,9 @@ static void contact_more_replicas(struct repli_fetch *f, struct tally *t)
         return;
     }
     if (f->by_row_keys && t->responded + t->pending <
-                              /* A replica that did not contribute to the key list may have further
-                             * matching rows. */
+                              /* A replica has failed while the collected keys were being read. A
+                               * substitute did not contribute to the key list and may have further
+                               * matching rows, so all rows are read instead. */
                               f->required) {
         begin_unfiltered(f);
         return;

@@ -216,8 +216,8 @@ static int plan_slot(struct slot *slot)
     if ((rc = repli_fetch_select_candidates(slot->fetch, &need, placement, at)) != BASE_OK)
         return base_err_set(&outcome->err, rc, "read: out of memory");
     need.required = repli_count_required_for_read(repl, &need, placement, at);
-    /* Streaming needs every live replica, since any of them may be the only one that acknowledged a
-     * write. */
+    /* A streaming read of a moving range at EACH_QUORUM requires every live replica, because a
+     * write at a low consistency level may have been acknowledged by any single one of them. */
     if (range->read->copies && need.consistency == BASE_CL_EACH_QUORUM && at->move) {
         if ((rc = repli_check_departing(repl, placement, at->move, &outcome->err)) != BASE_OK)
             return rc;
@@ -273,9 +273,10 @@ static void page_finish(struct repli_range *range, bool more, uint64_t partition
     page_end(range, rc, more);
 }
 
-/* Handles a failed subrange. Before the deadline the caller may ask for a failed page again, and
- * the subranges that have already left the queue would then be missing. They are therefore returned
- * as a short page, and the next page repeats the subrange that failed. */
+/* Handles a failed subrange. The caller may retry a failed page until the deadline. But the
+ * subranges that were already added to this page have left the queue, so a retry would skip their
+ * rows. If there are any, they are returned as a short but successful page, and the next page
+ * starts with the subrange that failed. */
 static void page_fail(struct repli_range *range, int rc)
 {
     const bool is_final = rc == BASE_E_TIMEOUT && repli_now(range->repl) >= range->deadline_ns;
@@ -294,8 +295,9 @@ static void on_slot_fetched(struct repli_fetch *f)
     range->in_flight--;
     slot->state = f->rc == BASE_OK ? SLOT_READY : SLOT_IDLE;
     if ((f->rc == BASE_E_CORRUPT || f->rc == BASE_E_BUSY) && !slot->is_uncombined) {
-        /* Combining ranges may have left no substitute for the replica that has lost data. Plan the
-         * slot again. */
+        /* A replica has lost data in this subrange. A slot that combines several ranges has as
+         * candidates only the replicas common to all of them, which may leave no substitute. Plan
+         * the slot again without combining. */
         range->avoids_combining = true;
     } else if (range->active) {
         struct repl_outcome *outcome = &range->result.outcome;
@@ -340,6 +342,8 @@ static bool queue_remainder(struct slot *slot, int64_t upto)
     return true;
 }
 
+/* Plans the slot, splits it if its replicas are not the same throughout, and starts to fetch it
+ * from its saved position. */
 static int start_slot_fetch(struct slot *slot)
 {
     struct repli_range *range = slot->range;
@@ -456,7 +460,9 @@ static int set_slot_position(struct slot *slot, const struct base_page_end *end)
     slot->state = SLOT_IDLE;
     int64_t token = base_token_get(end->pkey.data);
     if (token - 1 > slot->after) /* no overflow: tokens exceed INT64_MIN */
-        slot->after = token - 1; /* a later split keeps the position in the first part */
+        /* Start the slot at the position's token, so that the position stays in the first part if
+         * the slot is split later. */
+        slot->after = token - 1;
     int rc = base_buf_put_slice(&slot->position, end->pkey);
     return rc == BASE_OK ? base_buf_put_slice(&slot->position, end->ckey) : rc;
 }

@@ -63,8 +63,8 @@ bool repli_compare_next(struct repli_fetch *f)
     uint64_t after = (uint64_t)cmd->token_after, span = (uint64_t)cmd->token_upto - after,
              i = find_first_difference(f);
     f->request.subrange_digests = false;
-    /* The replicas have converged, or two partitions share a token. Restore the original
-     * request. */
+    /* No subrange differs, so the mismatch cannot be narrowed down: the replicas have converged
+     * since the first digests, or two partitions share a token. Restore the original request. */
     if (i == BASE_PAGE_SUBRANGES) {
         f->request = f->original_request;
         f->equal_bytes = 0;

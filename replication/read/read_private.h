@@ -47,8 +47,8 @@ struct repli_replica_read {
      * follows. */
     struct base_read partition, range;
     bool has_partition, has_range;
-    bool salvage;               /* as in struct repl_store_op */
-    uint64_t fence;             /* the last epoch that changed range ownership, as of admission */
+    bool salvage;   /* Return what is left inside fences instead of failing with CORRUPT. */
+    uint64_t fence; /* the last epoch that changed range ownership, as of admission */
     struct base_schema *schema; /* index reads: keeps the table alive for another thread */
     struct base_page_writer writer;
     bool writing; /* `writer` has an unfinished page */
@@ -131,8 +131,9 @@ struct repli_fetch {
     unsigned required; /* responses that the consistency level needs */
     uint64_t deadline_ns;
     enum repl_lane lane;
-    /* The read is for streaming. A nonzero `repair_bytes` means anti-entropy repair, and is the
-     * page size above which a mismatch is first narrowed down (see struct repl_read). */
+    /* `copies` is set if the read streams data to a new replica. A nonzero `repair_bytes` means
+     * anti-entropy repair, and is the page size above which a mismatch is first narrowed down (see
+     * struct repl_read). */
     bool copies;
     uint64_t repair_bytes;
     /* The position among the command's filters of the one whose index is used, when several have an
@@ -143,9 +144,10 @@ struct repli_fetch {
     void (*done)(struct repli_fetch *fetch);
     void *ctx;
     /* The candidate replicas, best first (repli_fetch_select_candidates()). */
-    int64_t repaired_s; /* copied from the placement */
-    bool each_dc;       /* the level needs a quorum in every data centre */
-    uint16_t *members;  /* indexes in the ring; those before `next_member` have been contacted */
+    /* The placement's `repaired_s`, which limits the tombstones that the read may purge. */
+    int64_t repaired_s;
+    bool each_dc;      /* the level needs a quorum in every data centre */
+    uint16_t *members; /* indexes in the ring; those before `next_member` have been contacted */
     size_t member_count, member_cap, next_member;
     /* Used by a refetch, and zero in a new fetch. The first `salvage_count` members are sent
      * SALVAGE. `compare` replaces read repair. It is called once differing pages have been merged
@@ -175,8 +177,10 @@ struct repli_fetch {
     struct base_buf row_keys;     /* the union of the keys found in phase ROW_KEYS, read in FULL */
     struct base_buf row_keys_end; /* the position up to which they were collected: pkey, ckey */
     size_t row_keys_end_pkey_len;
-    bool by_row_keys, row_keys_more; /* reading `row_keys`; more data follows `row_keys_end` */
-    struct base_buf merged;          /* the merge of pages that differ */
+    /* `by_row_keys` is set while phase FULL reads the keys in `row_keys`. `row_keys_more` is set if
+     * more data follows `row_keys_end`. */
+    bool by_row_keys, row_keys_more;
+    struct base_buf merged; /* the merge of pages that differ */
     /* Repair only. The request was narrowed to fewer tokens than the original,
      * `original_request`. */
     bool narrowed;
@@ -185,7 +189,8 @@ struct repli_fetch {
     uint8_t narrowed_end_pkey[10]; /* storage for end.pkey after a narrowed request */
     /* The timers for the deadline and for the speculative retry. */
     struct repli_timer timer, speculation;
-    /* The state machine is running; it must make another iteration; a speculative retry is due. */
+    /* `is_stepping` is set while the state machine is running, and `needs_step` if it must make
+     * another iteration. `is_speculation_due` is set when a speculative retry is to be sent. */
     bool is_stepping, needs_step, is_speculation_due;
     int failure_rank, failure_rc; /* the most informative failure; its text is in `err` */
     struct repli_fetch *next;
@@ -218,9 +223,12 @@ BASE_MUST int repli_fetch_select_candidates(struct repli_fetch *fetch,
 /* Removes the candidates that have not been contacted and are not in the data centre of
  * `host_id`. */
 void repli_fetch_restrict_to_dc(struct repli_fetch *fetch, struct base_uuid host_id);
-/* Checks whether a moving range may be streamed without the departing replicas that are down.
- * Returns UNAVAILABLE if one was marked down only moments ago, or if a data centre that loses all
- * its replicas has no live quorum of them and is not entirely dead. */
+/* Checks whether a moving range may be streamed although some of its departing replicas, those that
+ * lose the range, are down. Such a replica may hold writes that no other has. Returns UNAVAILABLE
+ * in two cases:
+ *  - One of them was marked down only moments ago, and may in fact be alive.
+ *  - A data centre that loses all its replicas has no live quorum of them, so the live ones may
+ *    lack its LOCAL_QUORUM writes. A data centre whose members are all down is not waited for. */
 BASE_MUST int repli_check_departing(const struct repl *repl, const struct ring_placement *placement,
                                     const struct ring_move *move, struct base_err *err);
 /* Grows `members` to hold `count` entries. Returns false if memory is exhausted. */
@@ -247,8 +255,8 @@ BASE_MUST int repli_select_replica_filters(struct repli_fetch *fetch);
 bool repli_needs_index_choice(const struct repli_fetch *fetch);
 /* Encodes into `body` a request for the match count of each filter that has an index. */
 BASE_MUST int repli_index_choice_encode_request(struct repli_fetch *fetch);
-/* Sets fetch->choice to the filter with the fewest matches in `response`. If `response` is NULL,
- * the default filter is chosen. */
+/* Sets fetch->index_choice to the filter with the fewest matches in `response`. If `response` is
+ * NULL, the default filter is chosen. */
 void repli_index_choice_apply_counts(struct repli_fetch *fetch, const struct base_slice *response);
 /* Returns whether the replicas evaluate all of the command's filters. The result is an estimate,
  * used to decide how many rows to request. */

@@ -135,7 +135,7 @@ struct difference {
     struct side merged, replica_version;
     bool replica_has_partition; /* `replica_version` has the current partition */
     struct base_arena arena;    /* holds copies of keys */
-    /* Arrays of struct base_range_deletion and of struct part, and the encoded rows. */
+    /* Arrays of struct base_range_deletion and of struct missing_row, and the encoded rows. */
     struct base_buf ranges, missing_rows, rows;
     /* The range tombstone that `replica_version` lacks at the current position, and the key where
      * that began. */
@@ -345,7 +345,8 @@ static bool has_page(const struct repli_contact *c)
     return c->state == REPLI_CONTACT_RESPONDED && c->has_page;
 }
 
-/* See invariant 1. */
+/* The merged page may extend only to the smallest end, because beyond it the rows of at least one
+ * replica are unknown (invariant 1). */
 struct base_page_end repli_find_smallest_page_end(const struct repli_fetch *f, size_t *n)
 {
     struct base_page_end least = {0};
@@ -423,6 +424,8 @@ static int write_merged(struct repli_fetch *f, struct base_source *source,
     return rc;
 }
 
+/* Stores in the contact's `repair` buffer the mutations that its page lacks relative to
+ * f->merged. */
 static int diff_contact_page(struct repli_fetch *f, struct repli_contact *c, struct base_err *err)
 {
     bool reversed = f->request.cmd.reversed;

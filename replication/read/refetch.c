@@ -99,8 +99,8 @@ void repli_refetch_close(struct repli_refetch *r)
     free(r);
 }
 
-/* Schedules the next step. Every step starts from the timer, so that ports that complete
- * synchronously cause no recursion. */
+/* Schedules the next step. Every step starts from the timer, so that store and network operations
+ * that complete synchronously cause no recursion. */
 static void schedule_step(struct repli_refetch *r, uint64_t after_ns,
                           void (*step)(struct repl *repl, struct repli_timer *timer))
 {
@@ -168,11 +168,15 @@ static int put_row_deletion(const struct repli_refetch *r, struct base_slice enc
         return BASE_E_CORRUPT;
     int rc = base_row_begin(&builder, out, row.row_ts);
     if (rc == BASE_OK && (row.flags & BASE_ROW_LIVENESS) && row.row_ts / 1000000 < horizon_s)
-        /* An expiring marker wins the tie. */
+        /* A row's liveness has no tombstone of its own. It is replaced by one with the same
+         * timestamp that expired long ago, because at equal timestamps an expiring liveness
+         * wins. */
         rc = base_row_put_liveness(&builder, 1, PURGEABLE_DELETION_S + 1);
     struct base_cells cells = base_cells_begin(&row);
     while (rc == BASE_OK && base_cells_next(&cells, &cell) > 0) {
-        /* A counter may differ in one shard only, unless a repair has compared it. */
+        /* A counter cell appears as surplus even if the other replicas have it and only one of its
+         * shards differs. It is deleted only if it is older than the last repair, which would have
+         * made the shards equal. */
         bool may_differ =
             (cell.flags & BASE_CELL_COUNTER) && cell.ts / 1000000 >= r->placement->repaired_s;
         if ((cell.flags & (BASE_CELL_DEAD | BASE_CELL_COMPLEX_DELETION)) || may_differ ||
@@ -233,7 +237,9 @@ static int put_difference(struct repli_fetch *f, bool self, struct base_buf *out
     return rc;
 }
 
-/* The fetch's `compare` function. */
+/* Serves as the fetch's `compare` function. Puts into `group` the mutations that this node lacks.
+ * If the unfenced sources form a quorum, it adds deletions for the old cells that only this node
+ * has (invariant 3). */
 static int compare_pages(struct repli_fetch *f)
 {
     struct repli_refetch *r = f->ctx;
@@ -368,8 +374,9 @@ static void fetch_page(struct repl *repl, struct repli_timer *timer)
     f->request.cmd.token_after = r->after;
     f->request.cmd.token_upto = r->upto;
     f->request.cmd.slices = base_slices_all;
-    /* An open Paxos round is completed by its acceptors. Waiting for it could deadlock, because its
-     * write may be refused until this range has healed. */
+    /* Do not wait for values that Paxos has accepted but not yet written; their acceptors complete
+     * those rounds anyway. Waiting could deadlock: the write of such a value may be refused until
+     * this range is restored, and restoring it needs this read. */
     f->request.skip_paxos_wait = true;
     f->request.cmd.now_s = repli_now_s(repl);
     f->request.limits.bytes_max =
@@ -399,7 +406,9 @@ static bool is_in_scope(const struct repli_refetch *r, uint16_t member, bool loc
 }
 
 /* Returns whether the unfenced sources form a quorum of all replicas, or with `local` of this data
- * centre's. Where a quorum needs this node, all the others suffice: each has every such write. */
+ * centre's. It also returns true if they are all the replicas other than this node. That matters
+ * when a quorum is impossible without this node, as with two replicas: every quorum write then
+ * reached all the others too. */
 static bool has_quorum(const struct repli_refetch *r, bool local)
 {
     const struct ring_set *replicas = &r->range->read;
@@ -517,6 +526,7 @@ static void query_fences(struct repli_refetch *r)
         finish_fence_queries(r);
 }
 
+/* Makes every other live read replica of the range a source, and queries their fences. */
 static void choose_sources(struct repl *repl, struct repli_refetch *r)
 {
     const struct ring_set *replicas = &r->range->read;

@@ -320,7 +320,9 @@ void repli_stream_throttle_charge(struct repl *repl, uint64_t bytes)
 static void reply_to_peer(struct repl *repl, struct repli_replica_read *r)
 {
     struct repl_inbound *in = r->in;
-    if (r->rc == BASE_OK && r->fence < repl->ring->fence) /* the rows may have been cleaned up */
+    /* Range ownership changed while the read was running, so cleanup may have removed rows that
+     * this node no longer owns. */
+    if (r->rc == BASE_OK && r->fence < repl->ring->fence)
         r->rc = base_err_set(&r->err, BASE_E_STALE, "range ownership changed during the request");
     if (repli_is_expired(repl, in)) {
         repl->stats.messages_expired++;
@@ -365,7 +367,9 @@ static void on_paxos_wait_done(struct repl *repl, struct repli_paxos_waiter *wai
 static bool begin_or_wait(struct repl *repl, struct repli_replica_read *r)
 {
     r->wait = (struct repli_paxos_waiter){.resume = on_paxos_wait_done};
-    /* A coordinator that retries after CLOSED would otherwise wait for a subsystem that is gone. */
+    /* During shutdown, fail the read at once. A local coordinator that retries after CLOSED would
+     * otherwise queue it on the Paxos subsystem, which may be closed already and would never resume
+     * it. */
     if (repl->closing && r->rc == BASE_OK)
         r->rc = base_err_set(&r->err, BASE_E_CLOSED, "this node is shutting down");
     if (BASE_UNLIKELY(repl->is_abstaining) && r->rc == BASE_OK && !r->request.skip_paxos_wait &&
@@ -449,10 +453,10 @@ enum repl_progress repli_replica_read_start(struct repl *repl, struct base_slice
     return begin_or_wait(repl, r) ? REPL_DONE : REPL_PENDING;
 }
 
-/* The polling interval for deferred COPY (streaming read) requests. A node that streams a range
- * gets the writes planned before it became an owner only from this node, so its request waits until
- * all of them are in the store. It also waits for the throttle, so that streaming does not delay
- * clients. */
+/* The polling interval for deferred COPY requests, with which a new replica streams a range. Writes
+ * that were planned before it became an owner are not sent to it, so it can get them only by
+ * streaming. Its request therefore waits until this node has stored all such writes. It also waits
+ * for the throttle, so that streaming does not delay clients. */
 #define COPIES_POLL_NS UINT64_C(1000000)
 
 static void poll_deferred_copies(struct repl *repl, struct repli_timer *timer)

@@ -18,8 +18,9 @@
 #define REPORT_RETRY_NS UINT64_C(50000000) /* after losing to another log entry */
 #define MAJORITY_RETRY_NS UINT64_C(10000000000)
 #define NS_PER_S UINT64_C(1000000000)
-/* How much older a deletion may be, by its coordinator's clock, than its arrival at the
- * replicas. */
+/* Allowance for deletions that are in flight. A deletion carries its coordinator's time, but may
+ * reach the replicas up to this much later, after a run has compared its range. A run therefore
+ * reports a time that is this much earlier than its start. */
 #define LATE_DELETION_S 3600
 
 static void schedule_run(struct repl *repl);
@@ -113,6 +114,7 @@ static void on_repair_done(struct repl_repair *repair)
     schedule_run(repl);
 }
 
+/* Starts a repair of this node's primary ranges, and notes the epoch and time to report for it. */
 static void start_run(struct repl *repl, struct repli_timer *timer)
 {
     struct repli_repairs *subsystem = repl->repairs;

@@ -12,9 +12,20 @@
  *    the other node-local tables at once.
  *  - Released: the data is restored. The store syncs its commit log and clears (deletes) the fence.
  *
- * Keys that every replica has lost are not released, nor are parts of the range whose replicas
- * cannot be read. The first run of other keys is cleared, and what is left of the fence comes back
- * as new fences. A blocked part therefore holds up no other.
+ * A fence is called blocked if it is not expected to heal soon. Reads of a fenced range fail with
+ * BUSY while healing is expected to finish, and with CORRUPT once it is blocked.
+ *
+ * Some keys of a fence may be impossible to restore, because every replica has lost them or their
+ * replicas cannot be read. Healing then clears only the first contiguous range of keys that it did
+ * restore. The store turns the rest into new fences, which heal separately, so a blocked part holds
+ * up no other.
+ *
+ * A new replica can inherit a fence. Suppose that this node is the only replica of a fenced range,
+ * and a second replica starts to stream the range from it. The fence cannot heal, so the range
+ * movement would wait forever. Instead, when its read fails with CORRUPT, the new replica fences
+ * the range in its own store, finishes the movement, and then refetches the keys that this node can
+ * still read (replication/streaming/range_streamer.c). repli_can_move_inherit_fences() returns
+ * whether a movement is of this kind.
  *
  * Only the fence is durable. After a crash the range is refetched from its beginning. */
 #include <inttypes.h>
@@ -86,7 +97,9 @@ static void postpone_fence(struct repl *repl, struct repli_fence *fence, bool is
 
 /* What other replicas can supply of the tokens that this node owns in a table's pending fences. */
 struct availability {
-    bool is_salvage_useful; /* salvaging lets some range be refetched, or lets its move finish */
+    /* For some range, another replica is alive to refetch from, or a new replica is about to
+     * inherit the fence and will refetch the readable keys from this node. */
+    bool is_salvage_useful;
     bool has_down_replicas; /* all other replicas of some range are down */
     bool has_sole_replica;  /* some range has no other replica */
 };
@@ -129,8 +142,9 @@ static struct availability get_availability(struct repl *repl, const struct base
     return availability;
 }
 
-/* Asks the store to salvage the table's corrupt SSTables, unless no other replica could supply any
- * of the data. `table` is NULL for a node-local table. */
+/* Asks the store to salvage the table's corrupt SSTables. If no other replica could supply any of
+ * the data and none is about to inherit the fence, leaves the files in place and marks the fence as
+ * blocked instead. `table` is NULL for a node-local table. */
 static void request_salvage(struct repl *repl, struct repli_fence *fence,
                             const struct base_table *table)
 {
@@ -272,7 +286,9 @@ static void start_clear(struct repl *repl, const struct repli_fence *fence)
 
 /* Choosing the next step. */
 
-/* Returns false if the fence has to wait for an event that calls `schedule_step`. */
+/* Returns whether this file can work on the fence now. A salvaged fence of a Paxos table has to
+ * wait until Paxos recovery releases it. A fence of a replicated table has to wait until this node
+ * is a member and knows the table. Those events call schedule_step(). */
 static bool can_advance_fence(const struct repl *repl, const struct repli_fence *fence)
 {
     const struct base_uuid id = fence->range.table_id;
@@ -330,9 +346,13 @@ static void retry_all(struct repl *repl)
     heal_on_fences(repl);
 }
 
-/* Retries all fences after an epoch change. A new replica takes over a fence of this node once its
- * reads fail with CORRUPT. A pending fence is therefore not reported as blocked until
- * request_salvage() has seen that range movement and has had the corrupt file taken out of use. */
+/* Retries all fences after an epoch change, and marks the pending ones as no longer blocked.
+ *
+ * The new epoch may have added a replica that streams a fenced range from this node. If the fence
+ * stayed blocked, that replica's read would fail with CORRUPT and it would inherit the fence at
+ * once, while the corrupt SSTable is still in use here. With the mark removed, the read fails with
+ * BUSY and is repeated. That gives request_salvage() time to see the range movement and have the
+ * file salvaged first. */
 static void heal_on_epoch(struct repl *repl)
 {
     for (size_t i = 0; i < repl->fence_count; i++)
@@ -346,6 +366,8 @@ static void heal_on_alive(struct repl *repl, struct base_uuid host_id)
     retry_all(repl);
 }
 
+/* Adds one entry to `report` for each blocked fence. All carry the reason of the most recently
+ * blocked one, because no other is stored. */
 static void heal_report_degraded(const struct repl *repl, struct base_degraded *report)
 {
     for (size_t i = 0; i < repl->fence_count; i++)

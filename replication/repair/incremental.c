@@ -136,8 +136,11 @@ bool repli_incremental_needs_full_comparison(const struct repli_incremental *ses
         i++;
     if (i == session->table_count)
         return true;
-    /* A replica with much more unrepaired data than another lacks repaired state rather than rows.
-     * Comparing everything once is then cheaper than resolving a mismatch for each row. */
+    /* An incremental comparison reads only each replica's unrepaired data. If one replica has much
+     * more of it than another, it has probably failed to mark rows as repaired (it missed an END,
+     * for example) that the others have too. Each of those rows would look like a mismatch, so
+     * comparing everything once is cheaper. The whole table is also compared if no replica reported
+     * its sizes, or if at least half of it is unrepaired on every replica. */
     const struct repli_incremental_table *t = &session->tables[i];
     return t->unrepaired_min == UINT64_MAX ||
            (t->unrepaired_min && t->unrepaired_min >= t->total / 2) ||

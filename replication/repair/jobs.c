@@ -170,7 +170,9 @@ static int plan_keyspace(struct repli_repair_job *job, const struct base_keyspac
     size_t before = job->job_range_count;
     if (!placement)
         return BASE_E_NOMEM;
-    /* A single replica has nothing to be compared with, but it can lose the base rows of views. */
+    /* A range with a single replica is normally skipped, because there is nothing to compare it
+     * with. A full repair includes it if the keyspace has materialized views, because the views can
+     * still disagree with a base table that has lost rows. */
     const unsigned replicas_min = repair->full && has_views(job, keyspace) ? 1 : 2;
     int64_t after = INT64_MIN;
     int rc = BASE_OK;
@@ -282,8 +284,9 @@ static void start_next_range(struct repl *repl, struct repli_timer *timer);
 
 /* Marking ranges as repaired. */
 
-/* Returns whether the next END for `member` includes the range. All its replicas must have
- * synced. */
+/* Returns whether the next END step may tell `member` to mark the range as repaired. The range must
+ * have been repaired since the last END, `member` must be one of its replicas, and all its replicas
+ * must have acknowledged SYNC. */
 static bool can_mark_repaired(const struct repli_repair_job *job, const struct job_range *job_range,
                               size_t member)
 {
@@ -404,8 +407,9 @@ static void on_page_compared(struct repli_keyspace_scan *scan)
         repli_keyspace_scan_next(scan);
 }
 
-/* Returns whether all replicas of the range can distinguish repaired from unrepaired data. A
- * replica of an older version cannot. */
+/* Returns whether all replicas of the range returned a watermark (the position of their store) when
+ * the session began, and ownership has not changed since. Only then can they all restrict a read to
+ * unrepaired data. A replica of an older version returns none. */
 static bool has_all_watermarks(const struct repli_repair_job *job,
                                const struct job_range *job_range)
 {

@@ -22,9 +22,10 @@
 #include "replication/replication.h"
 #include "ring/members.h"
 
-/* How often current_s is refreshed. This is well below the hour by which repaired_s lags the
- * repair. A copy that is younger than the difference is never taken for too old, so a cluster's
- * backups need not be simultaneous. */
+/* How often current_s is refreshed. A repair reports a repaired_s that is one hour before its
+ * start, and a backup's current_s is normally at most ten minutes old. A backup is therefore not
+ * considered too old unless a repair began more than 50 minutes after it was taken, so the backups
+ * of a cluster's nodes may be that far apart. */
 #define HEARTBEAT_NS UINT64_C(600000000000)
 #define HEARTBEAT_RETRY_NS UINT64_C(2000000000)
 #define RETRY_NS UINT64_C(200000000)
@@ -34,6 +35,7 @@ struct repli_old_copy {
     struct repl_meta_op put; /* writes current_s to disk */
     uint8_t put_value[8];
     bool is_putting;
+    /* `step` runs advance_recovery(), and `heartbeat` refreshes current_s. */
     struct repli_timer step, heartbeat;
     struct repli_topology_proposal
         rebuild; /* the proposal that takes this node out of its ranges */
@@ -124,9 +126,11 @@ static void on_heartbeat(struct repl *repl, struct repli_timer *timer)
 
 /* Rebuilding. */
 
-/* Raises current_s to this member's repaired_s or the purge horizon, whichever is later, when the
- * node has no old rows to protect. The repaired_s of a joining member is set to the horizon,
- * without a repair of its own. */
+/* Raises current_s to this member's repaired_s or the purge horizon, whichever is later. Call it
+ * only when the node has no outdated rows, that is, while it joins or after its rows were marked
+ * stale. The metadata log sets the repaired_s of a joining member to the horizon although the
+ * member has run no repair. If current_s stayed below that, the node would mistake its directory
+ * for an old copy. */
 static void advance_to_horizon(struct repl *repl, const struct ring_member *self)
 {
     const int64_t horizon_s = ring_repaired_s(repl->ring);
@@ -140,7 +144,9 @@ static void on_rebuild_decided(struct repl *repl, struct repli_topology_proposal
 {
     struct repli_old_copy *subsystem = repl->old_copy;
     (void)topology;
-    /* A node that shares no range is a normal member again at once. */
+    /* Record the success here, because detect_old_copy() may never see this member excluded: one
+     * that shares no range with another has nothing to rebuild and is a normal member again at
+     * once. */
     subsystem->is_data_invalidated |= outcome->rc == BASE_OK;
     subsystem->proposal_error = outcome->err;
     if (!repl->closing)

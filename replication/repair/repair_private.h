@@ -43,16 +43,18 @@ struct repli_incremental_table {
  * `since_s` and `done`. */
 struct repli_incremental {
     struct repl *repl;
-    int64_t at_s, since_s; /* start time; data repaired before since_s is compared again */
-    void (*done)(
-        struct repli_incremental *session); /* Called from a later event when a step has ended. */
+    /* Wall-clock seconds. `at_s` is the start of the session, which the replicas record as the time
+     * of the repair. Data that was last repaired before `since_s` counts as unrepaired. */
+    int64_t at_s, since_s;
+    /* Called from a later event when a step has ended. */
+    void (*done)(struct repli_incremental *session);
     struct repli_incremental_member **members;
     size_t member_count, member_cap;
     struct repli_incremental_table *tables;
     size_t table_count, table_cap;
-    enum repli_incremental_step step;
-    size_t pending;           /* responses that the current step still waits for */
-    struct repli_timer timer; /* calls `done` */
+    enum repli_incremental_step step; /* the step in progress, or the last one */
+    size_t pending;                   /* responses that the current step still waits for */
+    struct repli_timer timer;         /* calls `done` */
 };
 /* Sets *at to the member's index in the session, adding the member if necessary. Returns OK or
  * NOMEM. */
@@ -97,27 +99,32 @@ BASE_MUST int repli_incremental_put_repaired(struct base_buf *out, const struct 
 
 struct repli_repairs {
     struct repli_repair_job *jobs; /* newest first */
-    uint64_t next_number;
-    size_t replica_step_count; /* peers' session steps in progress here */
+    uint64_t next_number;          /* the number of the newest job */
+    size_t replica_step_count;     /* peers' session steps in progress here */
     /* The remaining fields belong to auto_repair.c. */
     struct repl_repair auto_repair;
-    struct repli_timer auto_repair_timer; /* starts or interrupts a run, or retries its report */
-    struct repli_topology_proposal
-        repaired;    /* the RING_CHANGE_REPAIRED proposal that reports a run */
-    uint64_t since;  /* epoch at which the auto repair began */
-    int64_t began_s; /* its wall-clock start time, minus the allowance for late deletions */
+    struct repli_timer auto_repair_timer;    /* starts or interrupts a run, or retries its report */
+    struct repli_topology_proposal repaired; /* reports a run to the metadata log */
+    uint64_t since;                          /* epoch at which the auto repair began */
+    /* The time that the run reports as repaired, in wall-clock seconds. It is an hour before the
+     * run's start, because a deletion with an earlier time may still have been in flight to the
+     * replicas when the run began. */
+    int64_t began_s;
     bool auto_repair_running;
 };
 
 void repli_jobs_close(struct repl *repl); /* ends every job with CLOSED and calls its `done` */
 
-/* Records that this data directory took part in a repair that began at `began_s` (wall clock).
- * Returns true once that is durable; only then may the repair be reported to the metadata log. */
+/* Records on disk that this data directory took part in a repair that began at `began_s` (wall
+ * clock). Returns true once that is durable; only then may the repair be reported to the metadata
+ * log. A node that finds a repair in the log of which its directory has no record concludes that it
+ * was started from an old backup (old_copy.c). */
 bool repli_old_copy_record_repair(struct repl *repl, int64_t began_s);
 
 void repli_auto_repair_open(struct repl *repl);
-void repli_auto_repair_on_epoch(
-    struct repl *repl); /* call at startup and after each epoch change */
+/* Schedules the next auto repair, or interrupts the running one if ranges are moving. Call it at
+ * startup and after each epoch change. */
+void repli_auto_repair_on_epoch(struct repl *repl);
 void repli_auto_repair_close(struct repl *repl);
 
 #endif

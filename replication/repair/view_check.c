@@ -132,7 +132,10 @@ static int compare_row(struct repli_view_check *c, struct lookup *lookup, bool *
     if (rc == BASE_OK && item.kind == BASE_ITEM_ROW)
         lookup->base.row = item.row;
     *needs_more = rc == BASE_OK && !lookup->base.row.len && lookup->read.more;
-    /* A pending replica may have a write that has not reached the replicas that are read. */
+    /* A view row that has no counterpart in the base table is deleted only by a full repair that
+     * reads all replicas while no range is moving. During a move, a new replica may have stored a
+     * base write and published its view row before that write reaches the replicas that are read
+     * here. The view row would then be valid although its base row was not found. */
     c->rows.deletes_unmatched = c->request.repair->full && get_consistency(c) == BASE_CL_ALL &&
                                 ring_is_stable(c->repl->ring);
     if (rc == BASE_OK && !*needs_more)
@@ -239,7 +242,8 @@ static void end_write(struct repl_write *write)
 
 static void write_deletions(struct repli_view_check *c)
 {
-    /* With the epoch of the view's read, a TRUNCATE since then discards the deletions. */
+    /* Record in the deletions the epoch at which the view was read. If the table has been truncated
+     * since, the replicas then discard them instead of applying them to newer rows. */
     if (repli_stamp_epoch(c->repl, &c->deletions, c->scan.schema->epoch) != BASE_OK) {
         c->rc = base_err_no_memory(&c->err, "delete outdated rows");
         schedule(c, 0, take_step);
@@ -311,7 +315,8 @@ static void start_page(struct repli_keyspace_scan *scan)
     schedule(c, 0, take_step);
 }
 
-/* The repair has just made the view's replicas equal, so one of them is enough. */
+/* Configures the read of a view. It uses consistency level ONE, because the repair has just made
+ * the view's replicas equal. */
 static void prepare_read(struct repli_keyspace_scan *scan)
 {
     const struct repli_view_check *c = BASE_CONTAINER(scan, struct repli_view_check, scan);

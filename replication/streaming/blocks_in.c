@@ -41,7 +41,8 @@ struct repli_stream_session {
     void (*ended)(struct repl *repl, struct repli_stream_session *session, int rc);
     struct base_uuid source;
     enum state state;
-    /* `storing`: a store operation is pending. `is_open`: the source has an open export. */
+    /* `closed`: the caller has aborted the session. `storing`: a store operation is pending.
+     * `is_open`: the source has an open export. */
     bool closed, storing, is_open;
     int rc;                    /* reason for `CLEANING_UP`; OK if the table will be restarted */
     unsigned tries;            /* failures since the last piece was written */
@@ -58,6 +59,8 @@ struct repli_stream_session {
     /* The position of the next piece to request, the piece being written, and the piece that waits
      * to be written. */
     struct base_buf place, piece, arrived;
+    /* `has_arrived`: `arrived` holds a piece. `all_arrived`: the table's last piece has been
+     * received. */
     bool has_arrived, all_arrived;
     struct base_buf body;    /* the encoded request */
     struct base_buf skipped; /* table IDs */
@@ -111,6 +114,8 @@ static void close_export(struct repli_stream_session *d)
 
 /* Store operations. */
 
+/* Continues the session after a store operation: with the cleanup, with the next table after a
+ * commit, or with the next piece. */
 static void finish_store_op(struct repli_stream_session *d);
 
 static void store_done(struct repl_store_op *op)
@@ -279,6 +284,8 @@ static void advance_transfer(struct repli_stream_session *d)
     }
 }
 
+/* Decodes a response to OPEN: the export's ID, file count and size. Skips an empty table, and
+ * otherwise requests the first piece and opens the local import. */
 static void handle_open_reply(struct repli_stream_session *d, struct base_slice body)
 {
     struct base_reader in = base_reader(body);
@@ -343,7 +350,9 @@ static void call_done(struct repl *repl, struct repli_call *call, int rc,
     } else if (d->state == TRANSFERRING && lost && ++d->tries < TRIES_MAX) {
         d->timer.fired = retry_piece;
         repli_timer_arm_after(repl, &d->timer, RETRY_NS);
-    } else { /* a full disk at the source does not prevent copying by rows */
+        /* NOSPACE is retried indefinitely, which is meant for the local disk. If the source's disk is
+     * full, use another code, so that the session ends and the caller can copy by rows. */
+    } else {
         fail_attempt(d, rc == BASE_E_NOSPACE ? BASE_E_UNAVAILABLE : rc,
                      "the source node did not provide the data");
     }

@@ -232,7 +232,9 @@ static bool has_rows(const struct repl *repl, const struct ring_placement *place
     return false;
 }
 
-/* Returns true if the rows may lack a chosen value because this node has lost Paxos state. */
+/* Returns true if this node must not send the span yet because it has lost Paxos state. It may have
+ * accepted a lightweight transaction that was chosen but is not in its rows, and the receiver would
+ * then lack that write too. */
 static bool has_lost_paxos_state(struct repl *repl, struct base_uuid table_id,
                                  const struct repl_span *span)
 {

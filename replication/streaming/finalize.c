@@ -1,6 +1,10 @@
-/* Finalization of range movements. Once a range has been streamed, reads go to its new owners.
- * Writes to the previous owners stop only after a majority of them in each data centre knows this,
- * so that a coordinator with an outdated ring cannot get a majority from them.
+/* Finalization of range movements. Once a range has been streamed, reads go to its new owners, but
+ * writes still go to the previous owners too. Finalizing the movement stops those writes.
+ *
+ * A coordinator with an outdated ring may still try to read from the previous owners, and would
+ * miss the writes that they no longer receive. A previous owner that knows of the change rejects
+ * such a read. A movement is therefore finalized only after a majority of the previous owners in
+ * each data centre knows that reads have moved.
  *
  * The first live new owner proposes RING_CHANGE_FINALIZED. The others do so after a delay if it has
  * not. Every message carries its sender's epoch, which shows what the sender knows. A previous

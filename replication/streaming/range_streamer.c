@@ -1,6 +1,7 @@
 /* Range streaming (Cassandra: RangeStreamer). Fetches the pending ranges that this node will own,
  * and proposes READY to the metadata log once a range is complete and durable. A "copy" is the
- * transfer of one token range of one keyspace.
+ * transfer of one token range of one keyspace. A "move" is the ring's record of a pending range,
+ * with its previous owners (`from`) and new owners (`to`).
  *
  * If a single member has all the required data, its ranges are streamed together as whole SSTable
  * blocks (blocks_in.c). Otherwise, or if that fails, each range is copied by rows, table by table.
@@ -15,14 +16,15 @@
  * (replication/paxos/handover.c).
  *
  * Invariants:
- *  1. A copy's range has been pending for this node in every snapshot since the copy began, so the
- *     node has received all writes since then. Skipping a snapshot cancels all copies. A snapshot
- *     that makes the local data of a keyspace stale (ring_is_data_stale()) cancels that keyspace's
- *     copies.
+ *  1. A copy's range has been pending for this node in every ring snapshot since the copy began, so
+ *     the node has received all writes since then. Skipping a snapshot cancels all copies. A
+ *     snapshot that makes the local data of a keyspace stale (ring_is_data_stale()) cancels that
+ *     keyspace's copies.
  *  2. READY names only ranges whose rows and records are durable. It becomes the very next log
  *     entry, or fails.
  *  3. A copy that is closed during a store operation is freed when the operation completes.
- *  4. Tokens whose rows were not copied are durably fenced here before READY names them. */
+ *  4. If a corrupt source could not supply some tokens, the local store has a fence (a durable
+ *     record that data may be missing) for them before READY names them. */
 #include "base/clock.h"
 #include "base/log.h"
 #include "replication/streaming/streaming_private.h"
@@ -234,8 +236,9 @@ static void finish_page_write(struct repli_copy *copy)
         return;
     }
     copy->state = READING_ROWS;
-    /* A new snapshot may be being published, and streaming may not have been notified yet. If the
-     * move is gone, the copy is about to be closed. */
+    /* Continue only if the range is still pending. This function can run after a new ring snapshot
+     * has been installed but before repli_range_streamer_on_epoch() has seen it. If that snapshot
+     * no longer has the move, that function is about to close the copy. */
     const struct repl *repl = copy->scan.repl;
     if (find_move(repl->ring, copy->scan.keyspace, copy->scan.after, copy->scan.upto,
                   (uint16_t)repli_self_index(repl)))
@@ -247,7 +250,8 @@ static void write_done(struct repl_store_op *op)
     finish_page_write(op->ctx);
 }
 
-/* Converts the current page to mutations in `copy->group`. */
+/* Converts the current page to mutations in `copy->group`, by computing what read repair would send
+ * to a replica that has no rows. */
 static int convert_page(struct repli_copy *copy, size_t *count, struct base_err *err)
 {
     static const struct base_merge_options keep = {.keep_tombstones = true};
@@ -383,8 +387,10 @@ static void end_fencing(struct repl_store_op *op)
     }
 }
 
-/* If the only source has lost data that it cannot refetch, fences the rest of the range here too,
- * so that the move can finish. Healing then fetches what the source can still read (decision 47).
+/* Handles a source that reports corruption which it cannot repair. If it is the range's only
+ * previous owner and remains a replica, waiting would block the move forever. This function then
+ * fences the uncopied rest of the range in the local store, so that the scan can skip it and the
+ * move can finish. Healing later fetches the keys that the source can still read (decision 47).
  * Returns false if the copy has to wait for the source instead. */
 static bool fence_remaining_tokens(struct repli_copy *copy)
 {
@@ -429,7 +435,8 @@ static void handle_failure(struct repli_keyspace_scan *scan, int rc)
 
 /* Streaming whole blocks. */
 
-/* Restricts the copy's walk to an array of table IDs. Without memory, it still reads all tables. */
+/* Restricts the copy's scan to an array of table IDs. If memory runs out, it still reads all
+ * tables. */
 static void restrict_scan(struct repli_copy *copy, struct base_slice table_ids)
 {
     copy->tables = malloc(table_ids.len);
@@ -440,6 +447,9 @@ static void restrict_scan(struct repli_copy *copy, struct base_slice table_ids)
     copy->scan.table_count = table_ids.len / sizeof *copy->tables;
 }
 
+/* Advances the copies of a stream session that has ended. Their rows are complete if it succeeded
+ * and skipped no table. Otherwise they are queued to copy the skipped tables, or after a failure
+ * all tables, by rows. */
 static void stream_session_ended(struct repl *repl, struct repli_stream_session *session, int rc)
 {
     struct repli_streaming *subsystem = repl->streaming;
@@ -519,10 +529,11 @@ static bool has_records_of(const struct repl *repl, const struct repli_copy *cop
     return repli_is_self(repl, host_id);
 }
 
-/* Returns whether the fetched records are sufficient. A replica that did not respond and keeps the
- * range may hold a superseded value. To cover that, the records must include those of the replica
- * that this node replaces, or those of a majority of the absent replica's data centre (of all
- * replicas, under SimpleStrategy). */
+/* Returns whether the Paxos records fetched so far are sufficient. A previous owner that is down
+ * and remains a replica may still hold an accepted value that a later round has superseded. This
+ * node needs the record of that later round to recognize the value as outdated. The records are
+ * sufficient if they include those of the replica that this node replaces or, for each such absent
+ * replica, those of a majority of its data centre (of all replicas, under SimpleStrategy). */
 static bool has_enough_records(struct repl *repl, const struct repli_copy *copy,
                                const struct ring_move *move)
 {
@@ -785,8 +796,10 @@ static void announcement_done(struct repl *repl, struct repli_topology_proposal 
                                   base_random_u64(repl->ports.random) % ANNOUNCE_RETRY_NS);
 }
 
-/* Returns true if the range would be at risk should this node take it over and then die before it
- * has finished joining: fewer than two other replicas in its data centre could hand it back. */
+/* Returns true if this joining node must not announce the range before its join is complete. A
+ * joining node that dies is removed, and the ranges that it has taken over must then be streamed
+ * back from their other replicas. That is unsafe if the range has fewer than two other replicas in
+ * this data centre. */
 static bool needs_complete_join(const struct repl *repl, const struct repli_copy *copy)
 {
     const int self = repli_self_index(repl);
@@ -801,8 +814,9 @@ static bool needs_complete_join(const struct repl *repl, const struct repli_copy
     return local < 3;
 }
 
-/* Returns true if the range is fenced here and will have no other replica. The fence can then heal
- * only while the previous owners still have the data. */
+/* Returns true if the range has a local fence and this node will be its only replica. Such a range
+ * must not be announced yet: the missing data can be refetched only from the previous owners, and
+ * they may delete it once the move has finished. */
 static bool must_heal_first(const struct repl *repl, const struct repli_copy *copy)
 {
     for (size_t i = 0; i < repl->fence_count; i++) {

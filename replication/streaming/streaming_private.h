@@ -27,12 +27,15 @@ struct repli_streaming {
     struct ring_state *ring;               /* the snapshot that the copies are based on */
     struct repli_stream_session *sessions; /* incoming stream sessions */
     struct repli_blocks_out *out;          /* the sending side */
-    /* These start waiting copies and propose READY, respectively. */
+    /* `start_timer` starts queued copies. `announce_timer` proposes RING_CHANGE_READY, the metadata
+     * log entry that says that this node has the data of some ranges. */
     struct repli_timer start_timer, announce_timer;
-    struct repli_topology_proposal ready;     /* the READY proposal for the copied ranges */
-    struct repli_timer finalize_timer;        /* checks for ranges that can be finalized */
-    uint64_t waited_ns;                       /* time spent waiting to finalize in this epoch */
-    struct repli_topology_proposal finalized; /* the FINALIZED proposal */
+    struct repli_topology_proposal ready; /* the READY proposal for the copied ranges */
+    struct repli_timer finalize_timer;    /* checks for ranges that can be finalized */
+    uint64_t waited_ns;                   /* time spent waiting to finalize in this epoch */
+    /* The RING_CHANGE_FINALIZED proposal, which stops writes to the previous owners of streamed
+     * ranges. */
+    struct repli_topology_proposal finalized;
     struct repli_echo echoes[REPLI_ECHOES_MAX];
     struct repli_timer decommission_timer;
     struct repli_topology_proposal removal; /* the proposal that removes this node from the ring */

@@ -228,7 +228,9 @@ static void page_written(struct repl_write *write)
 static void send_view_rows(struct repl *repl)
 {
     struct repli_view_build *b = repl->view_build;
-    if (repl->is_too_old) /* the node found its data stale during the read */
+    /* During the read, the node found that it was started from an outdated data directory, so its
+     * rows must not reach the view. */
+    if (repl->is_too_old)
         b->store_op.rc = BASE_E_UNAVAILABLE;
     if (b->store_op.rc == BASE_OK)
         b->store_op.rc = repli_stamp_epoch(repl, &b->out, b->cmd.epoch);

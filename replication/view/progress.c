@@ -46,7 +46,8 @@ void repl_view_progress_retain_within(struct repl_view_progress *p, const int64_
 {
     size_t n = 0;
     for (size_t i = 0, k = 0; i < p->count; i++) {
-        /* Ownership consists of a few whole ranges. A partly owned range is built again. */
+        /* Keep a built range only if it lies entirely within one of the given ranges. One that is
+         * only partly within them is dropped and built again, which avoids splitting it. */
         while (k < count && bounds[2 * k + 1] < p->bounds[2 * i + 1])
             k++;
         if (k < count && bounds[2 * k] <= p->bounds[2 * i]) {

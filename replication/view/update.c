@@ -388,8 +388,9 @@ static void finish_write(struct repl *repl, struct view_write *w)
     w->original->rc = rc;
     if (rc != BASE_OK)
         w->original->err = w->store_op.err;
-    /* The existing rows could not be read because of local corruption. CORRUPT would mean that the
-     * write is bad; this error makes the sender keep it as a hint. */
+    /* The existing rows could not be read because of local corruption. The sender would take
+     * CORRUPT to mean that its mutations are malformed, and would discard them. Report UNAVAILABLE
+     * instead, so that it stores them as a hint. */
     if (rc == BASE_E_CORRUPT && !w->writing)
         w->original->rc = w->original->err.code = BASE_E_UNAVAILABLE;
     if (w->batchlog_entry && w->local_count == w->updates.count &&
@@ -402,6 +403,8 @@ static void finish_write(struct repl *repl, struct view_write *w)
     view_write_free(w);
 }
 
+/* Starts the queued writes that no other write blocks any longer, and completes those that end at
+ * once. */
 static void run_ready(struct repl *repl)
 {
     struct repli_view_writes *views = repl->view_writes;

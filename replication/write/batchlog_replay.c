@@ -166,6 +166,8 @@ static void read_done(struct repl_store_op *store_op)
     replay_mutations(op->repl, op);
 }
 
+/* Starts reading the entry in order to replay it. Postpones the replay if memory runs out, the node
+ * is closing, or it has started from an outdated data directory (`is_too_old`). */
 static void start_replay(struct repl *repl, struct repli_batchlog_entry *entry)
 {
     struct replay_op *op = replay_op_new(repl, entry);
@@ -196,7 +198,8 @@ void repli_batchlog_arm_replay_timer(struct repl *repl)
         repli_timer_arm(repl, &subsystem->timer, first->due_ns);
 }
 
-/* Starts only one replay per timer event, so that ports that return DONE cannot cause recursion. */
+/* Starts only one replay per timer event. If the store and the peers complete synchronously,
+ * starting the next replay from the end of the previous one would recurse without bound. */
 void repli_batchlog_replay_due(struct repl *repl, struct repli_timer *timer)
 {
     struct repli_batchlog *subsystem = repl->batchlog;

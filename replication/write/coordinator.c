@@ -125,7 +125,9 @@ static void complete_write(struct repl *repl, struct repli_write_op *op, int rc,
     op->write = NULL;
     repli_timer_disarm(repl, &op->timer);
     repli_write_get_counts(unit, outcome);
-    /* A counter's leader reports one code and no list of replicas to its coordinator. */
+    /* The leader of a counter write (the replica that applies it first) returns only an error code
+     * to the client's coordinator, without the errors of individual replicas. If a replica reported
+     * a dropped table, that must therefore become the code. */
     for (uint16_t i = 0; rc != BASE_OK && op->is_counter_leader && i < unit->slot_count; i++)
         if (unit->slots[i].rc == BASE_E_NOTFOUND)
             rc = base_err_set(&outcome->err, BASE_E_NOTFOUND, "write: the table was dropped");
@@ -168,8 +170,9 @@ static void check_unit_progress(struct repl *repl, struct repli_replica_batch *u
         possible &= scope->received + scope->open >= scope->required;
         open |= scope->open > 0;
     }
-    /* An unreachable replica may have left the ring. A coordinator-only node learns that from the
-     * other replicas' responses, so it waits for them (invariant 5). */
+    /* A coordinator-only node does not fail the write while responses are outstanding. Its ring may
+     * be outdated, and the unreachable replica may have left. Another replica would then respond
+     * with STALE, and the write would be replanned (invariant 5). */
     if (!possible && !op->outdated && !(open && repli_is_coordinator_only(repl))) {
         complete_write(repl, op, repli_write_get_failure_code(unit), unit);
     } else if (met) {
@@ -309,8 +312,9 @@ static void note_failure(const struct repl *repl, struct repli_slot *slot, int r
     int member = find_slot_member(repl, slot);
     struct base_slice replica_name =
         member < 0 ? BASE_SLICE_LIT("a replica") : repl->ring->members[member].address;
-    /* If one of several tables was dropped, the others still need the batch. Hint delivery and
-     * batchlog replay skip the dropped table. */
+    /* NOTFOUND means that a table was dropped. That is final only for a single mutation. A larger
+     * unit may include other tables, which still need a hint; hint delivery and batchlog replay
+     * skip the dropped table. */
     bool dropped = rc == BASE_E_NOTFOUND && slot->unit->mutation_count == 1;
     slot->rc = rc;
     slot->failed_permanently =
@@ -334,7 +338,8 @@ static void op_mark_outdated(struct repl *repl, struct repli_write_op *op)
         repli_timer_arm_after(repl, &repl->writes->replan, EPOCH_POLL_NS);
 }
 
-/* Makes the op wait, as an outdated one does, until this node has caught up after its start. */
+/* Postpones the op until this node, which has just started, has caught up with the cluster. The op
+ * is marked as outdated, so that replan_outdated_ops() restarts it then. */
 static void op_delay(struct repl *repl, struct repli_write_op *op)
 {
     op->outdated = op->is_delayed = true;
@@ -736,7 +741,9 @@ static void replan_outdated_ops(struct repl *repl, struct repli_timer *timer)
         if (op->write && op->outdated && !is_due && repli_is_coordinator_only(repl)) {
             REPLI_EACH_SUBSYSTEM (repl, subsystem, await_liveness)
                 (void)subsystem->await_liveness(repl,
-                                                repli_now(repl)); /* the reply carries the epoch */
+                                                /* Poll a member; its reply carries the cluster's
+                                                 * current epoch. */
+                                                repli_now(repl));
             repli_timer_arm_after(repl, timer, EPOCH_POLL_NS);
         }
         if (!op->write || !op->outdated || !is_due) {
@@ -812,6 +819,8 @@ static int writes_open(struct repl *repl, struct base_err *err)
     return BASE_OK;
 }
 
+/* Cancels the op's RPCs, fails its write with CLOSED unless it was already answered, and frees the
+ * op. */
 static void op_close(struct repl *repl, struct repli_write_op *op)
 {
     for (struct repli_replica_batch *unit = op->units; unit; unit = unit->next)

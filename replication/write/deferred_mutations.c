@@ -27,7 +27,9 @@ bool repli_is_truncated(const struct base_table *table, const struct base_mutati
 {
     if (m->epoch)
         return base_mutation_is_truncated(m, table->truncated_epoch);
-    if (table->truncated_epoch) /* it was deferred before the upgrade that this TRUNCATE followed */
+    /* A TRUNCATE records its epoch only after all members have been upgraded to record epochs in
+     * mutations. This mutation has none, so it is older than the upgrade and the TRUNCATE. */
+    if (table->truncated_epoch)
         return true;
     /* Until all members record epochs in mutations, the timestamps of the cells are the only
      * evidence. */
@@ -80,9 +82,9 @@ bool repli_may_replay(struct repl *repl, const struct repl_write *write, int64_t
     return count == write->spec.mutation_count && !repl->is_too_old;
 }
 
-/* Returns whether a majority of the members are up and none of them is ahead of this node. If
- * tombstones newer than this node's data could have been purged, one of them would have made that
- * known. */
+/* Returns whether a majority of the members are up and at an epoch no newer than this node's. The
+ * metadata log determines which tombstones may be purged. If it had allowed a purge that this node
+ * does not know of, a member of that majority would be at a newer epoch. */
 static bool is_confirmed_current(struct repl *repl)
 {
     const struct ring_state *ring = repl->ring;
@@ -106,7 +108,10 @@ int64_t repli_get_view_updates_time(struct repl *repl, struct base_slice updates
     struct base_mutation m;
     if (is_confirmed_current(repl))
         return 0;
-    /* A view that purges tombstones by time alone would discard backdated updates needlessly. */
+    /* This node may be running on an old backup without knowing it, so the updates are dated at
+     * current_s, when its data was last known to be current (see write.h). The exception is a view
+     * whose purging is not held back by repair to before that time, such as one that purges by
+     * elapsed time alone. It would discard backdated updates needlessly. */
     while (base_reader_left(&in) > 0 && base_mutation_decode(&in, &m)) {
         const struct base_table *view = base_schema_table_by_id(repl->schema, m.table_id);
         if (view && repli_gc_before(repl, view, INT64_MAX) > repl->current_s)

@@ -43,8 +43,11 @@ struct repli_hint_pass {
     struct base_read cmd;
     struct base_range range;
     uint8_t lo[REPLI_HINT_CKEY_LEN], hi[REPLI_HINT_CKEY_LEN];
-    uint64_t arrivals;     /* host->arrivals at the start of the pass */
-    bool all;              /* all of the host's hints were below the watermark */
+    /* host->arrivals (the number of hints ever stored) at the start of the pass */
+    uint64_t arrivals;
+    /* No hint write was in flight when the pass began, so the pass covers all hints stored until
+     * then. */
+    bool all;
     struct base_buf page;  /* (ckey bytes, value bytes)* */
     bool more;             /* another page follows */
     struct base_reader at; /* read position in `page` */
@@ -75,6 +78,8 @@ static void pass_read(struct repl *repl, struct repli_hint_pass *pass);
 
 /* Scheduling. */
 
+/* Returns whether the host has hints and delivery is possible now. Hints for a dead member have to
+ * wait, unless this node is leaving and must pass them on. */
 static bool may_dispatch(const struct repl *repl, const struct repli_hint_host *host)
 {
     const struct repli_hints *hints = repl->hints;
@@ -241,9 +246,13 @@ static bool can_send_to_host(struct repl *repl, const struct repli_hint_host *ho
     if (!placement || base_uuid_equal(host->host_id, repl->config.host_id))
         return false;
     const struct ring_range *range = ring_placement_find(placement, base_token_get(m->pkey.data));
-    if (!repl_is_alive(repl, host->host_id)) /* this node is leaving; another must store it */
+    /* A pass for a dead host runs only while this node is leaving. Writing to all replicas makes
+     * another member store the hint. */
+    if (!repl_is_alive(repl, host->host_id))
         return false;
-    if (range->move) /* streaming may already have passed this row, so all replicas need it */
+    /* The range is moving. A new replica may already have streamed this row from the host, and
+     * would miss a mutation that is sent only to the host. */
+    if (range->move)
         return false;
     return ring_set_has(&range->write, member);
 }
@@ -395,7 +404,8 @@ static void pass_step(struct repl *repl, struct repli_hint_pass *pass)
         record_step_progress(repl, pass); /* all of these hints are obsolete */
     }
     uint64_t bytes = pass->send.len + pass->rewrite.len, rate = repl->config.hint_dispatch_bytes_s;
-    /* The delay is at least 1 ns, so that ports that return DONE cannot cause recursion. */
+    /* The delay is at least 1 ns, so that the next step starts from the timer. Otherwise steps that
+     * complete synchronously would recurse. */
     repl->hints->throttle_until_ns =
         repli_now(repl) + (rate > 0 ? bytes * UINT64_C(1000000000) / rate : 0) + 1;
     bool send = pass->send.len > 0, rewrite = pass->rewrite.len > 0;
@@ -539,8 +549,9 @@ void repli_hints_on_alive(struct repl *repl, struct base_uuid host_id)
     repli_hint_dispatch(repl, host);
 }
 
-/* Members may have left, in which case their hints go to the current replicas. A bootstrap that
- * blocked writes may also have finished. */
+/* Retries delivery after an epoch change, because the hints of a member that has left can now go to
+ * the current replicas. If range ownership has changed, also records the time: older hints may have
+ * the wrong target, so they are written to all current replicas. */
 void repli_hints_on_epoch(struct repl *repl)
 {
     struct repli_hints *hints = repl->hints;

@@ -345,6 +345,7 @@ static void forwarded_free(struct repli_forwarded_hint *hint)
     free(hint);
 }
 
+/* Ends the forwarding of a hint with the result `rc`, and frees `hint`. */
 static void forwarded_end(struct repl *repl, struct repli_forwarded_hint *hint, int rc)
 {
     void (*done)(struct repl *, void *, int) = hint->done;
@@ -533,7 +534,8 @@ static void store_forwarded_hint(struct repl *repl, struct repl_inbound *in,
         return;
     }
     *hint_request = (struct hint_request){in, cost};
-    /* The sender tries other members itself. Forwarding could circle among full disks. */
+    /* Do not forward the hint again if the local store rejects it. The sender tries other members
+     * itself, and members with full disks could otherwise pass the hint around in a circle. */
     store_or_forward_hint(repl, host_id, in->message.epoch, deferred_us, mutations, count,
                           ON_REFUSAL_FAIL, hint_request_done, hint_request);
 }
@@ -654,7 +656,9 @@ static void count_end(struct repl *repl, struct count_op *c)
         struct repli_hint_host *found = get_or_create_host(repl, c->hosts[i].host_id);
         if (!found) {
             rc = BASE_E_NOMEM;
-        } else if (repl->hints->scanned && !repl->closing) { /* Only an idle host can be counted. */
+            /* This is a rescan after corruption. Hints may have been stored or delivered while it ran,
+         * so its totals are not used. The host is recounted separately once it is idle. */
+        } else if (repl->hints->scanned && !repl->closing) {
             found->needs_count = true;
             repli_timer_arm_after(repl, &repl->hints->expiry_timer, 0);
         } else if (c->hosts[i].count) {

@@ -58,6 +58,7 @@ struct repli_hints {
     uint64_t pending_bytes;     /* size of the hint writes in flight */
     unsigned passes;            /* delivery passes in progress */
     uint64_t throttle_until_ns; /* no hints are sent before this time */
+    /* These recount the hints of single hosts (after expiry) and of all hosts, respectively. */
     struct repli_timer expiry_timer, scan_timer;
 };
 

@@ -1,6 +1,6 @@
-/* The outcome of a write: replica counts, error code and error message. A unit (replica batch) is a
- * group of mutations with the same replicas. It has a slot for each replica, and a scope for each
- * set of replicas in which the consistency level must be met. */
+/* The outcome of a write: replica counts, error code and error message. A unit is a group of
+ * mutations with the same replicas. It has a slot for each replica, and a scope for each set of
+ * replicas in which the consistency level must be met. */
 #include "base/consistency.h"
 #include "replication/write/write_private.h"
 
@@ -79,7 +79,8 @@ int repli_write_get_failure_code(const struct repli_replica_batch *unit)
 
 /* Returns true if every replica has the unit or will get it from a hint. A replica that is not
  * eligible for a hint is skipped if the consistency level is met. While the range moves, the level
- * must be met among the old and among the new replicas, because either set may be dropped. */
+ * must be met among the old and among the new replicas, because the move may either finish or be
+ * aborted. */
 static bool is_delivered_or_hinted(const struct repli_replica_batch *unit)
 {
     bool is_met = true;

@@ -1,5 +1,5 @@
-/* Write planning. Validates a request's mutations and groups them by replica set into replica
- * batches (units).
+/* Write planning. Validates a request's mutations and groups them into units. A unit holds
+ * mutations that have the same replicas, and is sent to each of them in one message.
  *
  * Invariants:
  *  1. Every mutation is in exactly one unit, and each unit preserves the request's order. All
@@ -201,8 +201,8 @@ static int group_mutations(struct planner *p, struct base_slice mutations, size_
 /* Replicas. */
 
 /* Sets `sides` to the replica sets in which the consistency level must be met, and returns their
- * number. That is the write set, or both the old and the new replicas while the range moves. This
- * includes ANY, because either set may be dropped. */
+ * number. That is the write set, or both the old and the new replicas while the range moves. The
+ * move may either finish or be aborted, so each set must have the write, even at ANY. */
 static unsigned get_replica_sets(const struct repli_replica_batch *unit,
                                  const struct ring_set *sides[2])
 {

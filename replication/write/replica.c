@@ -112,7 +112,8 @@ bool repli_owns(struct repl *repl, const struct base_keyspace *keyspace, int64_t
 {
     const struct ring_placement *placement = repl_placement(repl, keyspace);
     if (!placement)
-        return true; /* running out of memory does not make the sender's ring stale */
+        /* Assume ownership. Otherwise running out of memory would reject a valid write as STALE. */
+        return true;
     const struct ring_range *range = ring_placement_find(placement, token);
     for (uint16_t i = 0; i < range->write.count; i++)
         if (repli_is_self(repl, placement->state->members[range->write.members[i]].host_id))
@@ -136,10 +137,13 @@ static bool refuse(struct validation *out, int rc, const char *text)
     return false;
 }
 
-/* Returns whether the table was dropped, or was truncated after the mutation was accepted. This
- * checks only a TRUNCATE for which no epoch is recorded because some member did not support that;
- * the store does not know of one after a restart. `is_older_epoch` means that the message is from
- * an earlier epoch. */
+/* Returns whether a mutation from a hint or repair must be skipped, because its table was dropped
+ * (`table` is NULL) or was truncated after the mutation was accepted. `is_older_epoch` means that
+ * the message is from an earlier epoch than this node's.
+ *
+ * A TRUNCATE normally records its epoch, and the store then discards older mutations itself. One
+ * that ran while some member had an older version records none, and the store does not know of it
+ * after a restart. Only that kind is checked here. */
 static bool is_obsolete(const struct base_table *table, const struct base_mutation *m,
                         bool is_older_epoch)
 {

@@ -22,15 +22,19 @@ void repli_write_replicate_counter(struct repl *repl, struct repl_write *write);
  * acknowledged the write or has a stored hint. Replicas that are not eligible for a hint (hint
  * window exceeded, handoff disabled) are ignored if the consistency level is met. */
 void repli_write_deliver_or_hint(struct repl *repl, struct repl_write *write);
-/* Returns true if deferred mutations may still be written: repli_deferred_next() finds none of them
- * obsolete, and this node's data is not older than the purge horizon (the time before which
- * tombstones may have been purged). An epoch that the node has just learned may have moved the
- * horizon past the mutations. */
+/* Returns true if the mutations of `write`, which were stored as a hint or batchlog entry at
+ * `deferred_us`, may still be written. None of them may be obsolete (see repli_deferred_next()),
+ * and this node must not have started from an outdated data directory. Check again before each
+ * retry: a new epoch may have allowed replicas to purge tombstones that shadow the mutations. */
 bool repli_may_replay(struct repl *repl, const struct repl_write *write, int64_t deferred_us);
-/* Returns the time in microseconds from which the age of these view updates counts, or 0 for now.
- * The updates repeat cells of this node's rows. If the node may have stale data without knowing it
- * yet, they are dated as old as that data, so they are discarded if the purge horizon has passed
- * it. */
+/* Returns the wall-clock time in microseconds from which the age of these materialized view updates
+ * counts, or 0 for now.
+ *
+ * View updates repeat cells of this node's base rows. A node that was restored from an old backup,
+ * and has not found that out yet, could thus write deleted data back into the view. Until a
+ * majority of the members confirms that this node is not behind, the updates are therefore dated at
+ * the time when its data directory was last known to be current. If newer tombstones may have been
+ * purged, the updates are then discarded like any hint that is too old. */
 int64_t repli_get_view_updates_time(struct repl *repl, struct base_slice updates);
 /* Writes mutations from hints or the batchlog as repli_write_deliver_or_hint() does. `deferred_us`
  * is the wall-clock time at which the oldest of them was first deferred. Hints that result from the

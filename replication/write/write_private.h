@@ -1,10 +1,13 @@
 /* Types and functions shared by the files of the write path, chiefly coordinator.c, plan.c,
  * replica.c, hints.c, hint_dispatch.c and batchlog.c.
  *
- * A client's write is one `repli_write_op`. Its mutations are grouped into replica batches (called
- * units in the code), each of which has one write set and fits in one message. A unit has a slot
- * for each of its replicas. All of these are allocated in the op's arena. The op is freed once it
- * has been answered and has nothing in flight, such as late acknowledgments or hints. */
+ * A client's write is one `repli_write_op`. Its mutations are grouped into units
+ * (`repli_write_unit`), each of which has one set of replicas and fits in one message. A unit has a
+ * slot for each of its replicas. All of these are allocated in the op's arena. The op is freed once
+ * it has been answered and has nothing in flight, such as late acknowledgments or hints.
+ *
+ * A deferred mutation is one that was stored in a hint or a batchlog entry, to be written later.
+ * The admission cost of a request is what it counts against the node's limit on bytes in flight. */
 #ifndef REPLICATION_WRITE_WRITE_PRIVATE_H
 #define REPLICATION_WRITE_WRITE_PRIVATE_H
 
@@ -85,9 +88,12 @@ struct repli_replica_batch {
     struct repli_slot *slots;
     struct repli_scope *scopes;
     uint16_t slot_count, scope_count;
-    uint16_t side_scopes; /* scopes of the current replicas; as many follow for the new ones */
-    bool durable, met;    /* some keyspace has durable_writes; the consistency level is met */
-    struct repli_batchlog_entry *kept; /* batchlog entry while the local write is in flight */
+    /* The number of scopes for one set of replicas. While the range moves, `scopes` holds this many
+     * for the old replicas, followed by as many for the new ones. */
+    uint16_t side_scopes;
+    bool durable, met; /* some keyspace has durable_writes; the consistency level is met */
+    /* The local replica's batchlog entry while the local write is in flight, or NULL. */
+    struct repli_batchlog_entry *kept;
 };
 
 /* The coordinator's view of a logged batch and its batchlog endpoints (logged_batch.c). */
@@ -136,8 +142,8 @@ struct repli_write_op {
     int64_t deferred_us; /* argument of repli_write_replay(); 0 for any other write */
     size_t admitted;     /* admission cost, which is released when the op is freed */
     struct repli_replica_batch *units, **units_end;
-    /* `unmet` counts the units that have not met the consistency level. `partition_count` stops at
-     * 2. */
+    /* `unmet` counts the units that have not met the consistency level. `partition_count` is 1, or
+     * 2 for any larger number of partitions. */
     size_t unit_count, unmet, partition_count;
     size_t pending; /* references: RPCs, store operations, hints, batchlog write, active callers */
     size_t awaited_hints; /* hints that the response waits for */
@@ -145,7 +151,8 @@ struct repli_write_op {
     int consistency;
     enum repl_write_type type;
     bool
-        /* completes when every replica has acknowledged or has a hint, not at a level */
+        /* The write completes when every replica has acknowledged or has a hint, instead of at a
+         * consistency level. */
         deliver_or_hint;
     bool is_counter_leader; /* counter write that the local replica has already applied */
     bool is_local;          /* this node is the only replica of all mutations */
@@ -155,11 +162,15 @@ struct repli_write_op {
     bool dropped;           /* replanned, and replaced by another op */
     bool is_replanned;      /* this op replaces a dropped one */
     enum repli_batchlog_location log;
-    bool logged; /* the endpoints have the batchlog entry; for REPLI_LOG_REPLICAS, at least one */
-    char failure[160]; /* error text of the first replica that failed */
-    struct repli_batch *batch;
+    /* The batchlog entry is stored: on the endpoints for REPLI_LOG_ENDPOINTS, or on at least one
+     * replica for REPLI_LOG_REPLICAS. */
+    bool logged;
+    char failure[160];         /* error text of the first replica that failed */
+    struct repli_batch *batch; /* the write to the batchlog endpoints, or NULL */
     struct repl_store_op
-        first_store_op; /* for the first unit; saves an allocation in the common case */
+        /* The local write of the first unit. Embedding it saves an allocation in the common
+         * case. */
+        first_store_op;
 };
 
 /* Validates the mutations of op->write, groups them into units and creates a slot for each replica,
@@ -180,9 +191,10 @@ int repli_write_get_failure_code(const struct repli_replica_batch *unit);
  * NULL if there is none. Ignores the replicas that repli_write_deliver_or_hint() ignores. */
 const struct repli_replica_batch *repli_write_find_undelivered(const struct repli_write_op *op);
 
-/* Returns whether a deferred mutation was accepted before the table's last TRUNCATE. The store
- * would discard one that carries its epoch anyway; it cannot recognize one from an older
- * version. */
+/* Returns whether a deferred mutation was accepted before the table's last TRUNCATE, and so must
+ * not be written. A mutation normally records the epoch at which it was accepted, and the store
+ * itself discards it if that precedes the TRUNCATE. A mutation that an older Ringlet version
+ * deferred records no epoch, so the store would apply it. This function recognizes both kinds. */
 bool repli_is_truncated(const struct base_table *table, const struct base_mutation *m);
 /* Reads the next mutation from `in` that may still be written at `now_s`, given that it was
  * deferred at `created_us`. Sets *m to the decoded mutation and *out to its bytes. Skips mutations
@@ -229,14 +241,17 @@ struct repli_writes {
     struct repli_timer drain;              /* armed while the node drains with writes in flight */
     struct repli_timer replan; /* armed when an outdated op may be ready for replanning */
     uint64_t drained_ns;       /* when the drain began */
-    /* Until this time the node counts as up to date, so view updates are not backdated
-     * (deferred_mutations.c). */
+    /* Caches the result of the check that a majority of the members are up and none of those has a
+     * newer epoch than this node. Until this time, repli_get_view_updates_time() does not repeat
+     * that check (deferred_mutations.c). */
     uint64_t confirmed_until_ns;
     struct repli_notification
-        *notifications; /* pending BATCH_DONE notifications, one per endpoint (logged_batch.c) */
+        /* The queued BATCH_DONE notifications, one list element for each endpoint
+         * (logged_batch.c). */
+        *notifications;
     struct repli_timer notify_done; /* sends the queued notifications */
     size_t free_op_count;
-    struct repli_replica_op *free_replica_ops;
+    struct repli_replica_op *free_replica_ops; /* cached replica operations for reuse (replica.c) */
     size_t free_replica_op_count;
 };
 

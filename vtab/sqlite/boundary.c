@@ -100,6 +100,9 @@ bool vtabi_txn_marker_has_ended(const struct vtabi_txn_marker *marker, sqlite3 *
            (marker->lock == SQLITE_TXN_READ && get_data_version(db) != marker->version);
 }
 
+/* Returns true if the transaction may have begun with BEGIN IMMEDIATE or EXCLUSIVE. These take a
+ * write lock on every attached database, so the marker cannot tell two such transactions in a row
+ * apart. */
 bool vtabi_txn_marker_is_ambiguous(sqlite3 *db)
 {
     return get_lock(db) == SQLITE_TXN_WRITE && sqlite3_txn_state(db, "main") == SQLITE_TXN_WRITE;

@@ -13,7 +13,7 @@
 /* One per connection. Zero-initialize it. */
 struct vtabi_txn_marker {
     bool is_set;   /* the other members describe a transaction */
-    bool is_exact; /* the lock is certain to disappear when the transaction ends */
+    bool is_exact; /* The end of the transaction is certain to be detected. */
     int lock;      /* the lock on the private database when the marker was set (SQLITE_TXN_*) */
     /* The private database is held in our own buffer, so we can increment the change counter in its
      * header to detect a new transaction. */

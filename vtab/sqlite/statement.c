@@ -123,7 +123,9 @@ bool vtabi_is_single_row_insert(sqlite3 *db, const char *table)
 bool vtabi_is_insert_returning(sqlite3 *db, const char *table)
 {
     const bool has_quote =
-        strpbrk(table, "\"'`") != NULL; /* token_matches_name does not unescape */
+        /* token_matches_name() does not unescape doubled quotes, so such a name is assumed to
+         * match */
+        strpbrk(table, "\"'`") != NULL;
     for (sqlite3_stmt *s = next_running_statement(db, NULL); s; s = next_running_statement(db, s)) {
         /* A statement that has produced a row has finished writing. */
         if (sqlite3_stmt_readonly(s) || !sqlite3_column_count(s) || sqlite3_data_count(s))
@@ -131,7 +133,8 @@ bool vtabi_is_insert_returning(sqlite3 *db, const char *table)
         struct base_slice text = text_of(s);
         if (!token_matches_name(read_insert_target(&text), table) && !has_quote)
             continue;
-        while (text.len) /* PRAGMA count_changes also adds a result column */
+        /* A result column does not prove RETURNING, because PRAGMA count_changes adds one too. */
+        while (text.len)
             if (vtabi_token_is(vtabi_next_token(&text), "returning"))
                 return true;
     }

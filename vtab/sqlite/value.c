@@ -83,7 +83,9 @@ int vtabi_sqlite_code(int code)
     case BASE_E_BUSY:
     case BASE_E_OVERLOADED:
         return SQLITE_BUSY;
-    case BASE_E_CONFLICT: /* not SQLITE_BUSY, which would invite a retry of COMMIT */
+    /* A transaction that lost a conflict must be run again from its start. SQLITE_BUSY would invite
+     * the application to retry only the COMMIT. */
+    case BASE_E_CONFLICT:
         return SQLITE_BUSY_SNAPSHOT;
     case BASE_E_INTERRUPTED:
         return SQLITE_INTERRUPT;

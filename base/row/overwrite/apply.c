@@ -10,6 +10,7 @@
 #include "base/row/overwrite/overwrite.h"
 #include "base/schema/schema.h"
 
+/* The state of raising the timestamps of one mutation. */
 struct raiser {
     const struct base_overwrite *rule;
     struct base_arena *arena;
@@ -27,7 +28,8 @@ static int64_t max_time(int64_t a, int64_t b)
  * partition, range, row or collection. */
 enum kind { KIND_VALUE, KIND_DEAD_CELL, KIND_DELETION };
 
-/* Returns the new timestamp of something that has `ts` and must win against `floor_us`. */
+/* Returns the new timestamp for a cell, marker or tombstone that has `ts`. It starts from `ts` or
+ * the commit time, as the rule specifies, and is then raised above `floor_us` if necessary. */
 static int64_t raise_time(struct raiser *r, enum kind kind, int64_t ts, int64_t floor_us)
 {
     if (r->rule->time != BASE_OVERWRITE_OWN_TIME) {
@@ -36,10 +38,13 @@ static int64_t raise_time(struct raiser *r, enum kind kind, int64_t ts, int64_t 
     }
     if (floor_us < INT64_MAX)
         return max_time(ts, floor_us + 1);
-    r->overflowed |= kind == KIND_VALUE; /* a tombstone wins the tie */
+    /* No timestamp is greater than INT64_MAX. A tombstone still wins with an equal one, but a value
+     * may not. */
+    r->overflowed |= kind == KIND_VALUE;
     return INT64_MAX;
 }
 
+/* Returns `deletion` with its timestamp raised above `floor_us`, unless it is empty. */
 static struct base_deletion raise_deletion(struct raiser *r, struct base_deletion deletion,
                                            int64_t floor_us)
 {
@@ -142,7 +147,8 @@ static int raise_cells(struct raiser *r, const struct base_row *row, const struc
                                : cell.flags & BASE_CELL_DEAD           ? KIND_DEAD_CELL
                                                                        : KIND_VALUE;
         if (is_dropped(r->rule->table, cell.column))
-            /* if raised above the DROP, it would reappear when the column is added again */
+            /* Omit the cell of a dropped column. If it were raised above the time of the DROP, it
+             * would reappear when the column is added again. */
             continue;
         if (cell.column != column) {
             floor_us = max_time(row_floor_us, seek_column(&cursor, cell.column));
@@ -159,9 +165,13 @@ static int raise_cells(struct raiser *r, const struct base_row *row, const struc
     return more < 0 ? BASE_E_CORRUPT : rc;
 }
 
-/* Replaces *encoded with the raised row, which is empty if `own_deletion`, the mutation's original
- * tombstone over the row, shadows all of it. `floor_us` is the newest tombstone over the row
- * afterwards. */
+/* Replaces *encoded with a copy of the row whose timestamps are raised. `stored_row` is the row's
+ * summary and may be empty.
+ *
+ * `own_deletion` is the mutation's own partition or range tombstone over the row, before raising.
+ * Data that it shadows is dropped, so the result may be empty. `floor_us` is the timestamp of the
+ * newest tombstone, stored or raised, that will cover the row. The remaining data is raised above
+ * it. */
 static int raise_row(struct raiser *r, struct base_slice *encoded, struct base_slice stored_row,
                      struct base_deletion own_deletion, int64_t floor_us)
 {

@@ -1,5 +1,8 @@
-/* Moves the new elements of non-frozen lists past the stored ones (lists.h). An element's position
- * is the timeuuid in its cell path. */
+/* Moves the new elements of non-frozen lists past the stored ones (lists.h).
+ *
+ * An element's position is the timeuuid in its cell path, and its ticks are the time in that
+ * timeuuid. Appended elements have ticks at or after BASE_LIST_MIDDLE_TICKS, and prepended ones
+ * before it. A write "extends" a list if it writes elements without replacing the whole list. */
 #include "base/row/overwrite/lists.h"
 
 #include "base/arena.h"
@@ -81,6 +84,7 @@ struct cells {
     size_t count;
 };
 
+/* Decodes the header of a row into *row, and its cells into an array in `arena`. */
 static int decode_cells(struct base_slice encoded, struct base_arena *arena, struct base_row *row,
                         struct cells *out)
 {
@@ -146,7 +150,8 @@ static int set_position(const struct base_type *list, struct base_cell *cell,
 }
 
 /* Moves the appended elements (step 1) after the stored ones, or the prepended ones (step -1)
- * before them. Neither set of cells is empty. */
+ * before them. An element whose position is already stored is an assignment by index, and is not
+ * moved. Neither set of cells is empty. */
 static int move_past_stored(const struct base_type *list, struct cells written, struct cells stored,
                             int step, struct base_arena *arena)
 {
@@ -164,7 +169,7 @@ static int move_past_stored(const struct base_type *list, struct cells written, 
         if ((ticks >= BASE_LIST_MIDDLE_TICKS) != (step > 0))
             continue;
         if (step > 0 ? ticks > end_ticks : ticks < end_ticks)
-            break; /* this element and the rest are in order */
+            break; /* this element and the remaining ones already lie beyond the stored ones */
         end_ticks += step;
         rc = set_position(list, cell, base_list_position(end_ticks, position.b + 8), arena);
     }

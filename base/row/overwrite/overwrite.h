@@ -51,8 +51,9 @@ BASE_MUST int base_overwrite_summarize(const struct base_table *table,
                                        int64_t since_us, struct base_arena *arena,
                                        struct base_slice *out, struct base_err *err);
 
-/* The timestamps from which a mutation starts before it is raised. A commit uses two: tombstones of
- * partitions, ranges, rows and collections get commit_us - 1, and the rest gets commit_us. */
+/* The timestamps from which a mutation starts before it is raised. Where the commit time applies,
+ * tombstones of partitions, ranges, rows and collections get commit_us - 1 and everything else gets
+ * commit_us, so that a commit's deletions do not shadow the data that it writes after them. */
 enum base_overwrite_time {
     BASE_OVERWRITE_OWN_TIME,      /* the mutation's own: a lightweight transaction */
     BASE_OVERWRITE_COMMIT_TIME,   /* the commit's: a transactional table */
@@ -65,7 +66,8 @@ struct base_overwrite {
     int64_t commit_us;                  /* ignored for BASE_OVERWRITE_OWN_TIME */
     const struct base_slice *summaries; /* one for each replica; each may be empty */
     size_t summary_count;
-    /* For replicas that cannot summarize: everything is raised above floor_us. */
+    /* Used when replicas cannot supply summaries. If `has_floor` is set, every timestamp is raised
+     * above `floor_us`. */
     bool has_floor;
     int64_t floor_us;
 };
@@ -82,9 +84,10 @@ BASE_MUST int base_overwrite_apply(struct base_slice mutation, const struct base
 BASE_MUST int base_overwrite_find_timestamp_range(struct base_source *source, int64_t *oldest,
                                                   int64_t *newest, struct base_err *err);
 
-/* Replaces *source with a source that adds `shift_us` (> 0) to every timestamp, up to INT64_MAX.
- * This shows a transaction its buffered writes above the stored data, where its commit will put
- * them. The new source owns the old one. Returns NOMEM and leaves *source unchanged on failure. */
+/* Replaces *source with a source that adds `shift_us` (> 0) to every timestamp, up to INT64_MAX. A
+ * transaction uses this to read its own buffered writes. The commit will raise them above the
+ * stored data, so they must already win against that data when the two are merged for a read. The
+ * new source owns the old one. Returns NOMEM and leaves *source unchanged on failure. */
 BASE_MUST int base_overwrite_shift(struct base_source **source, uint64_t shift_us);
 
 #endif

@@ -9,6 +9,7 @@ struct shifted_source {
     struct base_buf static_row, row; /* shifted copies of the current static row and row */
 };
 
+/* Returns `ts` plus the shift, saturating at INT64_MAX. BASE_TS_NONE is unchanged. */
 static int64_t shift_time(const struct shifted_source *s, int64_t ts)
 {
     int64_t sum;

@@ -142,10 +142,11 @@ struct summary {
     /* the write's range deletions, with the newest stored timestamp in each */
     struct base_range_deletion *deleted_ranges;
     size_t deleted_count;
-    struct base_mutation written; /* its rows are consumed as the source advances */
-    struct base_slice written_ckey, written_row;
-    struct base_buf last_marker; /* where the current range tombstone began */
-    size_t len;                  /* bytes of keys and rows copied so far */
+    /* the write that is summarized; its rows are consumed as the source advances */
+    struct base_mutation written;
+    struct base_slice written_ckey, written_row; /* the row of `written` that was read last */
+    struct base_buf last_marker;                 /* where the current range tombstone began */
+    size_t len;                                  /* bytes of keys and rows copied so far */
     /* The result: */
     struct base_deletion deletion;
     struct base_slice static_row;
@@ -270,6 +271,7 @@ static int add_item(struct summary *s, const struct base_item *item)
     return base_buf_put_slice(&s->last_marker, item->ckey);
 }
 
+/* Returns `rc`, after setting a message in `err` if it is an error. */
 static int describe_failure(int rc, struct base_err *err)
 {
     return rc == BASE_OK ? rc
@@ -277,6 +279,7 @@ static int describe_failure(int rc, struct base_err *err)
                                         base_err_describe(rc));
 }
 
+/* Adds the stored partition's tombstone, static row, rows and range tombstones to the summary. */
 static int scan_partition(struct summary *s, struct base_source *stored, struct base_err *err)
 {
     struct base_partition partition;
@@ -293,7 +296,7 @@ static int scan_partition(struct summary *s, struct base_source *stored, struct 
     return rc;
 }
 
-/* Fills s->deleted with the write's range deletions, initially without a timestamp. */
+/* Fills s->deleted_ranges with the write's range deletions, initially without a timestamp. */
 static int list_deleted_ranges(struct summary *s)
 {
     s->deleted_ranges =
@@ -308,6 +311,7 @@ static int list_deleted_ranges(struct summary *s)
     return BASE_OK;
 }
 
+/* Encodes the collected timestamps as a mutation. Leaves *out unchanged if there are none. */
 static int encode_summary(struct summary *s, struct base_slice *out)
 {
     struct base_buf bytes;
