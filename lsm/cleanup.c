@@ -286,7 +286,7 @@ int lsmi_set_aside_corrupt(struct lsm_table *table, struct lsm_sstable *sst, str
     return rc;
 }
 
-static int count_name(void *ctx, const char *name)
+static int count_directory_entry(void *ctx, const char *name)
 {
     (void)name;
     ++*(size_t *)ctx;
@@ -304,7 +304,7 @@ void lsmi_report_set_aside(struct lsm_store *store, struct base_degraded *report
     if (atomic_exchange(&store->nothing_set_aside, true))
         return;
     get_set_aside_dir(store, dir);
-    int rc = base_fs_list(store->options.fs, dir, count_name, &tables, &err);
+    int rc = base_fs_list(store->options.fs, dir, count_directory_entry, &tables, &err);
     if (tables || (rc != BASE_OK && rc != BASE_E_NOTFOUND))
         atomic_store(&store->nothing_set_aside, false);
     if (tables)

@@ -224,7 +224,7 @@ static size_t choose_in_group(const struct lsmi_version *version,
         infos[n] = *lsmi_sst_info(version->sstables[i]);
         positions[n++] = i;
     }
-    size_t count = n > 1 ? settings->strategy->pick(infos, n, settings->options, chosen) : 0;
+    size_t count = n > 1 ? settings->strategy->pick_inputs(infos, n, settings->options, chosen) : 0;
     for (size_t i = 0; i < count; i++)
         chosen[i] = positions[chosen[i]];
     return count;
@@ -276,7 +276,7 @@ static int pick_major_inputs(struct lsm_table *table)
 }
 
 /* Reports the major compaction as complete to those that wait for it. */
-static void finish_major(struct lsm_table *table)
+static void finish_major_compaction(struct lsm_table *table)
 {
     struct lsmi_compact *c = &table->compact;
     pthread_mutex_lock(&table->lock);
@@ -287,7 +287,7 @@ static void finish_major(struct lsm_table *table)
 }
 
 /* Fills c->inputs, leaving it empty if there is nothing to compact. */
-static int pick(struct lsm_table *table, struct base_err *err)
+static int pick_inputs(struct lsm_table *table, struct base_err *err)
 {
     struct lsmi_compact *c = &table->compact;
     size_t n = c->version->sstable_count, *chosen = NULL, count = 0;
@@ -296,7 +296,7 @@ static int pick(struct lsm_table *table, struct base_err *err)
     if (rc == BASE_OK && c->major)
         rc = pick_major_inputs(table);
     if (rc == BASE_OK && c->major && !c->input_count) /* all groups are done */
-        finish_major(table);
+        finish_major_compaction(table);
     if (rc == BASE_OK && !c->major) {
         rc = choose_sstables(table, c->version, c->desc, &chosen, &count);
         for (; c->input_count < count; c->input_count++)
@@ -379,7 +379,7 @@ static int compact_pick(struct lsm_table *table, struct base_err *err)
         c->major = c->job.requested;
     pthread_mutex_unlock(&table->lock);
     struct lsm_sstable *corrupt = find_sstable_to_salvage(c->version);
-    rc = corrupt ? open_salvage(table, corrupt, err) : pick(table, err);
+    rc = corrupt ? open_salvage(table, corrupt, err) : pick_inputs(table, err);
     if (rc == BASE_OK && c->input_count == 0)
         return BASE_OK;
     if (rc == BASE_OK)

@@ -14,7 +14,7 @@
 
 static bool has_recent_rejection(struct lsm_store *store)
 {
-    uint64_t at = atomic_load(&store->refused_ns);
+    uint64_t at = atomic_load(&store->last_rejection_ns);
     return at && lsmi_now_ns(store) - (at - 1) < REJECTION_EXPIRY_NS;
 }
 
@@ -35,7 +35,7 @@ static bool find_failing_job(struct lsm_store *store, int code, struct base_err 
 
 void lsmi_space_note_job_error(struct lsm_store *store, int rc, const struct base_err *err)
 {
-    if (rc == BASE_E_NOSPACE && !atomic_exchange(&store->full_logged, true))
+    if (rc == BASE_E_NOSPACE && !atomic_exchange(&store->disk_full_logged, true))
         base_logf(store->options.log, BASE_LOG_ERROR,
                   "the disk is full: writes that need space are rejected until space is freed, "
                   "reads continue (%s)",
@@ -44,7 +44,7 @@ void lsmi_space_note_job_error(struct lsm_store *store, int rc, const struct bas
 
 void lsmi_space_note_rejected_write(struct lsm_store *store, const struct base_err *err)
 {
-    atomic_store(&store->refused_ns, lsmi_now_ns(store) + 1);
+    atomic_store(&store->last_rejection_ns, lsmi_now_ns(store) + 1);
     atomic_fetch_add(&store->refused, 1);
     lsmi_space_note_job_error(store, BASE_E_NOSPACE, err);
 }
@@ -52,10 +52,10 @@ void lsmi_space_note_rejected_write(struct lsm_store *store, const struct base_e
 void lsmi_space_note_success(struct lsm_store *store, bool by_write)
 {
     if (by_write)
-        atomic_store(&store->refused_ns, 0);
-    if (atomic_load(&store->full_logged) && !has_recent_rejection(store) &&
+        atomic_store(&store->last_rejection_ns, 0);
+    if (atomic_load(&store->disk_full_logged) && !has_recent_rejection(store) &&
         !find_failing_job(store, BASE_E_NOSPACE, NULL) &&
-        atomic_exchange(&store->full_logged, false))
+        atomic_exchange(&store->disk_full_logged, false))
         base_logf(store->options.log, BASE_LOG_INFO, "disk space is available again");
 }
 

@@ -224,10 +224,11 @@ static int add_pending_fence(struct lsm_table *table, struct lsm_sstable *sst, i
 {
     struct lsm_fence fence =
         lsmi_fence_make(table->id, base_key_range_from_tokens(first, last), sst->info.id);
-    int sound = LSMI_INTACT, rc = BASE_OK;
+    int expected_health = LSMI_INTACT, rc = BASE_OK;
     pthread_mutex_lock(&table->lock);
     bool is_live = find_sstable(table->version, fence.sstable_id) == sst;
-    bool is_new = is_live && atomic_compare_exchange_strong(&sst->health, &sound, LSMI_SUSPECT);
+    bool is_new =
+        is_live && atomic_compare_exchange_strong(&sst->health, &expected_health, LSMI_SUSPECT);
     if (is_live && first <= last && !is_covered(&table->pending, &fence)) {
         rc = lsmi_fences_add(table->store, &table->pending, fence);
         table->fences_unsaved = true;

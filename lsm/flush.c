@@ -43,7 +43,7 @@ static int try_switch_memtable(struct lsm_table *table, bool force, bool *switch
         return rc;
     }
     lsmi_lock_exclusive(store);
-    rc = lsmi_apply_unapplied(store, err);
+    rc = lsmi_apply_deferred_groups(store, err);
     pthread_mutex_lock(&table->lock);
     struct lsmi_version *version = table->version;
     bool empty = memtable_is_empty(table->memtable);

@@ -260,7 +260,7 @@ static bool apply_deferred_writes(struct lsm_store *store)
     if (BASE_LIKELY(!atomic_load(&store->has_unapplied)))
         return true;
     pthread_rwlock_rdlock(&store->switch_lock);
-    const int rc = lsmi_apply_unapplied(store, NULL);
+    const int rc = lsmi_apply_deferred_groups(store, NULL);
     pthread_rwlock_unlock(&store->switch_lock);
     return rc == BASE_OK;
 }

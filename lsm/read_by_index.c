@@ -299,7 +299,7 @@ static bool is_in_slices(const struct base_slices *slices, struct base_slice cke
 }
 
 /* Adds the row `ckey` to the current batch. Returns false if memory runs out. */
-static bool add_range(struct lsmi_index_read *r, struct base_slice ckey)
+static bool add_row_to_batch(struct lsmi_index_read *r, struct base_slice ckey)
 {
     const size_t count = r->range_count + 1;
     if (base_array_reserve((void **)&r->ranges, &r->range_cap, count, sizeof *r->ranges) !=
@@ -315,7 +315,7 @@ static bool add_range(struct lsmi_index_read *r, struct base_slice ckey)
 
 /* Collects the next row keys of the partition r->pkey into r->ranges. Sets `reads_whole_partition`
  * if a key refers to the whole partition, or if there are too many keys for a reversed read. */
-static int gather_ranges(struct lsmi_index_read *r, struct base_err *err)
+static int collect_row_batch(struct lsmi_index_read *r, struct base_err *err)
 {
     size_t max = r->cmd->reversed ? REVERSED_ROWS_MAX : BATCH_ROWS_MAX;
     base_buf_reset(&r->keys);
@@ -330,7 +330,7 @@ static int gather_ranges(struct lsmi_index_read *r, struct base_err *err)
             break;
         r->reads_whole_partition = r->next.ckey.len == 0 || r->range_count == max;
         if (!r->reads_whole_partition && is_in_slices(&r->cmd->slices, r->next.ckey) &&
-            !add_range(r, r->next.ckey))
+            !add_row_to_batch(r, r->next.ckey))
             return base_err_no_memory(err, "read by index");
         r->has_next = false;
     }
@@ -342,15 +342,15 @@ static int gather_ranges(struct lsmi_index_read *r, struct base_err *err)
 }
 
 /* Skips the remaining row keys of the current partition or, if `token` is true, all row keys whose
- * token is `of_token`. */
-static int skip_row_keys(struct lsmi_index_read *r, bool token, int64_t of_token,
+ * token is `skipped_token`. */
+static int skip_row_keys(struct lsmi_index_read *r, bool token, int64_t skipped_token,
                          struct base_err *err)
 {
     for (;;) {
         int rc = peek_row_key(r, err);
         if (rc != BASE_OK || !r->has_next)
             return rc;
-        if (token ? r->next.token != of_token
+        if (token ? r->next.token != skipped_token
                   : !base_slice_equal(r->next.pkey, base_buf_view(&r->pkey)))
             return BASE_OK;
         r->has_next = false;
@@ -424,7 +424,7 @@ static int begin_partition(struct lsmi_index_read *r, struct lsmi_read *s, struc
     if (base_buf_put_slice(&r->pkey, r->next.pkey) != BASE_OK)
         return base_err_no_memory(err, "read by index");
     r->reads_whole_partition = r->reads_whole_token = false;
-    int rc = gather_ranges(r, err);
+    int rc = collect_row_batch(r, err);
     if (rc == BASE_OK && r->reads_whole_partition)
         rc = skip_row_keys(r, false, 0, err);
     if (rc != BASE_OK)
@@ -486,7 +486,7 @@ int lsmi_index_read_next(struct lsmi_index_read *r, struct lsmi_read *s, struct 
             return rc;
         if (r->reads_whole_token || r->reads_whole_partition || r->cmd->reversed)
             break;
-        rc = gather_ranges(r, err); /* the partition's next batch of row keys */
+        rc = collect_row_batch(r, err); /* the partition's next batch of row keys */
         if (rc != BASE_OK)
             return rc;
         BASE_ASSERT(

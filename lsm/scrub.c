@@ -137,7 +137,7 @@ static void release_file(struct pass *pass)
 static int end_file(struct pass *pass, struct base_err *err)
 {
     const struct base_err *fault = pass->fault.code ? &pass->fault : &pass->walk.fault;
-    int rc = BASE_OK, lossy = LSMI_SALVAGE_BLOCKED;
+    int rc = BASE_OK, expected_health = LSMI_SALVAGE_BLOCKED;
     pass->report->bytes += pass->file->info.file_size;
     if (pass->file != pass->sst) {
         pass->report->index_files++;
@@ -150,7 +150,7 @@ static int end_file(struct pass *pass, struct base_err *err)
          * has been restored. Marking it as suspect again schedules another rewrite without loss,
          * which removes its fences. */
         if (pass->walk.losses == 0 && pass->sst->file &&
-            atomic_compare_exchange_strong(&pass->sst->health, &lossy, LSMI_SUSPECT))
+            atomic_compare_exchange_strong(&pass->sst->health, &expected_health, LSMI_SUSPECT))
             lsmi_compact_schedule(pass->table);
         if (base_err_code(fault))
             rc = fence_tokens(pass, INT64_MAX, INT64_MIN, fault, err);

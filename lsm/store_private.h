@@ -241,18 +241,19 @@ struct lsm_store {
     pthread_mutex_t choose_lock; /* lets one thread at a time choose memtables to flush */
     _Atomic uint64_t
         flush_threshold; /* memtable bytes that trigger a flush (lsmi_flush_randomize_threshold) */
-    /* disk_full.c: `refused_ns` is 1 + the time at which a write was last rejected for a full disk,
-     * or 0 if a write has succeeded since. `refused` counts the rejected writes. `full_logged` is
-     * set once the full disk has been logged. */
-    _Atomic uint64_t refused_ns, refused;
-    atomic_bool full_logged;
+    /* disk_full.c: `last_rejection_ns` is 1 + the time at which a write was last rejected for a
+     * full disk, or 0 if a write has succeeded since. `refused` counts the rejected writes.
+     * `disk_full_logged` is set once the full disk has been logged. */
+    _Atomic uint64_t last_rejection_ns, refused;
+    atomic_bool disk_full_logged;
     atomic_bool nothing_set_aside; /* LSM_SET_ASIDE_DIR was absent or empty at the last check */
     /* The size of all memtables, and of those among them that await or undergo a flush. */
     _Atomic uint64_t memtable_bytes, flushing_bytes;
     _Atomic uint64_t flushed_bytes, flushes, compactions, compacted_read, compacted_written;
     /* Mutation groups that are in the commit log but were only partly applied, because a memtable
-     * allocation failed (write.c). lsmi_apply_unapplied completes them. Each is stored as its log
-     * position (le64), its length (le64) and its mutations. The lock is taken after switch_lock. */
+     * allocation failed (write.c). lsmi_apply_deferred_groups completes them. Each is stored as its
+     * log position (le64), its length (le64) and its mutations. The lock is taken after
+     * switch_lock. */
     pthread_mutex_t unapplied_lock;
     struct base_buf unapplied;
     size_t unapplied_reserved; /* bytes of its capacity that large writes in progress may need */
@@ -513,7 +514,7 @@ void lsmi_imports_close(struct lsm_store *store);
 /* Applies the rest of the mutation groups that were logged but ran out of memory in the memtables.
  * It must succeed before a read, a write or a memtable switch. The caller holds switch_lock. After
  * NOMEM the next call tries again. */
-BASE_MUST int lsmi_apply_unapplied(struct lsm_store *store, struct base_err *err);
+BASE_MUST int lsmi_apply_deferred_groups(struct lsm_store *store, struct base_err *err);
 /* Initializes the jobs that sync the commit log and preallocate its next segment. */
 void lsmi_sync_job_init(struct lsm_store *store);
 /* Applies one mutation that is logged at `position` (0 if it is not logged). The caller holds

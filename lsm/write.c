@@ -304,7 +304,7 @@ static int apply_bucket(struct base_slice group, struct group_entry *first, uint
 }
 
 /* Applies a group of several mutations. *applied counts those that succeeded. */
-static int group_apply(struct base_slice group, size_t count, struct group_index *index,
+static int apply_group(struct base_slice group, size_t count, struct group_index *index,
                        uint64_t position, size_t *applied, struct base_err *err)
 {
     int rc = BASE_OK;
@@ -330,7 +330,7 @@ static int reapply_group(struct lsm_store *store, struct base_slice group, uint6
     return rc;
 }
 
-int lsmi_apply_unapplied(struct lsm_store *store, struct base_err *err)
+int lsmi_apply_deferred_groups(struct lsm_store *store, struct base_err *err)
 {
     int rc = BASE_OK;
     if (BASE_LIKELY(!atomic_load(&store->has_unapplied)))
@@ -364,11 +364,11 @@ static bool reserve_deferral_space(struct lsm_store *store, size_t group_len)
     if (BASE_LIKELY(group_len <= SMALL_GROUP_SIZE))
         return true;
     pthread_mutex_lock(&store->unapplied_lock);
-    const size_t promised = store->unapplied_reserved + 16 + group_len;
+    const size_t reserved_bytes = store->unapplied_reserved + 16 + group_len;
     const bool ok =
-        base_buf_reserve(&store->unapplied, LSMI_UNAPPLIED_RESERVE + promised) == BASE_OK;
+        base_buf_reserve(&store->unapplied, LSMI_UNAPPLIED_RESERVE + reserved_bytes) == BASE_OK;
     if (ok)
-        store->unapplied_reserved = promised;
+        store->unapplied_reserved = reserved_bytes;
     pthread_mutex_unlock(&store->unapplied_lock);
     return ok;
 }
@@ -391,7 +391,7 @@ static void release_deferral_space(struct lsm_store *store, size_t group_len)
     pthread_mutex_unlock(&store->unapplied_lock);
 }
 
-/* Keeps a copy of the group for lsmi_apply_unapplied. Returns false if memory runs out. */
+/* Keeps a copy of the group for lsmi_apply_deferred_groups. Returns false if memory runs out. */
 static bool defer_group(struct lsm_store *store, struct base_slice group, uint64_t position)
 {
     struct base_buf *all = &store->unapplied;
@@ -514,7 +514,7 @@ int lsm_write_at(struct lsm_store *store, uint64_t epoch, struct base_slice grou
         return rc;
     }
     if (rc == BASE_OK)
-        rc = lsmi_apply_unapplied(store, err);
+        rc = lsmi_apply_deferred_groups(store, err);
     const bool has_space = rc == BASE_OK && reserve_deferral_space(store, group.len);
     if (rc == BASE_OK && !has_space)
         rc = base_err_no_memory(err, "write");
@@ -533,7 +533,7 @@ int lsm_write_at(struct lsm_store *store, uint64_t epoch, struct base_slice grou
     if (rc == BASE_OK) {
         rc = mutation_count == 1
                  ? lsmi_apply(index.entries[0].table, &first, position, err)
-                 : group_apply(group, mutation_count, &index, position, &applied, err);
+                 : apply_group(group, mutation_count, &index, position, &applied, err);
         if (BASE_UNLIKELY(rc != BASE_OK))
             rc = recover_group(store, group, position, applied, rc, err);
     }
@@ -545,7 +545,7 @@ int lsm_write_at(struct lsm_store *store, uint64_t epoch, struct base_slice grou
         lsmi_space_note_rejected_write(store, err);
     if (BASE_UNLIKELY(rc != BASE_OK))
         return rc;
-    if (BASE_UNLIKELY(atomic_load_explicit(&store->full_logged, memory_order_relaxed)))
+    if (BASE_UNLIKELY(atomic_load_explicit(&store->disk_full_logged, memory_order_relaxed)))
         lsmi_space_note_success(store, true);
     if (position && !syncs_first && durability == LSM_DURABLE_SYNCED)
         rc = lsmi_log_sync(store->log, position + 1, err);

@@ -88,7 +88,7 @@ static void reset_sessions(struct node *node)
             *at = session->next;
             continue;
         }
-        atomic_store(&session->inside, 0);
+        atomic_store(&session->entered_epoch, 0);
         memset(session->refs, 0, sizeof session->refs);
         session->write_call = NULL;
         session->open_reads = 0;

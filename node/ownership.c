@@ -230,7 +230,7 @@ static int close_store(struct node *node)
         base_logf(node->log, BASE_LOG_ERROR, "close %s: %s", node->dir, err.text);
     else if (log_end)
         nodei_progress_advance(node, 0, log_end);
-    node->counting.closed_cleanly = flushed && rc == BASE_OK;
+    node->counter_id.closed_cleanly = flushed && rc == BASE_OK;
     node->store = NULL;
     nodei_invalidate_table_refs(node);
     return BASE_OK;

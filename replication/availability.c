@@ -8,7 +8,7 @@
 #include "replication/write/write.h"
 #include "ring/members.h"
 
-static bool all_members_alive(const struct repl *repl)
+static bool are_all_members_alive(const struct repl *repl)
 {
     for (size_t i = 0; i < repl->ring->member_count; i++)
         if (!repl_is_alive(repl, repl->ring->members[i].host_id))
@@ -18,11 +18,11 @@ static bool all_members_alive(const struct repl *repl)
 
 /* Returns whether every token range of `placement` has enough live replicas for a write that must
  * meet `need`. The caller has already found that one range has. */
-static bool all_ranges_available(const struct repl *repl, const struct repli_requirement *need,
-                                 const struct ring_placement *placement)
+static bool are_all_ranges_available(const struct repl *repl, const struct repli_requirement *need,
+                                     const struct ring_placement *placement)
 {
     struct repl_outcome ignored;
-    if (all_members_alive(repl))
+    if (are_all_members_alive(repl))
         return true; /* every range has as many live replicas as the one that passed the check */
     for (size_t i = 0; i < placement->range_count; i++)
         if (repli_check_alive(repl, need, placement, &placement->ranges[i], true, &ignored) !=
@@ -43,8 +43,8 @@ static int check_replicas(struct repl *repl, struct repl_availability *check)
         return BASE_OK; /* the write itself reports these errors */
     int rc = repli_check_alive(repl, &need, placement, ring_placement_find(placement, check->token),
                                true, &check->outcome);
-    check->all_ranges =
-        rc == BASE_OK && check->check_all_ranges && all_ranges_available(repl, &need, placement);
+    check->all_ranges = rc == BASE_OK && check->check_all_ranges &&
+                        are_all_ranges_available(repl, &need, placement);
     return rc;
 }
 

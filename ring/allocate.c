@@ -168,17 +168,18 @@ struct score { /* the members whose load a candidate changes, and its cost */
 
 /* Tentatively adds `by` to the member's load, and adds the resulting change in its squared
  * deviation to the cost. */
-static void add_load_delta(struct allocator *a, struct score *j, uint16_t member, int64_t by)
+static void add_load_delta(struct allocator *a, struct score *range_score, uint16_t member,
+                           int64_t by)
 {
     __int128 before = excess_load(a, member);
-    j->cost += 2 * before * by + (__int128)by * by;
+    range_score->cost += 2 * before * by + (__int128)by * by;
     a->delta[member] += by;
-    j->touched[j->touched_count++] = member;
+    range_score->touched[range_score->touched_count++] = member;
 }
 
 /* Scores the ranges before the split one whose replicas the new token changes. Their cost does not
  * depend on the token's position within its range. */
-static void score_preceding_ranges(struct allocator *a, size_t entry, struct score *j)
+static void score_preceding_ranges(struct allocator *a, size_t entry, struct score *range_score)
 {
     size_t at = entry;
     struct list list;
@@ -190,22 +191,22 @@ static void score_preceding_ranges(struct allocator *a, size_t entry, struct sco
         int64_t w = to_load_units(range_width(a, at));
         for (uint16_t i = 0; i < list.count; i++)
             if (!list_contains(&a->replica_lists[at], list.members[i]))
-                add_load_delta(a, j, list.members[i], w);
+                add_load_delta(a, range_score, list.members[i], w);
         for (uint16_t i = 0; i < a->replica_lists[at].count; i++)
             if (!list_contains(&list, a->replica_lists[at].members[i]))
-                add_load_delta(a, j, a->replica_lists[at].members[i], -w);
+                add_load_delta(a, range_score, a->replica_lists[at].members[i], -w);
     }
 }
 
 /* Returns the best position for a new token in the range that ends at `entry`, with its cost. */
 static struct candidate score_range(struct allocator *a, size_t entry)
 {
-    struct score j;
-    j.touched_count = 0;
-    j.cost = 0;
+    struct score range_score;
+    range_score.touched_count = 0;
+    range_score.cost = 0;
     struct list list;
     uint16_t new_member = (uint16_t)(a->member_count - 1), owner = a->owners[entry];
-    score_preceding_ranges(a, entry, &j);
+    score_preceding_ranges(a, entry, &range_score);
     find_replicas(a, entry, entry, &list);
     /* Let x be the token's distance from the start of the range. The first x units of the range
      * change replicas, so each member that gains or loses them has its deviation d changed to d ±
@@ -234,10 +235,10 @@ static struct candidate score_range(struct allocator *a, size_t entry)
         : x > range_units - range_units / MARGIN_DIVISOR
             ? range_units - range_units / MARGIN_DIVISOR
             : x;
-    j.cost += square * x * x + 2 * slope * x;
-    for (size_t i = 0; i < j.touched_count; i++)
-        a->delta[j.touched[i]] = 0;
-    return (struct candidate){entry, (uint64_t)x << UNIT_SHIFT, j.cost};
+    range_score.cost += square * x * x + 2 * slope * x;
+    for (size_t i = 0; i < range_score.touched_count; i++)
+        a->delta[range_score.touched[i]] = 0;
+    return (struct candidate){entry, (uint64_t)x << UNIT_SHIFT, range_score.cost};
 }
 
 /* Placing tokens. */
@@ -485,9 +486,9 @@ static int build_dc_ring(struct allocator *a, const struct ring_state *state, st
 
 /* Allocates evenly spaced tokens for the first member of a data centre, shifting them down until
  * all are unused. */
-static void allocate_first(const struct ring_state *state, size_t count, int64_t *tokens)
+static void allocate_first_in_dc(const struct ring_state *state, size_t count, int64_t *tokens)
 {
-    ring_allocate_first(count, tokens);
+    ring_allocate_evenly_spaced(count, tokens);
     for (size_t i = 0; i < count;) {
         if (is_token_free(state, tokens[i])) {
             i++;
@@ -550,7 +551,7 @@ int ring_allocate(const struct ring_state *state, struct base_slice dc, struct b
         }
     int rc = BASE_OK;
     if (members == 0)
-        allocate_first(state, count, tokens);
+        allocate_first_in_dc(state, count, tokens);
     else
         rc = allocate_balanced(state, dc, rack, members, entries, count, rf, tokens);
     return rc == BASE_OK ? rc : base_err_set(err, rc, "tokens: out of memory");

@@ -280,7 +280,7 @@ static inline uint64_t ring_group(uint64_t epoch)
 }
 /* Returns the first epoch of the group after that of `epoch`. The second argument is any random
  * number and selects the branch. */
-static inline uint64_t ring_group_next(uint64_t epoch, uint64_t random_value)
+static inline uint64_t ring_next_group_epoch(uint64_t epoch, uint64_t random_value)
 {
     const uint64_t branches = (UINT64_C(1) << (RING_GROUP_SHIFT - RING_BRANCH_SHIFT)) - 1;
     return ((ring_group(epoch) + 1) << RING_GROUP_SHIFT) |
@@ -320,8 +320,8 @@ BASE_MUST int ring_state_advance(const struct ring_state *state, uint64_t epoch,
 /* Allocates `count` unused tokens, in ascending order, for a new member in `dc` and `rack`. The
  * tokens minimize the highest load of any member, relative to its number of tokens, both at
  * replication factor `rf` (Cassandra: allocate_tokens_for_local_replication_factor = 3) and at
- * factor 1. The first member of a data centre gets the tokens of ring_allocate_first(), shifted to
- * avoid those in use.
+ * factor 1. The first member of a data centre gets the tokens of ring_allocate_evenly_spaced(),
+ * shifted to avoid those in use.
  *
  * The result is deterministic: all nodes compute the same tokens from the same state. It takes
  * about 5 ms with 1,000 members of 16 tokens. Returns INVALID if `count` is 0 or too large, `rf` is

@@ -32,7 +32,7 @@
 /* The message version that introduced invariant 5. Older releases compute moves without that rule.
  * It therefore applies only once all members have this version; otherwise old and new members would
  * derive different moves from the same log, against invariant 4. */
-#define VERSION_WITH_HANDOVER 3u
+#define VERSION_WITH_DEPARTURE_STREAMING 3u
 
 const struct ring_moves *ring_find_keyspace_moves(const struct ring_state *state,
                                                   struct base_slice keyspace)
@@ -194,7 +194,7 @@ struct move_builder {
     const struct ringi_transition *step;
     /* Indexes of the change's host, the member that is permanently removed, and the member that is
      * excluded from repair. Each is UINT16_MAX if there is none. */
-    uint16_t subject, removed, excluded;
+    uint16_t change_host, removed, excluded;
     struct set_builder from, to, lacking; /* the move of the current range */
     struct set_builder previous_to;       /* `to` before its lacking members were removed */
     struct set_builder old_read_set, old_write_set; /* read and write sets before the change */
@@ -209,20 +209,20 @@ static int move_builder_init(struct move_builder *m, const struct ringi_transiti
     const size_t cap = 2 * step->next->member_count + 1;
     uint16_t *memory = malloc(BASE_COUNT(builders) * cap * sizeof *memory);
     *m = (struct move_builder){
-        .step = step, .subject = UINT16_MAX, .removed = UINT16_MAX, .excluded = UINT16_MAX};
+        .step = step, .change_host = UINT16_MAX, .removed = UINT16_MAX, .excluded = UINT16_MAX};
     if (!memory)
         return BASE_E_NOMEM;
     for (size_t i = 0; i < BASE_COUNT(builders); i++)
         builders[i]->members = memory + i * cap;
     if (step->change) {
         int at = ring_member_find(step->next, step->change->host_id);
-        m->subject = at < 0 ? UINT16_MAX : (uint16_t)at;
+        m->change_host = at < 0 ? UINT16_MAX : (uint16_t)at;
         if (step->change->kind == RING_CHANGE_REMOVE)
-            m->removed = m->subject;
+            m->removed = m->change_host;
         else if (step->change->kind == RING_CHANGE_REPLACE)
             m->removed = (uint16_t)ring_member_find(step->next, step->change->other);
         else if (ringi_is_exclusion(step->change->kind))
-            m->excluded = m->subject;
+            m->excluded = m->change_host;
     }
     return BASE_OK;
 }
@@ -271,14 +271,14 @@ static bool may_miss_quorum_write(const struct ring_state *state, const struct r
 /* Returns true if the range loses replicas that no new ones replace, so that all remaining replicas
  * must stream from them (invariant 5). That is the case if there will be fewer replicas, or if a
  * data centre will have none. */
-static bool needs_handover(const struct move_builder *m, const struct ring_set *target)
+static bool has_unreplaced_departures(const struct move_builder *m, const struct ring_set *target)
 {
     const struct ring_state *state = m->step->next;
     const struct ring_set *from = &m->from.set;
     bool shrinks = target->count < from->count;
     for (uint16_t i = 0; m->per_dc && !shrinks && i < from->count; i++)
         shrinks = count_in_dc(state, target, &state->members[from->members[i]].dc) == 0;
-    return shrinks && ring_cluster_version(m->step->before) >= VERSION_WITH_HANDOVER;
+    return shrinks && ring_cluster_version(m->step->before) >= VERSION_WITH_DEPARTURE_STREAMING;
 }
 
 /* Sets m->lacking to the members of `target` that must stream the range. `retargets` is true if a
@@ -305,7 +305,8 @@ static void find_lacking(struct move_builder *m, const struct ring_set *target, 
         only_in_from += retargets && before && !after;
         only_in_to += !before && after;
     }
-    bool trusts_from = only_in_to < only_in_from, all_must_stream = needs_handover(m, target);
+    bool trusts_from = only_in_to < only_in_from,
+         all_must_stream = has_unreplaced_departures(m, target);
     set_clear(&m->lacking);
     for (uint16_t i = 0; i < target->count; i++) {
         uint16_t member = target->members[i];
@@ -354,15 +355,15 @@ static bool compute_range_move(struct move_builder *m, const struct ring_range *
     if (m->excluded != UINT16_MAX)
         exclude_member(m);
     if (kind == RING_CHANGE_READY)
-        set_remove(&m->lacking, m->subject);
-    bool finalizes = move && m->lacking.set.count == 0 && m->to.set.count > 0 &&
-                     (move->lacking.count == 0 || kind == RING_CHANGE_READY),
-         is_finalized = finalizes && kind == RING_CHANGE_FINALIZED && move->lacking.count == 0;
-    if (finalizes && !is_finalized && m->from.set.count && !same_set(&m->from.set, &m->to.set))
+        set_remove(&m->lacking, m->change_host);
+    bool is_streamed = move && m->lacking.set.count == 0 && m->to.set.count > 0 &&
+                       (move->lacking.count == 0 || kind == RING_CHANGE_READY),
+         is_finalized = is_streamed && kind == RING_CHANGE_FINALIZED && move->lacking.count == 0;
+    if (is_streamed && !is_finalized && m->from.set.count && !same_set(&m->from.set, &m->to.set))
         /* All data is streamed, but the old replicas must receive writes until FINALIZED. There is
          * no such wait if none of them remain, or if they are the same as the new ones. */
         return true;
-    if (finalizes) {
+    if (is_streamed) {
         set_assign(&m->from, &m->to.set);
         move = NULL;
     }
@@ -603,8 +604,8 @@ static int compute_all_moves(struct move_builder *m, struct move_inputs *inputs,
 
 /* Copies the moves of keyspace `first`, and the names of all keyspaces that share them, into the
  * new snapshot's arena. */
-static int store_group(struct ringi_transition *step, const struct keyspace_moves *all,
-                       size_t first, size_t count, struct ring_moves *out)
+static int store_move_group(struct ringi_transition *step, const struct keyspace_moves *all,
+                            size_t first, size_t count, struct ring_moves *out)
 {
     struct base_arena *arena = &step->next->arena;
     size_t names = 0;
@@ -623,8 +624,8 @@ static int store_group(struct ringi_transition *step, const struct keyspace_move
 }
 
 /* Stores one group in the new snapshot for each distinct, non-empty list of moves. */
-static int store_groups(struct ringi_transition *step, const struct keyspace_moves *all,
-                        size_t count)
+static int store_move_groups(struct ringi_transition *step, const struct keyspace_moves *all,
+                             size_t count)
 {
     size_t groups = 0;
     for (size_t i = 0; i < count; i++)
@@ -633,7 +634,7 @@ static int store_groups(struct ringi_transition *step, const struct keyspace_mov
     int rc = moves ? BASE_OK : BASE_E_NOMEM;
     for (size_t i = 0, k = 0; rc == BASE_OK && i < count; i++)
         if (all[i].same_as == i && all[i].count > 0)
-            rc = store_group(step, all, i, count, &moves[k++]);
+            rc = store_move_group(step, all, i, count, &moves[k++]);
     step->next->moves = moves;
     step->next->moves_count = rc == BASE_OK ? groups : 0;
     return rc;
@@ -649,7 +650,7 @@ int ringi_compute_moves(struct ringi_transition *step)
     if (rc == BASE_OK)
         rc = all && inputs ? compute_all_moves(&m, inputs, all, count) : BASE_E_NOMEM;
     if (rc == BASE_OK)
-        rc = store_groups(step, all, count);
+        rc = store_move_groups(step, all, count);
     step->next->fence = step->before->fence;
     for (size_t i = 0; all && i < count; i++) {
         if (all[i].changes_replicas)

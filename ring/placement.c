@@ -257,8 +257,8 @@ static int set_dc_factors(struct ring_placement *p, struct walk *w,
         if (!base_slice_equal(o->key, BASE_SLICE_LIT("replication_factor")))
             rc = add_dc_factor(p, o->key, rf);
     }
-    struct base_slice others = base_options_get(options, "replication_factor");
-    bool has_default_rf = others.data && parse_factor(others, &default_rf);
+    struct base_slice default_rf_text = base_options_get(options, "replication_factor");
+    bool has_default_rf = default_rf_text.data && parse_factor(default_rf_text, &default_rf);
     for (size_t d = 0; d < w->dc_count && rc == BASE_OK; d++) {
         size_t i = 0;
         while (i < options->count && !base_slice_equal(options->items[i].key, w->dcs[d].name))

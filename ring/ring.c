@@ -4,7 +4,7 @@
 
 /* Divides the 2^64 tokens into `count` equal parts and takes the last token of each. Flipping the
  * top bit converts an unsigned distance from the start of the ring into a signed token. */
-void ring_allocate_first(size_t count, int64_t *tokens)
+void ring_allocate_evenly_spaced(size_t count, int64_t *tokens)
 {
     BASE_ASSERT(count >= 1 && count <= RING_TOKENS_MAX);
     for (size_t i = 0; i < count; i++) {

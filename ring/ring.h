@@ -23,7 +23,7 @@ struct ring_owner {
 /* Fills `tokens` with `count` (1 to RING_TOKENS_MAX) evenly spaced, ascending tokens for the first
  * host of a cluster. The last is INT64_MAX. None is INT64_MIN, which is not the token of any
  * key. */
-void ring_allocate_first(size_t count, int64_t *tokens);
+void ring_allocate_evenly_spaced(size_t count, int64_t *tokens);
 /* Returns true if the ring is non-empty and its tokens are strictly ascending. */
 bool ring_check(const struct ring_owner *ring, size_t count);
 /* Returns the entry that owns `token`: the first whose token is not less, wrapping around to entry

@@ -113,21 +113,22 @@ int ring_member_find_by_name(const struct ring_state *state, const char *name)
     return -1;
 }
 
-static const char unknown_suffix[] = ".invalid:7000";
+static const char placeholder_suffix[] = ".invalid:7000";
 enum { UUID_TEXT_LEN = 36 };
 
 struct base_slice ring_address_make_placeholder(struct base_uuid host_id,
                                                 char text[RING_ADDRESS_LEN_MAX + 1])
 {
     base_uuid_print(host_id, text);
-    memcpy(text + UUID_TEXT_LEN, unknown_suffix, sizeof unknown_suffix);
+    memcpy(text + UUID_TEXT_LEN, placeholder_suffix, sizeof placeholder_suffix);
     return base_slice_str(text);
 }
 
 bool ring_address_is_placeholder(struct base_slice address)
 {
-    return address.len == UUID_TEXT_LEN + strlen(unknown_suffix) &&
-           memcmp(address.data + UUID_TEXT_LEN, unknown_suffix, strlen(unknown_suffix)) == 0;
+    return address.len == UUID_TEXT_LEN + strlen(placeholder_suffix) &&
+           memcmp(address.data + UUID_TEXT_LEN, placeholder_suffix, strlen(placeholder_suffix)) ==
+               0;
 }
 
 uint32_t ring_hash_entry(struct base_slice entry)
@@ -273,7 +274,8 @@ static int compare_slices(const void *a, const void *b)
  * hold. Returns NOMEM on failure. */
 static int validate_membership(const struct ring_state *state, const char **problem)
 {
-    size_t count = state->member_count, staying = 0, normal = 0, voters = ring_voter_count(state);
+    size_t count = state->member_count, address_count = 0, normal = 0,
+           voters = ring_voter_count(state);
     struct base_slice *addresses = malloc((count + 1) * sizeof *addresses);
     *problem = NULL;
     if (!addresses)
@@ -281,13 +283,13 @@ static int validate_membership(const struct ring_state *state, const char **prob
     for (size_t i = 0; i < count; i++) {
         const struct ring_member *m = &state->members[i];
         if (m->state != RING_MEMBER_LEAVING)
-            addresses[staying++] = m->address;
+            addresses[address_count++] = m->address;
         normal += m->state == RING_MEMBER_NORMAL;
         if (i && memcmp(m[-1].host_id.b, m->host_id.b, sizeof m->host_id.b) >= 0)
             *problem = "members are not sorted by host id";
     }
-    qsort(addresses, staying, sizeof *addresses, compare_slices);
-    for (size_t i = 1; i < staying; i++)
+    qsort(addresses, address_count, sizeof *addresses, compare_slices);
+    for (size_t i = 1; i < address_count; i++)
         if (base_slice_equal(addresses[i - 1], addresses[i]))
             *problem = "two members have the same address";
     free(addresses);

@@ -145,7 +145,7 @@ static uint64_t get_old_counter_value(const struct vtabi_write *w, int column)
  * counter. All rows of a partition share that counter, and SQLite computes each row's new value
  * from the same old one. Without this, `SET s = s + 1` on three rows would add 3, whereas SQL
  * requires the value of the last row. Does nothing for other counters. Returns NOMEM on failure. */
-static int deduct_earlier_rows(struct vtabi_write *w, int column, uint64_t *increment)
+static int deduct_earlier_increments(struct vtabi_write *w, int column, uint64_t *increment)
 {
     if (w->insert || vtabi_write_get_column(w, column)->kind != BASE_COLUMN_STATIC)
         return BASE_OK;
@@ -254,7 +254,7 @@ static int put_counter(struct vtabi_write *w, struct base_row_builder *row, int 
     struct base_buf *value = &w->w->value;
     uint8_t host[16];
     uint64_t increment = count - get_old_counter_value(w, column);
-    int rc = deduct_earlier_rows(w, column, &increment);
+    int rc = deduct_earlier_increments(w, column, &increment);
     /* An increment of 0 is normally skipped. But a counter that was NULL also reads as 0 here, and
      * only a write turns it into 0. It is therefore written for an INSERT or an assignment of 0. */
     const bool may_create = w->insert || (count == 0 && vtabi_is_assigned(w, column));
@@ -277,7 +277,7 @@ static int delete_counter(struct vtabi_write *w, struct base_row_builder *row, i
     /* Record that the counter has dropped to zero, so that a later row of the statement computes
      * its increment of a static counter from there. */
     uint64_t increment = 0 - get_old_counter_value(w, column);
-    int rc = deduct_earlier_rows(w, column, &increment);
+    int rc = deduct_earlier_increments(w, column, &increment);
     return rc == BASE_OK ? put_null(w, row, vtabi_write_get_column(w, column)) : rc;
 }
 

@@ -69,7 +69,7 @@ struct cursor {
     bool prefetched;              /* the current rows come from the prefetcher */
 };
 
-static struct vtabi_table *table_of(const struct cursor *c)
+static struct vtabi_table *get_table(const struct cursor *c)
 {
     return (struct vtabi_table *)c->base.pVtab;
 }
@@ -175,7 +175,7 @@ void vtabi_cursor_free(struct cursor *c)
 int vtabi_cursor_close(sqlite3_vtab_cursor *cursor)
 {
     struct cursor *c = (struct cursor *)cursor;
-    struct vtabi_table *table = table_of(c);
+    struct vtabi_table *table = get_table(c);
     struct cursor *next = table->newest_cursor;
     cursor_reset(c);
     /* SQLite reopens the cursor of a correlated subquery for each outer row, and opens the new
@@ -203,7 +203,7 @@ int vtabi_cursor_close(sqlite3_vtab_cursor *cursor)
  * link. */
 static int cursor_bind(struct cursor *c, struct base_err *err)
 {
-    struct vtabi_table *table = table_of(c);
+    struct vtabi_table *table = get_table(c);
     int rc = vtabi_table_bind(table, err);
     if (rc != BASE_OK)
         return rc;
@@ -242,7 +242,7 @@ static int cursor_bind(struct cursor *c, struct base_err *err)
  * statement on the table, SQLite 3.40 compiles it before it knows that the table has no rowid. */
 static int fail_missing_key(const struct cursor *c, const char *missing, struct base_err *err)
 {
-    const struct vtabi_table *table = table_of(c);
+    const struct vtabi_table *table = get_table(c);
     const struct base_table *schema = c->binding->table;
     char names[512] = "";
     if (missing && strcmp(missing, VTABI_PLAN_RECOMPILE) == 0)
@@ -265,12 +265,12 @@ static int fail_missing_key(const struct cursor *c, const char *missing, struct 
  * unavailable, and asks SQLite to prepare its statements again. */
 static int fail_stale_plan(const struct cursor *c, struct base_err *err)
 {
-    struct vtabi_host *host = table_of(c)->host;
+    struct vtabi_host *host = get_table(c)->host;
     host->has_stale_plans = true;
     vtabi_host_expire_plans(host);
     return base_err_set(
         err, BASE_E_STALE, "%s: the table %s when this statement was prepared; %s it again",
-        table_of(c)->name,
+        get_table(c)->name,
         c->request.notes.key_layout ? "had a different primary key" : "was not available",
         host->has_stale_plans ? "prepare" : "run");
 }
@@ -308,7 +308,7 @@ static int push_down_indexed_equalities(struct cursor *c, struct base_err *err)
     for (size_t i = 0; i < c->plan.filter_count; i++) {
         const struct vtabi_filter *filter = &c->filters[i];
         const struct base_column *column =
-            c->binding->columns[filter->column - table_of(c)->first_user_column];
+            c->binding->columns[filter->column - get_table(c)->first_user_column];
         if (column && filter->op == '=' && !filter->ignored && !filter->always && !filter->never &&
             !vtabi_is_zero(column->type, filter->operands[0]) &&
             vtabi_has_value_index(table, column))
@@ -324,7 +324,7 @@ static int push_down_indexed_equalities(struct cursor *c, struct base_err *err)
 static int read_filters(struct cursor *c, const char *idx_str, sqlite3_value **argv, size_t first,
                         struct base_err *err)
 {
-    const struct vtabi_table *table = table_of(c);
+    const struct vtabi_table *table = get_table(c);
     const uint64_t literal_arguments = first < 64 ? c->request.notes.literal_arguments >> first : 0;
     int rc = vtabi_filters_parse(table, c->binding, idx_str, argv + first, c->plan.filter_count,
                                  literal_arguments, &c->filters, err);
@@ -349,7 +349,7 @@ static int read_filters(struct cursor *c, const char *idx_str, sqlite3_value **a
  * because the term then really compares under that collation, which the cursor does not do. */
 static int check_assumed_row_value(struct cursor *c, const char *idx_str, struct base_err *err)
 {
-    const struct vtabi_table *table = table_of(c);
+    const struct vtabi_table *table = get_table(c);
     if (!vtabi_has_row_value_in(table->host->db))
         return base_err_set(
             err, BASE_E_INVALID,
@@ -365,7 +365,7 @@ static int check_assumed_row_value(struct cursor *c, const char *idx_str, struct
 static int parse_filter_arguments(struct cursor *c, const char *idx_str, int argc,
                                   sqlite3_value **argv, struct base_err *err)
 {
-    struct vtabi_table *table = table_of(c);
+    struct vtabi_table *table = get_table(c);
     const int limit_at = argc - c->plan.limit - c->plan.offset;
     const struct vtabi_plan_notes before = c->request.notes;
     int at = 0;
@@ -558,8 +558,8 @@ static int advance(struct cursor *c, struct base_err *err)
         }
         match = true;
         if (c->plan.filter_count)
-            rc = vtabi_filters_match(table_of(c), c->filters, c->plan.filter_count, &c->row, &match,
-                                     err);
+            rc = vtabi_filters_match(get_table(c), c->filters, c->plan.filter_count, &c->row,
+                                     &match, err);
         else if (BASE_UNLIKELY(c->resume_key.len))
             rc = check_past_resume_key(c, &match, err);
     }
@@ -587,7 +587,7 @@ static void choose_columns(struct cursor *c)
 /* Tries to serve this lookup of a join from prefetched rows, if prefetching applies. */
 static int try_prefetch(struct cursor *c, int idx_num, const char *idx_str, struct base_err *err)
 {
-    const struct vtabi_table *table = table_of(c);
+    const struct vtabi_table *table = get_table(c);
     if (!table->host->prefetches_joins || c->filter_calls < VTABI_PREFETCH_FIRST_CALL ||
         c->plan.kind != VTABI_PLAN_PARTITION || c->binding->table->options.transactional ||
         c->cmd.filter_count || !node_max_keys_per_read(c->link->session, c->binding->table))
@@ -611,7 +611,7 @@ int vtabi_cursor_filter(sqlite3_vtab_cursor *cursor, int idx_num, const char *id
                         sqlite3_value **argv)
 {
     struct cursor *c = (struct cursor *)cursor;
-    struct vtabi_table *table = table_of(c);
+    struct vtabi_table *table = get_table(c);
     struct vtabi_runahead *runahead = table->host->runahead;
     struct base_err err;
     base_err_clear(&err);
@@ -621,7 +621,7 @@ int vtabi_cursor_filter(sqlite3_vtab_cursor *cursor, int idx_num, const char *id
     unsigned filter_count = c->plan.filter_count;
     int rc = cursor_bind(c, &err);
     if (rc == BASE_OK)
-        rc = vtabi_txn_check_alias(table, &err);
+        rc = vtabi_txn_check_cluster_alias(table, &err);
     c->request.notes = vtabi_plan_get_notes(idx_str);
     if (rc == BASE_OK && c->request.notes.key_layout != c->binding->key_layout &&
         (c->request.notes.key_layout || !c->request.notes.is_unconstrained))
@@ -702,7 +702,7 @@ static int get_ttl_or_writetime(struct cursor *c, bool want_ttl, struct base_sql
     if (c->now_s == 0)
         c->now_s = node_now_s(c->link->node);
     if (!vtabi_row_get_ttl_writetime(&c->row, c->now_s, &ttl_s, &writetime_us))
-        return base_err_set(err, BASE_E_CORRUPT, "%s: corrupt row", table_of(c)->name);
+        return base_err_set(err, BASE_E_CORRUPT, "%s: corrupt row", get_table(c)->name);
     const bool is_known = want_ttl ? ttl_s >= 0 : writetime_us > BASE_TS_UNKNOWN;
     *out = (struct base_sql_value){.kind = is_known ? BASE_SQL_INTEGER : BASE_SQL_NULL,
                                    .integer = want_ttl ? ttl_s : writetime_us};
@@ -726,7 +726,7 @@ static int result_row_key(struct cursor *c, sqlite3_context *context, struct bas
     base_buf_reset(scratch);
     int rc = vtabi_row_put_key(&c->row, scratch, err);
     if (rc == BASE_OK && has_counters)
-        rc = vtabi_counters_put(&c->row, table_of(c), scratch, err);
+        rc = vtabi_counters_put(&c->row, get_table(c), scratch, err);
     if (rc == BASE_OK)
         sqlite3_result_blob64(context, scratch->data, scratch->len, SQLITE_TRANSIENT);
     return rc;
@@ -735,7 +735,7 @@ static int result_row_key(struct cursor *c, sqlite3_context *context, struct bas
 /* Returns the value of a user's column, or of one of the kinds in enum vtabi_hidden_column. */
 static int get_value(struct cursor *c, int column, struct base_sql_value *out, struct base_err *err)
 {
-    const struct vtabi_table *table = table_of(c);
+    const struct vtabi_table *table = get_table(c);
     const int index = column - table->first_user_column;
     if (index >= 0 && index < table->column_count)
         return vtabi_row_get_sql_value(&c->row, c->binding->columns[index], out, err);
@@ -765,7 +765,7 @@ static int get_value(struct cursor *c, int column, struct base_sql_value *out, s
  * describes. */
 static int result_row_image(struct cursor *c, sqlite3_context *context, struct base_err *err)
 {
-    const int count = table_of(c)->row_image_column;
+    const int count = get_table(c)->row_image_column;
     const size_t size = (size_t)count * VTABI_IMAGE_ENTRY_LEN;
     uint8_t *image = sqlite3_malloc64(size);
     int rc = BASE_OK;
@@ -785,7 +785,7 @@ static int result_row_image(struct cursor *c, sqlite3_context *context, struct b
 /* Implements xColumn for the columns that vtabi_row_try_fast_result() does not handle. */
 static int result_column_slow(struct cursor *c, sqlite3_context *context, int column)
 {
-    const struct vtabi_table *table = table_of(c);
+    const struct vtabi_table *table = get_table(c);
     struct base_sql_value value;
     struct base_err err;
     base_err_clear(&err);
@@ -803,7 +803,7 @@ static int result_column_slow(struct cursor *c, sqlite3_context *context, int co
 int vtabi_cursor_column(sqlite3_vtab_cursor *cursor, sqlite3_context *context, int column)
 {
     struct cursor *c = (struct cursor *)cursor;
-    const struct vtabi_table *table = table_of(c);
+    const struct vtabi_table *table = get_table(c);
     int index = column - table->first_user_column;
     if (table->joined) {
         if (sqlite3_vtab_nochange(context))

@@ -292,8 +292,8 @@ static int compare_values(const struct base_type *type, struct base_slice a, str
     return base_value_compare(type, a, b);
 }
 
-static bool passes(const struct vtabi_filter *filter, const struct base_type *type,
-                   struct base_slice value)
+static bool value_passes_filter(const struct vtabi_filter *filter, const struct base_type *type,
+                                struct base_slice value)
 {
     if (filter->always || filter->never)
         return filter->always;
@@ -334,7 +334,7 @@ int vtabi_filters_match(const struct vtabi_table *table, const struct vtabi_filt
         int rc = vtabi_row_get_value(row, column, &value, &present, err);
         if (rc != BASE_OK)
             return rc;
-        *match = present && passes(&filters[i], column->type, value);
+        *match = present && value_passes_filter(&filters[i], column->type, value);
     }
     return BASE_OK;
 }

@@ -700,7 +700,7 @@ static void estimate_cost(struct planner *p)
 /* Sets p->binding if the table is available. Otherwise xFilter reports the cause, because SQLite
  * turns every error of xBestIndex into SQLITE_ERROR. Only an interrupt ends the statement here.
  * A query without terms, such as the one that PRAGMA table_list prepares, opens nothing. */
-static int find_binding(struct planner *p)
+static int bind_for_planning(struct planner *p)
 {
     struct vtabi_table *table = p->table;
     struct base_err err;
@@ -720,7 +720,7 @@ int vtabi_best_index(sqlite3_vtab *vtab, sqlite3_index_info *info)
 {
     struct vtabi_table *table = (struct vtabi_table *)vtab;
     struct planner p = {.table = table, .info = info, .notes.columns_used = info->colUsed};
-    const int rc = find_binding(&p);
+    const int rc = bind_for_planning(&p);
     if (rc != SQLITE_OK)
         return rc;
     base_buf_init(&p.text, VTABI_BUF_MAX);

@@ -202,20 +202,20 @@ static int assemble_multicell_value(struct vtabi_row *row, const struct vtabi_ce
                                     bool *present, struct base_err *err)
 {
     struct base_cells it = row->cells[column->kind == BASE_COLUMN_STATIC].it;
-    struct base_cell_assembler implode;
+    struct base_cell_assembler assembler;
     struct base_cell cell;
     bool is_null = true;
     int n = 0;
     it.reader.p = slot->at;
     it.column = slot->column_before;
     base_buf_reset(&row->value);
-    int rc = base_cell_assembler_begin(&implode, column->type, &row->value, err);
+    int rc = base_cell_assembler_begin(&assembler, column->type, &row->value, err);
     while (rc == BASE_OK && (n = base_cells_next(&it, &cell)) > 0 && cell.column == column->id)
-        rc = base_cell_assembler_add(&implode, &cell, err);
+        rc = base_cell_assembler_add(&assembler, &cell, err);
     if (n < 0)
         return fail_corrupt(row, "cells", err);
     if (rc == BASE_OK)
-        rc = base_cell_assembler_end(&implode, &is_null, err);
+        rc = base_cell_assembler_end(&assembler, &is_null, err);
     *present = !is_null;
     *value = base_buf_view(&row->value);
     return rc;

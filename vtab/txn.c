@@ -80,7 +80,7 @@ static int check_single_store(const struct vtabi_link *link, bool is_transaction
 /* Returns INVALID if the open transaction has written the same CQL table through another URL of the
  * cluster. Each URL has its own link, which buffers its own writes, so this table would not see
  * them. */
-int vtabi_txn_check_alias(const struct vtabi_table *table, struct base_err *err)
+int vtabi_txn_check_cluster_alias(const struct vtabi_table *table, struct base_err *err)
 {
     if (!table->link->location || sqlite3_get_autocommit(table->host->db))
         return BASE_OK;

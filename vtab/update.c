@@ -135,7 +135,7 @@ static int set_consistency(struct vtabi_write *w)
 
 /* Sets the write's timestamp, TTL and consistency level from their defaults and the hidden
  * columns. */
-static int set_hidden(struct vtabi_write *w)
+static int set_write_options(struct vtabi_write *w)
 {
     w->now_s = node_now_s(w->table->link->node);
     w->ts = node_timestamp(w->table->link->node);
@@ -367,7 +367,7 @@ static bool is_static_insert(const struct vtabi_write *w)
 }
 
 /* Returns INVALID if the statement assigns a non-NULL value to a dropped column. */
-static int check_dropped(const struct vtabi_write *w)
+static int check_no_dropped_column_assigned(const struct vtabi_write *w)
 {
     for (int i = 0; i < w->table->column_count; i++) {
         int column = i + w->table->first_user_column;
@@ -388,11 +388,11 @@ static int insert(struct vtabi_write *w)
             w->err, BASE_E_INVALID,
             "%s: cannot insert into ringlet_key: it is derived from the primary key",
             w->table->name);
-    int rc = check_dropped(w);
+    int rc = check_no_dropped_column_assigned(w);
     if (rc == BASE_OK)
         rc = vtabi_check_counter_insert(w->table, w->argv, w->conflict, w->err);
     if (rc == BASE_OK)
-        rc = set_hidden(w);
+        rc = set_write_options(w);
     if (rc == BASE_OK)
         rc = build_pkey(w);
     base_buf_reset(&b->ckey);
@@ -606,7 +606,7 @@ static int update_cells(struct vtabi_write *w, struct base_slice pkey, struct ba
 }
 
 /* Returns INVALID if the statement changes the key of a row that has only static values. */
-static int check_static_key(struct vtabi_write *w, struct base_slice pkey)
+static int check_static_row_keeps_key(struct vtabi_write *w, struct base_slice pkey)
 {
     int rc = build_pkey(w);
     bool moves = !base_slice_equal(base_buf_view(&w->w->pkey), pkey);
@@ -636,7 +636,7 @@ static int update_after_read(struct vtabi_write *w, struct base_slice pkey, stru
         old.live = live;
         vtabi_row_invalidate(&old);
         w->old = &old;
-        rc = set_hidden(w);
+        rc = set_write_options(w);
         if (rc == BASE_OK && ckey.len) {
             rc = build_pkey(w);
             if (rc == BASE_OK)
@@ -644,7 +644,7 @@ static int update_after_read(struct vtabi_write *w, struct base_slice pkey, stru
             moved = rc == BASE_OK && !(base_slice_equal(base_buf_view(&b->pkey), pkey) &&
                                        base_slice_equal(base_buf_view(&b->ckey), ckey));
         } else if (rc == BASE_OK) {
-            rc = check_static_key(w, pkey);
+            rc = check_static_row_keeps_key(w, pkey);
         }
         if (rc == BASE_OK)
             rc = moved ? move_row(w, pkey, ckey) : update_cells(w, pkey, ckey);
@@ -701,7 +701,7 @@ static int update_row(struct vtabi_write *w, sqlite3_value *old_key, sqlite3_val
     if (rc == BASE_OK && !is_repeated)
         rc = check_not_replaced(w, base_slice(pkey.data, pkey.len + ckey.len));
     if (rc == BASE_OK)
-        rc = check_dropped(w);
+        rc = check_no_dropped_column_assigned(w);
     if (rc == BASE_OK)
         rc = set_consistency(w);
     base_buf_reset(&w->w->originals);
@@ -709,7 +709,7 @@ static int update_row(struct vtabi_write *w, sqlite3_value *old_key, sqlite3_val
         return rc;
     if (assigns_key_column(w) || has_lossy_clustering(w->schema))
         return update_after_read(w, pkey, ckey);
-    rc = set_hidden(w);
+    rc = set_write_options(w);
     return rc == BASE_OK ? update_cells(w, pkey, ckey) : rc;
 }
 
@@ -735,7 +735,7 @@ int vtabi_update(sqlite3_vtab *vtab, int argc, sqlite3_value **argv, sqlite3_int
     table->host->write_count++;
     int rc = vtabi_table_bind(table, &err);
     if (rc == BASE_OK && !table->wrote)
-        rc = vtabi_txn_check_alias(table, &err);
+        rc = vtabi_txn_check_cluster_alias(table, &err);
     if (rc != BASE_OK)
         return vtabi_report_status(vtab, rc, &err);
     struct vtabi_write w = {

@@ -649,7 +649,7 @@ bool vtabi_txn_has_reads(struct vtabi_link *link);
 /* Returns INVALID if the open transaction has written the same CQL table through another URL of the
  * same cluster. Each URL has its own link, which buffers its own writes, so this table would not
  * see them. The table must be bound. */
-BASE_MUST int vtabi_txn_check_alias(const struct vtabi_table *table, struct base_err *err);
+BASE_MUST int vtabi_txn_check_cluster_alias(const struct vtabi_table *table, struct base_err *err);
 /* Call it before dropping the table. SQLite sends no xSync or xCommit to a dropped table. If this
  * is the link's only table in the transaction, the reads and ringlet_cql writes that the session
  * holds would never be committed, so the link joins the transaction through ringlet_enlist. */

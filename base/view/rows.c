@@ -50,7 +50,7 @@ struct change {
     struct base_err *err;
 };
 
-static int no_memory(struct change *c)
+static int report_no_memory(struct change *c)
 {
     return base_err_no_memory(c->err, "update a materialized view");
 }
@@ -106,7 +106,7 @@ static int read_keys(struct change *c)
     c->keys = base_arena_zalloc(c->arena, (table->partition_key_count + table->clustering_count) *
                                               sizeof *c->keys);
     if (!c->keys)
-        return no_memory(c);
+        return report_no_memory(c);
     base_buf_init_in_arena(&pk, c->arena, BASE_PKEY_LEN_MAX);
     int rc = base_pkey_decode(input->pkey, &pk, c->err);
     if (rc == BASE_OK)
@@ -120,11 +120,11 @@ static int read_keys(struct change *c)
 
 /* Returns the value of the view's key column `column`. `moving` is the value of the moving
  * column. */
-static struct base_slice key_value(const struct change *c, const struct base_column *column,
-                                   struct base_slice moving)
+static struct base_slice get_key_value(const struct change *c, const struct base_column *column,
+                                       struct base_slice moving)
 {
-    const struct base_column *own = base_table_column_by_id(c->w->table, column->id);
-    return own == c->moving ? moving : c->keys[own - c->w->table->columns];
+    const struct base_column *table_column = base_table_column_by_id(c->w->table, column->id);
+    return table_column == c->moving ? moving : c->keys[table_column - c->w->table->columns];
 }
 
 /* Sets out->ckey to the view row's clustering key, and out->originals to the values as written if
@@ -140,9 +140,9 @@ static int put_clustering(struct change *c, struct base_slice moving, struct pla
     base_buf_init_in_arena(&originals, c->arena, BASE_CKEY_LEN_MAX);
     for (size_t i = 0; rc == BASE_OK && i < view->clustering_count; i++)
         rc = base_ckey_put(columns[i].type, columns[i].descending,
-                           key_value(c, &columns[i], moving), &ckey, &exact, c->err);
+                           get_key_value(c, &columns[i], moving), &ckey, &exact, c->err);
     for (size_t i = 0; rc == BASE_OK && !exact && i < view->clustering_count; i++)
-        rc = base_buf_put_bytes(&originals, key_value(c, &columns[i], moving));
+        rc = base_buf_put_bytes(&originals, get_key_value(c, &columns[i], moving));
     if (rc == BASE_OK)
         rc = base_ckey_end(BASE_KEY_AT, &ckey);
     out->ckey = base_buf_view(&ckey);
@@ -157,10 +157,10 @@ static bool is_key_within_limits(const struct change *c, struct base_slice movin
     const struct base_table *view = c->view;
     size_t partition = 0, clustering = 0;
     for (size_t i = 0; i < view->partition_key_count; i++)
-        partition +=
-            key_value(c, &view->columns[i], moving).len + (view->partition_key_count > 1 ? 3 : 0);
+        partition += get_key_value(c, &view->columns[i], moving).len +
+                     (view->partition_key_count > 1 ? 3 : 0);
     for (size_t i = 0; i < view->clustering_count; i++)
-        clustering += key_value(c, &view->columns[view->partition_key_count + i], moving).len;
+        clustering += get_key_value(c, &view->columns[view->partition_key_count + i], moving).len;
     return partition > 0 && partition <= BASE_KEY_LEN_MAX && clustering <= BASE_KEY_LEN_MAX;
 }
 
@@ -177,14 +177,14 @@ static int find_view_key(struct change *c, struct base_slice moving, struct plac
     struct base_slice *values =
         base_arena_alloc(c->arena, view->partition_key_count * sizeof *values);
     if (!values)
-        return no_memory(c);
+        return report_no_memory(c);
     for (size_t i = 0; i < view->partition_key_count; i++)
-        values[i] = key_value(c, &view->columns[i], moving);
+        values[i] = get_key_value(c, &view->columns[i], moving);
     base_buf_init_in_arena(&pk, c->arena, BASE_KEY_LEN_MAX);
     base_buf_init_in_arena(&pkey, c->arena, BASE_PKEY_LEN_MAX);
     int rc = base_pk_compose(values, view->partition_key_count, &pk, c->err);
     if (rc == BASE_OK && base_pkey_put(base_buf_view(&pk), &pkey) != BASE_OK)
-        rc = no_memory(c);
+        rc = report_no_memory(c);
     out->pkey = base_buf_view(&pkey);
     return rc == BASE_OK ? put_clustering(c, moving, out) : rc;
 }
@@ -204,7 +204,7 @@ static int find_version_view_key(struct change *c, struct base_slice version,
     struct change other = *c;
     other.keys = base_arena_alloc(c->arena, count * sizeof *other.keys);
     if (!other.keys)
-        return no_memory(c);
+        return report_no_memory(c);
     memcpy(other.keys, c->keys, count * sizeof *other.keys);
     int rc = read_clustering(&other, version, other.keys + table->partition_key_count);
     return rc == BASE_OK ? find_view_key(&other, moving, out) : rc;
@@ -217,9 +217,10 @@ static int find_version_view_key(struct change *c, struct base_slice version,
 static bool is_partitioned_by_spelling(const struct change *c)
 {
     for (size_t i = 0; i < c->view->partition_key_count; i++) {
-        const struct base_column *own =
+        const struct base_column *table_column =
             base_table_column_by_id(c->w->table, c->view->columns[i].id);
-        if (own->kind == BASE_COLUMN_CLUSTERING && base_key_contains_decimal(own->type))
+        if (table_column->kind == BASE_COLUMN_CLUSTERING &&
+            base_key_contains_decimal(table_column->type))
             return true;
     }
     return false;
@@ -380,7 +381,7 @@ static int encode_tie_breakers(struct change *c, const struct base_cell *cell,
 {
     uint8_t *p = base_arena_alloc(c->arena, 13 + (cell ? cell->value.len : 0)), *end = p;
     if (!p)
-        return no_memory(c);
+        return report_no_memory(c);
     if (!cell || !has_value(cell)) {
         *end++ = ORDER_DEAD;
     } else {
@@ -411,7 +412,7 @@ static int rank_by_latest_write(struct change *c, int64_t *ts, struct base_slice
     const size_t prefix = 1 + sizeof(uint64_t);
     uint8_t *path = base_arena_alloc(c->arena, prefix + order->len);
     if (!path)
-        return no_memory(c);
+        return report_no_memory(c);
     path[0] = ORDER_TIMESTAMP;
     base_put_be64(path + 1, (uint64_t)*ts ^ (uint64_t)1 << 63);
     memcpy(path + prefix, order->data, order->len);
@@ -447,7 +448,7 @@ static int remove_stale_row(struct change *c, struct base_slice version,
         base_row_end(&row);
         rc = put_mutation(c, &old, base_buf_view(&out));
     } else {
-        rc = no_memory(c);
+        rc = report_no_memory(c);
     }
     base_buf_fini(&out);
     return rc;
@@ -539,7 +540,7 @@ static int delete_other_spelling(struct change *c, struct base_slice version,
     base_buf_init_in_arena(&out, c->arena, 256);
     if (base_row_begin(&row, &out, ts) != BASE_OK ||
         base_row_put_deletion(&row, (struct base_deletion){ts, get_removal_time(c)}) != BASE_OK)
-        return no_memory(c);
+        return report_no_memory(c);
     base_row_end(&row);
     return put_mutation(c, &old, base_buf_view(&out));
 }
@@ -568,7 +569,7 @@ static int mark_written_columns(struct change *c)
 {
     c->written = base_arena_zalloc(c->arena, c->w->table->column_count / 8 + 1);
     if (!c->written)
-        return no_memory(c);
+        return report_no_memory(c);
     for (size_t i = 0; i < c->input->written_count; i++) {
         struct base_row head;
         struct base_cell cell;

@@ -184,7 +184,7 @@ static int read_next_old_item(struct walk *walk)
 
 /* Returns the partition or range deletion in the mutations that covers `ckey`. Keys must be passed
  * in ascending order. */
-static struct base_deletion deletion_at(struct walk *walk, struct base_slice ckey)
+static struct base_deletion find_written_deletion(struct walk *walk, struct base_slice ckey)
 {
     while (walk->marker_at < walk->marker_count &&
            base_slice_compare(walk->markers[walk->marker_at].ckey, ckey) < 0)
@@ -198,7 +198,7 @@ static struct base_deletion deletion_at(struct walk *walk, struct base_slice cke
  * deletions that cover it, and appends the resulting view mutations. */
 static int update_views_for_row(struct walk *walk, struct base_slice ckey, struct base_slice before)
 {
-    struct base_deletion new_deletion = deletion_at(walk, ckey),
+    struct base_deletion new_deletion = find_written_deletion(walk, ckey),
                          covering = base_deletion_max(
                              new_deletion,
                              base_deletion_max(walk->old_range_deletion, walk->partition.deletion));

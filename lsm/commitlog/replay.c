@@ -145,7 +145,7 @@ static bool has_tail_grown(struct replay *r)
 }
 
 /* Checks that the segment ids from `low` on are consecutive. */
-static int check_ids(struct lsmi_log *log, struct base_err *err)
+static int check_segment_ids(struct lsmi_log *log, struct base_err *err)
 {
     uint64_t expected = log->low >> 32 ? log->low >> 32 : 1;
     for (struct lsmi_segment *segment = log->oldest; segment; segment = segment->next, expected++) {
@@ -177,26 +177,26 @@ static int check_known_end(const struct replay *r, struct base_err *err)
 /* Runs the first pass, which verifies the records and finds the end of the log. */
 static int verify_all(struct replay *r, struct base_err *err)
 {
-    if (check_ids(r->log, err) != BASE_OK)
+    if (check_segment_ids(r->log, err) != BASE_OK)
         return BASE_E_CORRUPT;
     for (struct lsmi_segment *segment = r->log->oldest; segment; segment = segment->next) {
         int rc = segment_open(r, segment, err);
-        bool blank = rc == BASE_E_NOTFOUND || /* created but not written before the crash */
-                     (rc == BASE_E_CORRUPT && is_header_unfinished(r, segment));
-        if (rc != BASE_OK && !blank)
+        bool has_no_header = rc == BASE_E_NOTFOUND || /* created but not written before the crash */
+                             (rc == BASE_E_CORRUPT && is_header_unfinished(r, segment));
+        if (rc != BASE_OK && !has_no_header)
             return rc;
         uint64_t upto = LSMI_SEGMENT_START;
         bool ended = false;
         rc = BASE_OK;
         if (!r->torn) {
-            if (!blank)
+            if (!has_no_header)
                 rc = read_segment_records(r, segment, &ended, &upto, err);
-            segment->used = blank ? 0 : upto;
+            segment->used = has_no_header ? 0 : upto;
             r->end = lsmi_position(segment->id, upto);
             r->end_segment = segment;
             r->torn = !ended;
         }
-        if (rc == BASE_OK && r->torn && !blank)
+        if (rc == BASE_OK && r->torn && !has_no_header)
             rc = lsmi_record_file_find_max_synced(&r->file, segment->seed, upto, &r->synced_max,
                                                   err);
         if (rc != BASE_OK)
@@ -299,12 +299,12 @@ static int truncate_torn_tail(struct replay *r, struct base_err *err)
 {
     struct lsmi_log *log = r->log;
     lsmi_record_file_close(&r->file);
-    bool blank = r->end_segment->seed == 0;
+    bool has_no_header = r->end_segment->seed == 0;
     for (;;) {
         struct lsmi_segment **last = &log->oldest;
         while ((*last)->next)
             last = &(*last)->next;
-        if (*last == r->end_segment && !blank)
+        if (*last == r->end_segment && !has_no_header)
             return seal_last_segment(r, err);
         char path[LSMI_LOG_PATH_MAX];
         lsmi_segment_path(log, (*last)->id, path);
@@ -486,7 +486,7 @@ static int add_listed_segment(void *ctx, const char *name)
 
 /* Removes the segments before `low`, which remain after a crash between discarding and deleting
  * them. */
-static int remove_unneeded(struct lsmi_log *log, struct base_err *err)
+static int remove_obsolete_segments(struct lsmi_log *log, struct base_err *err)
 {
     while (log->oldest && log->oldest->id < log->low >> 32) {
         struct lsmi_segment *segment = log->oldest;
@@ -528,7 +528,7 @@ int lsmi_log_open(const struct lsmi_log_config *config, struct lsmi_log **out, s
     if (rc == BASE_OK && listing.rc != BASE_OK)
         rc = base_err_set(err, listing.rc, "out of memory");
     if (rc == BASE_OK)
-        rc = remove_unneeded(log, err);
+        rc = remove_obsolete_segments(log, err);
     if (rc != BASE_OK) {
         base_err_wrap(err, rc, "open the commit log in %s", log->dir);
         (void)!lsmi_log_close(log, NULL);
@@ -598,5 +598,5 @@ int lsmi_log_remove_segments(struct lsmi_log *log, uint64_t end, struct base_err
 {
     BASE_ASSERT(!log->replayed && !log->read_only);
     log->low = end;
-    return remove_unneeded(log, err);
+    return remove_obsolete_segments(log, err);
 }

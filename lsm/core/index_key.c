@@ -27,15 +27,17 @@ int lsmi_index_put_row_key(struct base_slice pkey, struct base_slice ckey, struc
 {
     /* A token-only key is the token followed by 00 00 and the terminator. 00 00 occurs in no
      * escaped partition key, and sorts before all keys of the token. */
-    static const uint8_t of_token[] = {0, 0, BASE_KEY_AT}, at = BASE_KEY_AT;
+    static const uint8_t token_only_suffix[] = {0, 0, BASE_KEY_AT}, terminator = BASE_KEY_AT;
     if (ckey.len && pkey.len + ckey.len > BASE_CKEY_LEN_MAX)
         ckey.len = 0;
     if (pkey.len >= BASE_CKEY_LEN_MAX) {
         int rc = base_buf_put(out, pkey.data, 8);
-        return rc == BASE_OK ? base_buf_put(out, of_token, sizeof of_token) : rc;
+        return rc == BASE_OK ? base_buf_put(out, token_only_suffix, sizeof token_only_suffix) : rc;
     }
     int rc = base_buf_put_slice(out, pkey);
-    return rc != BASE_OK ? rc : ckey.len ? base_buf_put_slice(out, ckey) : base_buf_put_u8(out, at);
+    return rc != BASE_OK ? rc
+           : ckey.len    ? base_buf_put_slice(out, ckey)
+                         : base_buf_put_u8(out, terminator);
 }
 
 /* The shortest row key is the token-only form of 11 bytes: the 8-byte token, 00 00 and the

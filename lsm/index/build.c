@@ -54,8 +54,8 @@ struct lsmi_index_build {
     size_t index_count;
     struct base_arena arena; /* holds the records */
     struct base_buf scratch, key, pkey;
-    bool key_terms_due; /* the partition key's terms have yet to be added */
-    size_t at;          /* position in `indexes` of the index that is being finished */
+    bool needs_key_terms; /* the partition key's terms have yet to be added */
+    size_t at;            /* position in `indexes` of the index that is being finished */
     /* `finishing`: all rows have been added. `done`: all files are durable. `keep`: closing the
      * build leaves the files in place. */
     bool finishing, done, keep;
@@ -118,9 +118,9 @@ static int spill_runs(struct lsmi_index_build *b, struct base_err *err);
  * indexed. */
 static int add_key_terms(struct lsmi_index_build *b, const struct base_index_emit *emit)
 {
-    if (!b->key_terms_due)
+    if (!b->needs_key_terms)
         return BASE_OK;
-    b->key_terms_due = false;
+    b->needs_key_terms = false;
     return base_indexer_emit_key_terms(b->config.indexer, base_buf_view(&b->pkey), emit);
 }
 
@@ -131,7 +131,7 @@ int lsmi_index_build_partition(struct lsmi_index_build *b, const struct base_par
     struct base_index_emit emit = {add_key, &row_context, &b->scratch};
     BASE_ASSERT(!b->finishing);
     base_buf_reset(&b->pkey);
-    b->key_terms_due = base_indexer_has_key_terms(b->config.indexer);
+    b->needs_key_terms = base_indexer_has_key_terms(b->config.indexer);
     int rc = base_buf_put_slice(&b->pkey, p->pkey);
     if (rc == BASE_OK && p->static_row.len) {
         rc = add_key_terms(b, &emit);

@@ -25,9 +25,9 @@ struct lsmi_index_scan {
     struct base_source *source; /* points into `sst` or `mt` */
     struct base_buf scratch, pkey, row_key;
     unsigned misses; /* rows and partitions examined since the last row key was returned */
-    /* `key_terms_due`: the partition key's terms have yet to be checked. `hit`: the current row or
-     * partition contains the term. */
-    bool in_partition, key_terms_due, hit;
+    /* `needs_key_terms`: the partition key's terms have yet to be checked. `hit`: the current row
+     * or partition contains the term. */
+    bool in_partition, needs_key_terms, hit;
 };
 
 static int match_term(void *ctx, size_t index, struct base_slice term)
@@ -72,9 +72,9 @@ static int emit_row_key(struct lsmi_index_scan *s, struct base_slice ckey,
 static int match_partition_key(struct lsmi_index_scan *s)
 {
     struct base_index_emit emit = make_term_callback(s);
-    if (!s->key_terms_due)
+    if (!s->needs_key_terms)
         return BASE_OK;
-    s->key_terms_due = false;
+    s->needs_key_terms = false;
     return base_indexer_emit_key_terms(s->config.indexer, base_buf_view(&s->pkey), &emit);
 }
 
@@ -83,7 +83,7 @@ static int match_partition(struct lsmi_index_scan *s, const struct base_partitio
 {
     struct base_index_emit emit = make_term_callback(s);
     s->in_partition = true;
-    s->key_terms_due = base_indexer_has_key_terms(s->config.indexer);
+    s->needs_key_terms = base_indexer_has_key_terms(s->config.indexer);
     base_buf_reset(&s->pkey);
     int rc = base_buf_put_slice(&s->pkey, p->pkey);
     if (rc != BASE_OK || !p->static_row.len)
@@ -106,7 +106,7 @@ static int match_row(struct lsmi_index_scan *s, const struct base_item *item)
 int lsmi_index_scan_next(struct lsmi_index_scan *s, struct base_slice *row_key,
                          struct base_err *err)
 {
-    bool of_partition = base_indexer_is_partition_level(s->config.indexer, s->config.index);
+    bool is_partition_level = base_indexer_is_partition_level(s->config.indexer, s->config.index);
     *row_key = (struct base_slice){0};
     for (;;) {
         struct base_item item = {.kind = BASE_ITEM_END};
@@ -129,15 +129,15 @@ int lsmi_index_scan_next(struct lsmi_index_scan *s, struct base_slice *row_key,
         }
         if (rc != BASE_OK)
             return wrap_indexer_error(s, rc, err);
-        if (of_partition && (s->hit || !s->key_terms_due))
+        if (is_partition_level && (s->hit || !s->needs_key_terms))
             /* The index covers the partition key or a static column. Those have now been checked,
              * so the remaining rows cannot change the result. */
             s->in_partition = false;
-        bool at_miss_limit =
-            s->misses >= LSMI_INDEX_SCAN_MISSES_MAX && (of_partition || item.kind == BASE_ITEM_ROW);
+        bool at_miss_limit = s->misses >= LSMI_INDEX_SCAN_MISSES_MAX &&
+                             (is_partition_level || item.kind == BASE_ITEM_ROW);
         if (!s->hit && !at_miss_limit)
             continue;
-        rc = emit_row_key(s, of_partition ? (struct base_slice){0} : item.ckey, row_key);
+        rc = emit_row_key(s, is_partition_level ? (struct base_slice){0} : item.ckey, row_key);
         return rc == BASE_OK ? rc : base_err_no_memory(err, "read by index");
     }
 }

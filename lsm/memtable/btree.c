@@ -255,9 +255,9 @@ bool lsmi_btree_insert(struct lsmi_btree *tree, struct base_arena *arena,
         level--, need++;
     bool root_splits = level == 0;
     BASE_ASSERT(tree->height + root_splits <= LSMI_BTREE_HEIGHT_MAX);
-    struct lsmi_btree_node *fresh[LSMI_BTREE_HEIGHT_MAX + 1];
+    struct lsmi_btree_node *new_nodes[LSMI_BTREE_HEIGHT_MAX + 1];
     for (unsigned i = 0; i < need; i++)
-        if (!(fresh[i] = node_new(arena, NODE_CAP, i == 0)))
+        if (!(new_nodes[i] = node_new(arena, NODE_CAP, i == 0)))
             return false;
     struct lsmi_btree_node *root = NULL;
     if (root_splits && !(root = node_new(arena, NODE_CAP, false)))
@@ -270,10 +270,10 @@ bool lsmi_btree_insert(struct lsmi_btree *tree, struct base_arena *arena,
         unsigned at_level = tree->height - 1 - i;
         /* A new child goes to the right of the child that was split. */
         unsigned at = spot->at[at_level] + (i ? 1u : 0u);
-        node_split_put(spot->node[at_level], at, prefix, entry, child, fresh[i]);
-        prefix = fresh[i]->prefix[0];
-        entry = node_items(fresh[i])[0];
-        child = fresh[i];
+        node_split_put(spot->node[at_level], at, prefix, entry, child, new_nodes[i]);
+        prefix = new_nodes[i]->prefix[0];
+        entry = node_items(new_nodes[i])[0];
+        child = new_nodes[i];
     }
     if (root_splits) {
         struct lsmi_btree_node *left = tree->root;

@@ -63,13 +63,13 @@ uint64_t lsm_overlay_get_savepoint(const struct lsm_overlay *overlay)
     return overlay->seq;
 }
 
-void lsm_overlay_rollback(struct lsm_overlay *overlay, uint64_t mark)
+void lsm_overlay_rollback(struct lsm_overlay *overlay, uint64_t savepoint)
 {
-    BASE_ASSERT(mark <= overlay->seq);
+    BASE_ASSERT(savepoint <= overlay->seq);
     for (size_t i = 0; i < overlay->table_count; i++)
-        if (overlay->tables[i].memtable->shards[0].seq > mark)
-            lsmi_memtable_rollback(overlay->tables[i].memtable, mark);
-    overlay->seq = mark;
+        if (overlay->tables[i].memtable->shards[0].seq > savepoint)
+            lsmi_memtable_rollback(overlay->tables[i].memtable, savepoint);
+    overlay->seq = savepoint;
 }
 
 void lsmi_overlay_check(const struct lsm_overlay *overlay)

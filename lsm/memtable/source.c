@@ -92,21 +92,21 @@ static void page_fill_reverse(struct lsmi_mt_source *src, struct base_range rang
                               struct base_slice last)
 {
     const struct lsmi_btree *rows = &src->part->rows;
-    bool have = true;
+    bool has_row = true;
     if (last.len) {
         if (src->row_count != rows->count) {
             lsmi_btree_seek(rows, last, &src->row_cursor);
-            have = lsmi_btree_prev(&src->row_cursor);
+            has_row = lsmi_btree_prev(&src->row_cursor);
         }
     } else if (range.hi.len) {
-        have =
+        has_row =
             lsmi_btree_seek(rows, range.hi, &src->row_cursor) || lsmi_btree_prev(&src->row_cursor);
     } else {
         lsmi_btree_seek_end(rows, &src->row_cursor);
-        have = lsmi_btree_prev(&src->row_cursor);
+        has_row = lsmi_btree_prev(&src->row_cursor);
     }
     src->page_more = false;
-    while (have) {
+    while (has_row) {
         struct lsmi_mt_row *row = (void *)lsmi_btree_get_current(&src->row_cursor);
         if (range.lo.len && base_slice_compare(lsmi_btree_key(&row->item), range.lo) < 0)
             return;
@@ -115,7 +115,7 @@ static void page_fill_reverse(struct lsmi_mt_source *src, struct base_range rang
             return;
         }
         page_add(src, row);
-        have = lsmi_btree_prev(&src->row_cursor);
+        has_row = lsmi_btree_prev(&src->row_cursor);
     }
 }
 

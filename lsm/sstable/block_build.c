@@ -178,24 +178,24 @@ static struct base_slice partition_key_at(const struct lsmi_block_builder *b, si
 /* Returns true if the first 8 bytes of `pkey` can be derived from the rest in this format, and the
  * key ends with the two-byte terminator, so that those 10 bytes need not be stored. The first 8
  * bytes are the token or, in a secondary index file, the beginning of the indexed value. */
-static bool is_key_derivable(enum lsmi_key_format form, struct base_slice pkey)
+static bool is_key_derivable(enum lsmi_key_format key_format, struct base_slice pkey)
 {
     uint8_t first[8];
     return pkey.len > 10 && pkey.data[pkey.len - 2] == 0 && pkey.data[pkey.len - 1] == 1 &&
-           lsmi_key_derive(form, base_slice(pkey.data + 8, pkey.len - 10), first) &&
+           lsmi_key_derive(key_format, base_slice(pkey.data + 8, pkey.len - 10), first) &&
            memcmp(first, pkey.data, 8) == 0;
 }
 
 /* Returns the most compact form from which every partition key of the block can be restored. */
 static enum lsmi_key_format choose_key_format(const struct lsmi_block_builder *b)
 {
-    enum lsmi_key_format form = is_key_derivable(LSMI_KEYS_TOKEN, partition_key_at(b, 0))
-                                    ? LSMI_KEYS_TOKEN
-                                    : LSMI_KEYS_TERM;
-    for (size_t i = form == LSMI_KEYS_TOKEN; i < b->partition_count; i++)
-        if (!is_key_derivable(form, partition_key_at(b, i)))
+    enum lsmi_key_format key_format = is_key_derivable(LSMI_KEYS_TOKEN, partition_key_at(b, 0))
+                                          ? LSMI_KEYS_TOKEN
+                                          : LSMI_KEYS_TERM;
+    for (size_t i = key_format == LSMI_KEYS_TOKEN; i < b->partition_count; i++)
+        if (!is_key_derivable(key_format, partition_key_at(b, i)))
             return LSMI_KEYS_WHOLE;
-    return form;
+    return key_format;
 }
 
 static inline size_t varint_len(uint64_t v)
@@ -214,7 +214,7 @@ static inline size_t record_len(size_t suffix_len)
 struct plan {
     /* the values of each column; point into the builder's `numbers` */
     uint64_t *columns[LSMI_COLUMN_COUNT];
-    enum lsmi_key_format form;
+    enum lsmi_key_format key_format;
     size_t pkey_prefix;   /* length of the common prefix of the partition keys */
     size_t unpacked_size; /* unpacked size of the block */
     /* `first_flags`, `first_ts` and `first_bytes` are the flags, the timestamp and the 8 bytes
@@ -223,7 +223,7 @@ struct plan {
      * bits in which any row's first bytes differ from `first_bytes`, and `shortest` is the minimum
      * row length after the header. Together these two determine `common_len`. */
     uint64_t first_flags, first_ts, first_bytes, mismatch, shortest;
-    int64_t ts_least;
+    int64_t ts_min;
     size_t common_len; /* length of the prefix that all rows share after their headers */
     bool at;           /* every row's ckey ends with BASE_KEY_AT, which can then be omitted */
 };
@@ -258,7 +258,7 @@ static void plan_rows(const struct lsmi_block_builder *b, size_t begin, size_t e
         uint64_t ts = base_get_le64(payload + 1), after = r->payload_len - LSMI_ROW_HEADER_LEN;
         columns[LSMI_COLUMN_FLAGS][i] = payload[0];
         columns[LSMI_COLUMN_TS][i] = ts;
-        plan->ts_least = (int64_t)ts < plan->ts_least ? (int64_t)ts : plan->ts_least;
+        plan->ts_min = (int64_t)ts < plan->ts_min ? (int64_t)ts : plan->ts_min;
         /* The ckey directly precedes the payload in `bytes`, so payload[-1] is its last byte. */
         plan->at &= len == 0 || payload[-1] == BASE_KEY_AT;
         plan->mismatch |= first_bytes(payload, r->payload_len) ^ plan->first_bytes;
@@ -288,12 +288,12 @@ static int plan_block(struct lsmi_block_builder *b, struct plan *plan)
         const uint8_t *payload = b->bytes.data + r->payload_at;
         plan->first_flags = payload[0];
         plan->first_ts = base_get_le64(payload + 1);
-        plan->ts_least = (int64_t)plan->first_ts;
+        plan->ts_min = (int64_t)plan->first_ts;
         plan->first_bytes = first_bytes(payload, r->payload_len);
     }
     struct base_slice first = partition_key_at(b, 0), last = partition_key_at(b, np - 1);
     size_t shorter = first.len < last.len ? first.len : last.len;
-    plan->form = choose_key_format(b);
+    plan->key_format = choose_key_format(b);
     plan->pkey_prefix =
         lsmi_common_prefix(first.data, last.data, shorter < UINT16_MAX ? shorter : UINT16_MAX);
     plan->unpacked_size = (np + nr) * LSMI_HEAD_LEN + plan->pkey_prefix;
@@ -304,7 +304,7 @@ static int plan_block(struct lsmi_block_builder *b, struct plan *plan)
         uint64_t *extra = &plan->columns[LSMI_COLUMN_EXTRA_LEN][i];
         rc = put_extras(b, p, extra);
         plan->columns[LSMI_COLUMN_KEY_LEN][i] =
-            plan->form == LSMI_KEYS_WHOLE ? p->key_len : p->key_len - 10;
+            plan->key_format == LSMI_KEYS_WHOLE ? p->key_len : p->key_len - 10;
         plan->columns[LSMI_COLUMN_ROWS][i] = end - p->row_begin;
         plan->columns[LSMI_COLUMN_PREFIX_LEN][i] = p->prefix_len;
         plan->unpacked_size += record_len(p->key_len - plan->pkey_prefix) +
@@ -357,7 +357,7 @@ static uint8_t *put_columns(const struct lsmi_block_builder *b, const struct pla
     const uint64_t *suffixes = plan->columns[LSMI_COLUMN_SUFFIX_LEN];
     for (size_t i = 0; i < b->row_count; i++) {
         bodies[i] -= suffixes[i] & 1 ? 0 : LSMI_ROW_HEADER_LEN + plan->common_len;
-        ts[i] -= (uint64_t)plan->ts_least;
+        ts[i] -= (uint64_t)plan->ts_min;
     }
     for (int i = 0; i < LSMI_COLUMN_COUNT; i++)
         at = put_column(at, plan->columns[i],
@@ -370,7 +370,7 @@ static uint8_t *put_columns(const struct lsmi_block_builder *b, const struct pla
 static uint8_t *put_byte_sections(const struct lsmi_block_builder *b, const struct plan *plan,
                                   uint8_t *at)
 {
-    size_t np = b->partition_count, cut = plan->form == LSMI_KEYS_WHOLE ? 0 : 8;
+    size_t np = b->partition_count, cut = plan->key_format == LSMI_KEYS_WHOLE ? 0 : 8;
     for (size_t i = 0; i < np; i++)
         at = put_raw(at, partition_key_at(b, i).data + cut, plan->columns[LSMI_COLUMN_KEY_LEN][i]);
     for (size_t i = 0; i < np; i++)
@@ -411,11 +411,11 @@ int lsmi_builder_finish(struct lsmi_block_builder *b, bool continues, struct bas
     uint8_t *start = out->data + out->len, *at = start, common[8];
     *at++ = LSMI_BLOCK_DATA;
     *at++ = (uint8_t)((continues ? LSMI_BLOCK_CONTINUES : 0) |
-                      (plan.at ? LSMI_BLOCK_OMITS_KEY_AT : 0) | plan.form << 3);
+                      (plan.at ? LSMI_BLOCK_OMITS_KEY_AT : 0) | plan.key_format << 3);
     at = base_put_varint(at, b->partition_count);
     at = base_put_varint(at, b->row_count);
     at = base_put_varint(at, plan.unpacked_size);
-    at = base_put_varint(at, base_zigzag(plan.ts_least));
+    at = base_put_varint(at, base_zigzag(plan.ts_min));
     *at++ = (uint8_t)plan.common_len;
     base_put_le64(common, plan.first_bytes);
     at = put_raw(at, common, plan.common_len);

@@ -150,9 +150,10 @@ static void report_corrupt_block(struct lsmi_sst_cursor *c, const struct lsm_tok
 }
 
 /* Appends at most one run to `out` and advances `position` past it. */
-static int read_run(struct lsmi_sst_cursor *c, uint64_t file, const struct lsm_token_range *tokens,
-                    size_t count, size_t size_max, struct lsmi_run_position *position,
-                    struct base_buf *out, struct base_err *err)
+static int export_run(struct lsmi_sst_cursor *c, uint64_t file,
+                      const struct lsm_token_range *tokens, size_t count, size_t size_max,
+                      struct lsmi_run_position *position, struct base_buf *out,
+                      struct base_err *err)
 {
     struct block_run run = {0};
     enum stop_reason stop_reason = RUN_FULL;
@@ -198,7 +199,7 @@ int lsmi_runs_export(struct lsm_sstable *sst, uint64_t file, const struct lsm_to
             return base_err_no_memory(err, "export");
         if (!c->sst)
             lsmi_cursor_attach(c, sst, false);
-        rc = read_run(c, file, tokens, count, size_max - out->len, position, out, err);
+        rc = export_run(c, file, tokens, count, size_max - out->len, position, out, err);
     }
     if (c)
         lsmi_cursor_detach(c);

@@ -19,9 +19,9 @@
 struct unpack {
     /* from the header: the two counts, and the unpacked size in bytes */
     uint64_t partitions, rows, size;
-    int64_t ts_least; /* base of the timestamp column */
+    int64_t ts_min; /* base of the timestamp column */
     uint8_t flags;
-    enum lsmi_key_format form;
+    enum lsmi_key_format key_format;
     uint64_t common; /* prefix that all rows share after their headers */
     uint8_t common_len;
     struct lsmi_column columns[LSMI_COLUMN_COUNT];
@@ -63,7 +63,7 @@ static inline bool has_zero_byte(struct base_slice s)
     return found != 0;
 }
 
-bool lsmi_key_derive(enum lsmi_key_format form, struct base_slice escaped, uint8_t out[8])
+bool lsmi_key_derive(enum lsmi_key_format key_format, struct base_slice escaped, uint8_t out[8])
 {
     uint8_t scratch[LSMI_KEY_DERIVED_MAX];
     if (escaped.len == 0 || escaped.len > sizeof scratch)
@@ -77,7 +77,7 @@ bool lsmi_key_derive(enum lsmi_key_format form, struct base_slice escaped, uint8
         }
         escaped = base_slice(scratch, len);
     }
-    if (form == LSMI_KEYS_TOKEN) {
+    if (key_format == LSMI_KEYS_TOKEN) {
         base_token_put(out, base_token(escaped));
     } else {
         memset(out, 0, 8);
@@ -88,12 +88,12 @@ bool lsmi_key_derive(enum lsmi_key_format form, struct base_slice escaped, uint8
 
 /* Returns the full pkey of a stored key, rebuilt in `scratch` if necessary. Returns an empty slice
  * if the key is invalid. */
-static inline struct base_slice restore_key(enum lsmi_key_format form, const uint8_t *key,
+static inline struct base_slice restore_key(enum lsmi_key_format key_format, const uint8_t *key,
                                             size_t len, uint8_t scratch[LSMI_KEY_DERIVED_MAX + 10])
 {
-    if (form == LSMI_KEYS_WHOLE)
+    if (key_format == LSMI_KEYS_WHOLE)
         return base_slice(key, len);
-    if (!lsmi_key_derive(form, base_slice(key, len), scratch))
+    if (!lsmi_key_derive(key_format, base_slice(key, len), scratch))
         return (struct base_slice){0};
     memcpy(scratch + 8, key, len);
     scratch[8 + len] = 0;
@@ -154,13 +154,13 @@ static bool parse_header(struct base_slice packed, struct unpack *u)
         !base_get_raw(&in, u->common_len, &common))
         return false;
     u->common = base_get_le64(in.p - u->common_len);
-    u->ts_least = base_unzigzag(ts);
-    u->form = (u->flags & LSMI_BLOCK_KEY_FORMAT_MASK) >> 3;
+    u->ts_min = base_unzigzag(ts);
+    u->key_format = (u->flags & LSMI_BLOCK_KEY_FORMAT_MASK) >> 3;
     /* Bound the counts and the unpacked size by the packed length, so that a malformed header
      * cannot cause a huge allocation or loop. Each partition takes at least one byte of key, and
      * all but two of its rows take at least one byte each. */
-    if (u->form >= LSMI_KEYS_FORMAT_COUNT || u->partitions == 0 || u->partitions > packed.len ||
-        u->rows > packed.len + 2 * u->partitions ||
+    if (u->key_format >= LSMI_KEYS_FORMAT_COUNT || u->partitions == 0 ||
+        u->partitions > packed.len || u->rows > packed.len + 2 * u->partitions ||
         u->size > packed.len + 64 * u->partitions + 40 * u->rows + 64 || u->size > INT32_MAX)
         return false;
     for (int i = 0; i < LSMI_COLUMN_COUNT; i++)
@@ -209,7 +209,7 @@ static inline uint8_t *put_raw(uint8_t *at, const uint8_t *data, size_t len)
 
 /* Copies a typically short string eight bytes at a time. May read and write up to seven bytes too
  * many. */
-static inline uint8_t *put_short(uint8_t *at, const uint8_t *data, size_t len)
+static inline uint8_t *copy_by_words(uint8_t *at, const uint8_t *data, size_t len)
 {
     if (BASE_UNLIKELY(len > 64))
         return put_raw(at, data, len);
@@ -224,8 +224,8 @@ static bool lay_out_arrays(struct unpack *u, struct base_slice *prefix)
     uint8_t one[LSMI_KEY_DERIVED_MAX + 10], two[LSMI_KEY_DERIVED_MAX + 10];
     const struct lsmi_column *lens = &u->columns[LSMI_COLUMN_KEY_LEN];
     size_t last_len = lsmi_column_get(lens, u->partitions - 1);
-    struct base_slice first = restore_key(u->form, u->pkeys, lsmi_column_get(lens, 0), one),
-                      last = restore_key(u->form, u->prefixes - last_len, last_len, two);
+    struct base_slice first = restore_key(u->key_format, u->pkeys, lsmi_column_get(lens, 0), one),
+                      last = restore_key(u->key_format, u->prefixes - last_len, last_len, two);
     size_t n = first.len < last.len ? first.len : last.len, width = u->wide ? 4 : 2;
     size_t same = lsmi_common_prefix(first.data, last.data, n < UINT16_MAX ? n : UINT16_MAX);
     uint64_t arrays = (u->partitions + u->rows) * (LSMI_HEAD_LEN + width) + 2 * width;
@@ -268,7 +268,7 @@ static inline uint8_t *put_token_key(uint8_t *at, uint8_t *head, const uint8_t *
     base_put_le32(head, (uint32_t)token);
     at = base_put_varint(at, (uint64_t)(len + 10 - prefix_len) << 1 | extra);
     base_put_le32(at, (uint32_t)(token >> 32));
-    at = put_short(at + 4 - prefix_len, key, len);
+    at = copy_by_words(at + 4 - prefix_len, key, len);
     base_put_le16(at, 0x100);
     return at + 2;
 }
@@ -283,7 +283,7 @@ static bool put_partitions(struct unpack *u, size_t prefix_len)
                              extra_lens = u->columns[LSMI_COLUMN_EXTRA_LEN];
     const uint8_t *pkeys = u->pkeys, *prefixes = u->prefixes, *extras = u->extras;
     const uint64_t partitions = u->partitions, rows = u->rows;
-    const bool use_fast_path = u->form == LSMI_KEYS_TOKEN && prefix_len <= 4;
+    const bool use_fast_path = u->key_format == LSMI_KEYS_TOKEN && prefix_len <= 4;
     uint8_t *at = u->at, *head = u->heads, scratch[LSMI_KEY_DERIVED_MAX + 10];
     uint64_t row = 0;
     for (uint64_t i = 0; i < partitions; i++, head += LSMI_HEAD_LEN) {
@@ -298,14 +298,14 @@ static bool put_partitions(struct unpack *u, size_t prefix_len)
             !has_capacity(u, at, key_capacity + ckey_len + extra_len))
             return false;
         at = use_fast_path ? put_token_key(at, head, pkeys, key_len, prefix_len, extra_len > 0)
-                           : put_key(at, head, restore_key(u->form, pkeys, key_len, scratch),
+                           : put_key(at, head, restore_key(u->key_format, pkeys, key_len, scratch),
                                      prefix_len, extra_len > 0);
         if (!at)
             return false;
         const uint8_t *body = at;
         at = base_put_varint(at, row);
         at = base_put_varint(at, ckey_len);
-        at = put_short(at, prefixes, ckey_len);
+        at = copy_by_words(at, prefixes, ckey_len);
         if (BASE_UNLIKELY(extra_len)) {
             struct lsmi_block_partition p;
             at = put_raw(at, extras, extra_len);
@@ -327,22 +327,22 @@ static bool put_partitions(struct unpack *u, size_t prefix_len)
 }
 
 /* Writes a ckey suffix of `len` bytes: its first four bytes to `head` and the remainder to `at`. If
- * `is_truncated`, the last byte is a BASE_KEY_AT that was not stored. */
+ * `lacks_position_byte`, the last byte is a BASE_KEY_AT that was not stored. */
 static inline uint8_t *put_suffix(uint8_t *at, uint8_t *head, const uint8_t *from, size_t len,
-                                  bool is_truncated)
+                                  bool lacks_position_byte)
 {
-    size_t stored = len - is_truncated;
+    size_t stored = len - lacks_position_byte;
     if (BASE_LIKELY(len <= 8)) {
         uint64_t v = base_get_le64(from);
         v &= stored == 8 ? UINT64_MAX : ((uint64_t)1 << 8 * stored) - 1;
-        v |= is_truncated ? (uint64_t)BASE_KEY_AT << 8 * stored : 0;
+        v |= lacks_position_byte ? (uint64_t)BASE_KEY_AT << 8 * stored : 0;
         base_put_le32(head, (uint32_t)v);
         base_put_le64(at, v >> 32);
         return at + (len > LSMI_HEAD_LEN ? len - LSMI_HEAD_LEN : 0);
     }
     memcpy(head, from, LSMI_HEAD_LEN);
-    at = put_short(at, from + LSMI_HEAD_LEN, stored - LSMI_HEAD_LEN);
-    if (is_truncated)
+    at = copy_by_words(at, from + LSMI_HEAD_LEN, stored - LSMI_HEAD_LEN);
+    if (lacks_position_byte)
         *at++ = BASE_KEY_AT;
     return at;
 }
@@ -375,23 +375,24 @@ static bool put_rows(struct unpack *u, uint64_t row, size_t n, size_t prefix_len
     read_column(&u->columns[LSMI_COLUMN_FLAGS], row, n, flags);
     read_column(&u->columns[LSMI_COLUMN_TS], row, n, ts);
     const uint8_t *suffixes = u->suffixes, *bodies = u->bodies, *const end = u->bodies_begin;
-    const uint64_t common = u->common, ts_least = (uint64_t)u->ts_least;
+    const uint64_t common = u->common, ts_min = (uint64_t)u->ts_min;
     const size_t head_len = LSMI_ROW_HEADER_LEN + u->common_len;
     const bool omits_key_at = u->flags & LSMI_BLOCK_OMITS_KEY_AT;
     uint8_t *at = u->at, *head = u->row_heads + row * LSMI_HEAD_LEN;
     for (size_t i = 0; i < n; i++, head += LSMI_HEAD_LEN) {
         size_t len = lens[i] >> 1, body_len = body_lens[i];
-        bool marker = lens[i] & 1, is_truncated = omits_key_at && !marker && len > 0;
+        bool marker = lens[i] & 1, lacks_position_byte = omits_key_at && !marker && len > 0;
         if (prefix_len + len - 1 >= BASE_CKEY_LEN_MAX ||
-            len - is_truncated > (size_t)(end - suffixes) || !has_capacity(u, at, len + body_len))
+            len - lacks_position_byte > (size_t)(end - suffixes) ||
+            !has_capacity(u, at, len + body_len))
             return false;
         put_offset(u, u->row_offsets, row + i, at);
         at = base_put_varint(at, lens[i]);
-        at = put_suffix(at, head, suffixes, len, is_truncated);
-        suffixes += len - is_truncated;
+        at = put_suffix(at, head, suffixes, len, lacks_position_byte);
+        suffixes += len - lacks_position_byte;
         if (BASE_LIKELY(!marker)) {
             *at = (uint8_t)flags[i];
-            base_put_le64(at + 1, ts_least + ts[i]);
+            base_put_le64(at + 1, ts_min + ts[i]);
             base_put_le64(at + LSMI_ROW_HEADER_LEN, common);
             at += head_len;
         } else {
@@ -399,7 +400,7 @@ static bool put_rows(struct unpack *u, uint64_t row, size_t n, size_t prefix_len
             if (!markers || !lsmi_marker_decode(base_slice(bodies, body_len), &before, &after))
                 return false;
         }
-        at = put_short(at, bodies, body_len);
+        at = copy_by_words(at, bodies, body_len);
         bodies += body_len;
     }
     u->at = at;

@@ -298,7 +298,7 @@ static struct base_item make_marker(struct salvage *s, uint8_t position, struct 
 
 /* Reports `gap`, extended to the current item, as lost. A range tombstone that reached into the gap
  * has been cut off at this item, so the keys between the two have lost their deletion. */
-static int report_uncovered(struct salvage *s, struct base_key_range gap, struct base_err *err)
+static int report_lost_deletion(struct salvage *s, struct base_key_range gap, struct base_err *err)
 {
     const struct base_key_bound key =
         base_key_bound_make(base_buf_view(&s->pkey), base_buf_view(&s->ckey));
@@ -321,7 +321,7 @@ static int read_item(struct salvage *s, bool gap_follows, struct base_item *out,
     s->ckey.len = out->ckey.len;
     bool follows_gap = s->gap_before && s->row == 0 && s->head.continued;
     if (follows_gap && !base_deletion_equal(s->open, s->head.open)) {
-        rc = report_uncovered(s, s->lost_before, err);
+        rc = report_lost_deletion(s, s->lost_before, err);
         if (out->kind == BASE_ITEM_ROW) {
             *out = make_marker(s, BASE_KEY_BEFORE, s->head.open);
             return rc;
@@ -333,7 +333,7 @@ static int read_item(struct salvage *s, bool gap_follows, struct base_item *out,
     out->before = s->open;
     if (gap_follows && s->row == s->head.row_end && !base_deletion_is_none(out->after)) {
         out->after = BASE_DELETION_NONE;
-        rc = report_uncovered(s, s->lost_after, err);
+        rc = report_lost_deletion(s, s->lost_after, err);
     }
     s->open = out->after;
     return rc;
@@ -353,7 +353,7 @@ static int salvage_next(struct base_source *source, struct base_item *out, struc
         }
         if (is_last && s->gap_after && s->ckey.len && !base_deletion_is_none(s->open)) {
             *out = make_marker(s, BASE_KEY_AFTER, BASE_DELETION_NONE);
-            return report_uncovered(s, s->lost_after, err);
+            return report_lost_deletion(s, s->lost_after, err);
         }
         if (is_last && s->ahead)
             lsmi_block_find_partition(s->ahead, base_buf_view(&s->pkey), &continues);

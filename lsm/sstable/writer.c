@@ -148,12 +148,12 @@ static int close_index_block(struct level *level, uint32_t level_number,
     if (rc != BASE_OK)
         return rc;
     const struct lsmi_index_entry *first = &level->open.entries[0];
-    struct finished_block note = {level->bytes.len, separators->len, first->key_len};
+    struct finished_block location = {level->bytes.len, separators->len, first->key_len};
     rc = base_buf_put(separators, level->open.keys.data + first->key_at, first->key_len);
     if (!rc)
         rc = lsmi_index_builder_finish(&level->open, level_number, &level->bytes);
     if (!rc)
-        level->finished[level->count++] = note;
+        level->finished[level->count++] = location;
     return rc;
 }
 
@@ -184,17 +184,17 @@ static int write_level(struct lsmi_sst_writer *w, uint32_t level_number, struct 
 {
     struct level *level = &w->levels[level_number - 1];
     for (size_t i = 0; i < level->count; i++) {
-        const struct finished_block *note = &level->finished[i];
+        const struct finished_block *location = &level->finished[i];
         size_t end = i + 1 < level->count ? level->finished[i + 1].at : level->bytes.len;
         uint64_t offset = w->offset;
         uint32_t len;
-        int rc = append_frame(w, base_slice(level->bytes.data + note->at, end - note->at),
+        int rc = append_frame(w, base_slice(level->bytes.data + location->at, end - location->at),
                               BASE_COMPRESS_NONE, &len, err);
         if (rc)
             return rc;
         base_buf_reset(&w->key);
-        if ((rc = base_buf_put(&w->key, w->separators.data + note->separator_at,
-                               note->separator_len)))
+        if ((rc = base_buf_put(&w->key, w->separators.data + location->separator_at,
+                               location->separator_len)))
             return fail_write(w, rc, "index entry", err);
         if ((rc = add_index_entry(w, level_number + 1, base_buf_view(&w->key), offset, len, err)))
             return rc;
@@ -453,8 +453,8 @@ int lsmi_sst_writer_item(struct lsmi_sst_writer *w, const struct base_item *item
 
 /* Validates and counts the rows of one partition of a copied block. On entry, w->ckey and w->open
  * describe the position before its first row; on return, they describe its last row. */
-static int count_rows(struct lsmi_sst_writer *w, const struct lsmi_block *b,
-                      const struct lsmi_block_partition *head, struct base_err *err)
+static int check_and_count_rows(struct lsmi_sst_writer *w, const struct lsmi_block *b,
+                                const struct lsmi_block_partition *head, struct base_err *err)
 {
     for (uint32_t row = head->row_begin; row < head->row_end; row++) {
         struct base_buf *key = &w->row_keys[row & 1];
@@ -518,8 +518,8 @@ static int enter_copied_partition(struct lsmi_sst_writer *w,
 
 /* Validates and counts a copied block, and advances the writer past its last row. Uses w->raw as
  * scratch for the keys. */
-static int count_copied_block(struct lsmi_sst_writer *w, const struct lsmi_block *b,
-                              struct base_err *err)
+static int check_and_count_copied_block(struct lsmi_sst_writer *w, const struct lsmi_block *b,
+                                        struct base_err *err)
 {
     for (uint32_t i = 0; i < b->keys.count; i++) {
         struct lsmi_block_partition head;
@@ -533,7 +533,7 @@ static int count_copied_block(struct lsmi_sst_writer *w, const struct lsmi_block
             return fail_write(w, BASE_E_CORRUPT, "invalid partition continuation", err);
         w->expects_continuation = false;
         if (!rc)
-            rc = count_rows(w, b, &head, err);
+            rc = check_and_count_rows(w, b, &head, err);
         if (rc)
             return rc;
     }
@@ -578,7 +578,7 @@ int lsmi_sst_writer_copy_block(struct lsmi_sst_writer *w, const struct lsmi_bloc
     if (!rc)
         rc = set_copied_block_separator(w, b, err);
     if (!rc)
-        rc = count_copied_block(w, b, err);
+        rc = check_and_count_copied_block(w, b, err);
     if (rc)
         return rc;
     bool continues = lsmi_block_continues(b);

@@ -33,7 +33,7 @@ static size_t queued_size(const struct neti_outbound_request *q)
     return sizeof *q + q->message.body.len;
 }
 
-static struct neti_outbound_request *queued_new(const struct base_message *message)
+static struct neti_outbound_request *outbound_request_new(const struct base_message *message)
 {
     size_t copied = message->shared ? 0 : message->body.len;
     struct neti_outbound_request *q = malloc(sizeof *q + copied);
@@ -555,7 +555,7 @@ int net_internode_send(struct net_internode *internode, struct base_slice addres
         return rc;
     struct neti_lane *lane = &peer->lanes[lane_number];
     uint64_t now_ns = neti_now(internode);
-    struct neti_outbound_request *q = queued_new(message);
+    struct neti_outbound_request *q = outbound_request_new(message);
     if (!q)
         return BASE_E_NOMEM;
     q->to = to;

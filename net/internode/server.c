@@ -431,10 +431,11 @@ static void handle_messages(struct net_internode *internode, struct net_http_req
     bool is_peer = !config->is_peer || config->is_peer(config->ctx, session->peer);
     net_http_set_connection_kind(request, is_peer ? NET_HTTP_PEER : NET_HTTP_AUTHENTICATED);
     internode->stats.bytes_received += bytes.len;
-    bool full =
+    bool is_overloaded =
         internode->rejects_inbound || rc == BASE_E_NOMEM ||
         internode->stats.inbound_bytes + bytes.len + body.raw_size > config->inbound_bytes_max;
-    struct neti_inbound_post *post = full ? NULL : inbound_post_new(internode, session, &body);
+    struct neti_inbound_post *post =
+        is_overloaded ? NULL : inbound_post_new(internode, session, &body);
     if (!post) {
         refuse_overload(internode, request, session, &body);
         return;

@@ -55,7 +55,7 @@ static enum cql_progress start_read(struct nodei_lookup *lookup, int consistency
  * data centres. Half is no quorum, but it overlaps every quorum, so the read is conclusive. With a
  * single replica the level is ONE. Returns 0 if there is no such level, or if ranges of system_auth
  * are moving between nodes. */
-static int find_half_level(struct node *node)
+static int find_half_replicas_level(struct node *node)
 {
     static const int levels[] = {
         [1] = BASE_CL_ONE, [2] = BASE_CL_ONE, [4] = BASE_CL_TWO, [6] = BASE_CL_THREE};
@@ -87,7 +87,8 @@ static int choose_next_level(const struct nodei_lookup *lookup, int rc, bool fou
     if ((rc != BASE_E_UNAVAILABLE && rc != BASE_E_TIMEOUT) ||
         lookup->read_consistency == BASE_CL_ALL || lookup->read_consistency == BASE_CL_ONE)
         return 0;
-    const int half = lookup->read_consistency == BASE_CL_QUORUM ? find_half_level(lookup->node) : 0;
+    const int half =
+        lookup->read_consistency == BASE_CL_QUORUM ? find_half_replicas_level(lookup->node) : 0;
     return half ? half : BASE_CL_ONE;
 }
 
@@ -102,8 +103,9 @@ static enum cql_progress handle_read_result(struct nodei_lookup *lookup)
     bool found = rc == BASE_OK && nodei_query_next_row(&lookup->query, values, BASE_COUNT(values));
     int next_consistency = choose_next_level(lookup, rc, found);
     lookup->err = lookup->query.err;
-    lookup->is_conclusive = lookup->read_consistency != BASE_CL_ONE ||
-                            (rc == BASE_OK && find_half_level(lookup->node) == BASE_CL_ONE);
+    lookup->is_conclusive =
+        lookup->read_consistency != BASE_CL_ONE ||
+        (rc == BASE_OK && find_half_replicas_level(lookup->node) == BASE_CL_ONE);
     if (rc == BASE_OK && !found && !lookup->is_conclusive &&
         strcmp(lookup->name, NODEI_DEFAULT_ROLE) == 0)
         rc = base_err_set(&lookup->err, BASE_E_UNAVAILABLE,

@@ -115,7 +115,7 @@ struct role_op {
     char hash_text[NODEI_HASH_LEN_MAX + 1]; /* the value of HASHED PASSWORD */
     bool pending;                           /* CQL_PENDING was returned */
     int attempts;                           /* conditional writes that were not applied */
-    struct nodei_role_wait own_role;        /* waits for the read of the client's own role */
+    struct nodei_role_wait own_role_wait;   /* waits for the read of the client's own role */
     struct nodei_lookup lookup;             /* reads the named role */
     struct nodei_hash hash;
     struct nodei_query query; /* writes the named role */
@@ -377,15 +377,15 @@ static enum cql_progress authorize_and_look_up(struct role_op *op)
                : handle_lookup_result(op);
 }
 
-static void on_own_role_read(struct nodei_role_wait *own_role)
+static void on_own_role_read(struct nodei_role_wait *own_role_wait)
 {
-    (void)authorize_and_look_up(BASE_CONTAINER(own_role, struct role_op, own_role));
+    (void)authorize_and_look_up(BASE_CONTAINER(own_role_wait, struct role_op, own_role_wait));
 }
 
 static enum cql_progress read_own_role(struct role_op *op)
 {
-    op->own_role.done = on_own_role_read;
-    return nodei_principal_refresh(op->client->principal, &op->own_role) == CQL_PENDING
+    op->own_role_wait.done = on_own_role_read;
+    return nodei_principal_refresh(op->client->principal, &op->own_role_wait) == CQL_PENDING
                ? mark_pending(op)
                : authorize_and_look_up(op);
 }

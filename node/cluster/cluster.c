@@ -630,8 +630,8 @@ static int open_repl(struct nodei_cluster *cluster, struct base_err *err)
     repl_config_init(&config);
     config.host_id = node->identity.host_id;
     config.generation = node->identity.generation;
-    if (node->counting.is_reused)
-        config.counter_host = node->counting.host;
+    if (node->counter_id.is_reused)
+        config.initial_counter_id = node->counter_id.host;
     config.versions = nodei_versions();
     config.clock_warn_ns = s->clock_warn_ns;
     config.clock_fail_ns = s->clock_fail_ns;
@@ -747,11 +747,11 @@ static int open_member(struct nodei_cluster *cluster, struct base_err *err)
 static void record_counter_id(struct nodei_cluster *cluster)
 {
     static const struct base_uuid none;
-    struct nodei_counter_id *counting = &cluster->node->counting;
+    struct nodei_counter_id *counter_id = &cluster->node->counter_id;
     if (!cluster->repl)
         return;
-    counting->host = repl_get_counter_id(cluster->repl);
-    atomic_store(&counting->counts, !base_uuid_equal(counting->host, none));
+    counter_id->host = repl_get_counter_id(cluster->repl);
+    atomic_store(&counter_id->counts, !base_uuid_equal(counter_id->host, none));
 }
 
 /* Closes replication, the services and the network. Runs on the loop thread, or on the closing

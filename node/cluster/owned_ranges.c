@@ -9,7 +9,7 @@
 #include "ring/members.h"
 
 /* Converts `count` pairs of bounds to token ranges. */
-static void set_tokens(const int64_t *bounds, size_t count, struct lsm_token_range *tokens)
+static void bounds_to_ranges(const int64_t *bounds, size_t count, struct lsm_token_range *tokens)
 {
     for (size_t i = 0; i < count; i++)
         tokens[i] = (struct lsm_token_range){bounds[2 * i], bounds[2 * i + 1]};
@@ -34,9 +34,9 @@ static void update_keyspace_ranges(struct lsm_store *store, struct base_uuid hos
     }
     if (bounds && tokens && read) {
         count = ring_placement_get_write_ranges(placement, host_id, bounds);
-        set_tokens(bounds, count, tokens);
+        bounds_to_ranges(bounds, count, tokens);
         read_count = ring_placement_get_read_ranges(placement, host_id, bounds);
-        set_tokens(bounds, read_count, read);
+        bounds_to_ranges(bounds, read_count, read);
     }
     for (size_t i = 0; i < keyspace->table_count; i++) {
         struct lsm_table *table = lsm_table_find(store, keyspace->tables[i]->id);

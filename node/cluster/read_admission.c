@@ -162,7 +162,7 @@ bool nodei_read_try_next_row(struct nodei_read_admission *admission,
                              struct nodei_read_ticket *ticket)
 {
     struct nodei_reader *reader = ticket->reader;
-    if (!reader || ++reader->steps % ROWS_PER_CLOCK_CHECK != 0)
+    if (!reader || ++reader->row_count % ROWS_PER_CLOCK_CHECK != 0)
         return true;
     uint64_t iteration_ns = net_loop_now(admission->loop).ns;
     bool is_new_iteration =

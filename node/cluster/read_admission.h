@@ -28,8 +28,8 @@ struct nodei_reader {
     struct nodei_read_ticket *waiting, **waiting_end;
     bool queued;           /* the client is in the list of waiting clients */
     size_t held;           /* bytes reserved by all of the client's reads */
-    uint64_t iteration_ns; /* start of the loop iteration in which `steps` was last checked */
-    uint32_t steps;        /* rows processed; the clock is checked only every few rows */
+    uint64_t iteration_ns; /* start of the loop iteration in which `row_count` was last checked */
+    uint32_t row_count;    /* rows processed; the clock is checked only every few rows */
 };
 /* The state of one read, owned by the caller. Zero it and set `reader` and `on_resume`. */
 struct nodei_read_ticket {

@@ -297,7 +297,7 @@ static void change_fence(struct nodei_worker *worker, struct repl_store_op *op)
 
 /* Executes REPL_STORE_COUNT: estimates from the table's secondary indexes how many rows match the
  * read command. */
-static void count_operation(struct nodei_worker *worker, struct repl_store_op *op)
+static void estimate_index_rows(struct nodei_worker *worker, struct repl_store_op *op)
 {
     nodei_enter_store(worker->writer.session);
     struct lsm_table *table = lsm_table_find(worker->work->node->store, op->cmd->table_id);
@@ -340,7 +340,7 @@ static struct repl_store_op *run_store_op(struct nodei_worker *worker, struct re
     else if (op->kind == REPL_STORE_RAISE_FENCE || op->kind == REPL_STORE_CLEAR_FENCE)
         change_fence(worker, op);
     else if (op->kind == REPL_STORE_COUNT)
-        count_operation(worker, op);
+        estimate_index_rows(worker, op);
     else
         repair(worker, op);
     return op->next;

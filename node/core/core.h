@@ -170,7 +170,7 @@ struct node {
     struct cat_identity identity;
     struct base_mono_ns started;
     struct nodei_timestamps timestamps;
-    struct nodei_counter_id counting; /* the host id under which this node updates counters */
+    struct nodei_counter_id counter_id; /* the host id under which this node updates counters */
 
     pthread_mutex_t ddl_mutex; /* serializes schema changes; held during I/O */
     /* Work that was deferred because the disk was full (schema.c): a TRUNCATE that the store has
@@ -277,7 +277,7 @@ struct nodei_table_ref {
 #define NODEI_TABLE_REFS 8
 
 /* Totals of the buffered writes that have passed the checks of node/session/write_checks.h. */
-struct nodei_tally {
+struct nodei_write_totals {
     size_t len;             /* the checked prefix of the transaction's buffer, in bytes */
     size_t partition_count; /* distinct partitions; only if the schema has a transactional table */
     int consistency;        /* the level at which availability was checked */
@@ -311,7 +311,7 @@ struct nodei_savepoint { /* the state that ROLLBACK TO restores */
     /* The overlay's position at the savepoint. It is valid only after the overlay, which is filled
      * lazily, has received the first `len` bytes of the buffer. */
     uint64_t overlay_mark;
-    struct nodei_tally tally;
+    struct nodei_write_totals tally;
 };
 
 /* A session's transaction, which buffers its writes until the commit. */
@@ -336,7 +336,7 @@ struct nodei_txn {
     size_t guard_count, guard_cap;
     int64_t guarded_since_us; /* a timestamp taken when the first guard was added */
     bool guards_are_local;    /* every guarded insert requested LOCAL_SERIAL */
-    struct nodei_tally tally;
+    struct nodei_write_totals tally;
     /* Nonzero only while a read is being opened (node/session/overwrite.c). The read adds it to the
      * timestamps of the buffered writes, so that they supersede the stored data. */
     uint64_t read_shift_us;
@@ -353,7 +353,7 @@ struct node_session {
     struct node_read *existence_read; /* for conditional inserts; kept for reuse */
     struct node_session *prev, *next; /* links in node->sessions */
     /* 0 outside the store; otherwise 1 + the schema epoch that the session saw on entry. */
-    _Atomic uint64_t inside;
+    _Atomic uint64_t entered_epoch;
     struct nodei_table_ref refs[NODEI_TABLE_REFS];
     char keyspace[BASE_NAME_LEN_MAX + 1]; /* set by USE */
     bool (*interrupted)(void *ctx); /* returns true to cancel the current operation; may be NULL */

@@ -59,7 +59,7 @@ static uint64_t fingerprint_store(const struct node *node)
  * fingerprint. */
 static void encode_saved_id(const struct node *node, uint8_t out[VALUE_LEN])
 {
-    memcpy(out, node->counting.host.b, 16);
+    memcpy(out, node->counter_id.host.b, 16);
     base_put_le32(out + 16, node->identity.generation);
     base_put_le64(out + 20, fingerprint_store(node));
 }
@@ -68,7 +68,7 @@ int nodei_counter_id_open(struct node *node, struct base_err *err)
 {
     uint8_t expected[VALUE_LEN];
     struct base_buf value;
-    struct nodei_counter_id *c = &node->counting;
+    struct nodei_counter_id *c = &node->counter_id;
     base_buf_init(&value, VALUE_LEN);
     int rc = cat_local_get(node->catalog, COUNTER_HOST, &value, err);
     c->is_reused = c->closed_cleanly = false;
@@ -95,7 +95,8 @@ void nodei_counter_id_close(struct node *node)
 {
     uint8_t value[VALUE_LEN];
     struct base_err err = {0};
-    if (!node->counting.closed_cleanly || node->temporary || !atomic_load(&node->counting.counts))
+    if (!node->counter_id.closed_cleanly || node->temporary ||
+        !atomic_load(&node->counter_id.counts))
         return;
     encode_saved_id(node, value);
     if (cat_local_put(node->catalog, COUNTER_HOST, base_slice(value, sizeof value), &err) !=

@@ -3,7 +3,7 @@
 
 enum { IDLE_MAX_DEFAULT = 32 };
 
-void nodei_pool_add(struct nodei_pool *pool, struct nodei_pooled *connection)
+void nodei_pool_add(struct nodei_pool *pool, struct nodei_pool_entry *connection)
 {
     pthread_mutex_lock(&pool->mutex);
     connection->older = pool->all;
@@ -14,7 +14,7 @@ void nodei_pool_add(struct nodei_pool *pool, struct nodei_pooled *connection)
     pthread_mutex_unlock(&pool->mutex);
 }
 
-void nodei_pool_remove(struct nodei_pool *pool, struct nodei_pooled *connection)
+void nodei_pool_remove(struct nodei_pool *pool, struct nodei_pool_entry *connection)
 {
     pthread_mutex_lock(&pool->mutex);
     if (connection->newer)
@@ -27,16 +27,16 @@ void nodei_pool_remove(struct nodei_pool *pool, struct nodei_pooled *connection)
     pthread_mutex_unlock(&pool->mutex);
 }
 
-struct nodei_pooled *nodei_pool_take(struct nodei_pool *pool,
-                                     bool (*fits)(const struct nodei_pooled *connection,
-                                                  const void *ctx),
-                                     const void *ctx)
+struct nodei_pool_entry *nodei_pool_take(struct nodei_pool *pool,
+                                         bool (*fits)(const struct nodei_pool_entry *connection,
+                                                      const void *ctx),
+                                         const void *ctx)
 {
     pthread_mutex_lock(&pool->mutex);
-    struct nodei_pooled **at = &pool->idle;
+    struct nodei_pool_entry **at = &pool->idle;
     while (*at && fits && !fits(*at, ctx))
         at = &(*at)->next;
-    struct nodei_pooled *connection = *at;
+    struct nodei_pool_entry *connection = *at;
     if (connection) {
         *at = connection->next;
         pool->idle_count--;
@@ -45,7 +45,7 @@ struct nodei_pooled *nodei_pool_take(struct nodei_pool *pool,
     return connection;
 }
 
-bool nodei_pool_put(struct nodei_pool *pool, struct nodei_pooled *connection)
+bool nodei_pool_put(struct nodei_pool *pool, struct nodei_pool_entry *connection)
 {
     pthread_mutex_lock(&pool->mutex);
     bool kept = pool->idle_count < (pool->idle_max ? pool->idle_max : IDLE_MAX_DEFAULT);

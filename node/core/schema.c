@@ -262,7 +262,7 @@ static int truncate_table(struct node *node, const struct base_schema *schema, s
 
 /* Truncates the tables in `ids` (16 bytes per id) and clears the catalog's "truncating" list. After
  * a failure they are suspended until a retry succeeds. */
-static int truncate_listed(struct node *node, struct base_slice ids, struct base_err *err)
+static int truncate_listed_tables(struct node *node, struct base_slice ids, struct base_err *err)
 {
     int rc = BASE_OK;
     for (size_t at = 0; rc == BASE_OK && ids.len - at >= 16; at += 16) {
@@ -315,13 +315,13 @@ static int discard_stale_rows(struct node *node, struct base_err *err)
 
 /* Completes the truncations of an interrupted checkpoint installation. If the store has already
  * applied the checkpoint, only clears their list. */
-static int recover_install(struct node *node, bool is_applied, struct base_err *err)
+static int recover_checkpoint_install(struct node *node, bool is_applied, struct base_err *err)
 {
     struct base_buf ids;
     base_buf_init(&ids, NODEI_CHANGE_SIZE_MAX);
     int rc = cat_local_get(node->catalog, TRUNCATING_KEY, &ids, err);
     if (rc == BASE_OK && !is_applied)
-        rc = truncate_listed(node, base_buf_view(&ids), err);
+        rc = truncate_listed_tables(node, base_buf_view(&ids), err);
     else if (rc == BASE_OK && ids.len && !node->is_secondary)
         rc = cat_local_put(node->catalog, TRUNCATING_KEY, (struct base_slice){0}, err);
     base_buf_fini(&ids);
@@ -350,7 +350,7 @@ static int recover_truncations(struct node *node, struct base_err *err)
     if (epoch == 0)
         return BASE_OK;
     const bool is_applied = nodei_progress_read(node).epoch >= epoch;
-    int rc = recover_install(node, is_applied, err);
+    int rc = recover_checkpoint_install(node, is_applied, err);
     if (rc == BASE_OK)
         rc = has_last_entry(node, &has_entry, err);
     if (rc != BASE_OK || !has_entry)
@@ -448,7 +448,7 @@ int nodei_schema_recover(struct node *node, struct base_err *err)
 }
 
 /* Completes the deferred work that must precede the next change. The caller holds ddl_mutex. */
-static int finish_deferred(struct node *node, struct base_err *err)
+static int finish_deferred_work(struct node *node, struct base_err *err)
 {
     int rc = finish_truncation(node, err);
     if (rc == BASE_OK && node->has_stale_rows) {
@@ -500,8 +500,8 @@ static int alter_indexed_tables(struct node *node, const struct base_schema *aft
 
 /* Updates the store's description of tables that gained their first view or lost their last one,
  * which changes how their expired cells are compacted. */
-static int alter_view_bases(struct node *node, const struct base_schema *before,
-                            const struct base_schema *after, struct base_err *err)
+static int alter_view_base_tables(struct node *node, const struct base_schema *before,
+                                  const struct base_schema *after, struct base_err *err)
 {
     int rc = BASE_OK;
     for (size_t i = 0; rc == BASE_OK && i < after->table_count; i++) {
@@ -519,7 +519,7 @@ static int apply_to_store(struct node *node, const struct base_change *change,
                           struct base_err *err)
 {
     if (before->view_count != after->view_count)
-        return alter_view_bases(node, before, after, err);
+        return alter_view_base_tables(node, before, after, err);
     if (change->kind == BASE_CHANGE_TABLE_TRUNCATE) {
         nodei_refuse_truncated_writes(node->store, before, after);
         return truncate_table(node, after, change->table_id, after->epoch, err);
@@ -567,7 +567,7 @@ int nodei_schema_apply_change(struct node *node, const struct base_change *chang
     bool drops =
         change->kind == BASE_CHANGE_TABLE_DROP || change->kind == BASE_CHANGE_KEYSPACE_DROP;
     bool new_view = after->view_count > before->view_count;
-    int rc = finish_deferred(node, err);
+    int rc = finish_deferred_work(node, err);
     if (rc == BASE_OK)
         rc = prepare_store(node, change, after, err);
     if (rc == BASE_OK) {
@@ -649,7 +649,7 @@ static int apply_checkpoint_to_store(struct node *node, const struct base_schema
                                      struct base_err *err)
 {
     nodei_refuse_truncated_writes(node->store, before, after);
-    int rc = truncate_listed(node, truncated, err);
+    int rc = truncate_listed_tables(node, truncated, err);
     for (size_t i = 0; rc == BASE_OK && i < after->table_count; i++)
         if (!is_missing_from(before, after->tables_by_id[i]))
             rc = alter_in_store(node, after->tables_by_id[i], err);
@@ -739,7 +739,7 @@ int nodei_schema_append(struct node *node, const struct repl_meta_op *op, struct
                                              .ring_before = op->ring_before,
                                              .ring_after = op->ring_after};
     if (rc == BASE_OK)
-        rc = finish_deferred(node, err);
+        rc = finish_deferred_work(node, err);
     if (rc == BASE_OK && !is_published)
         rc = nodei_discard_before_change(&change, err);
     if (rc == BASE_OK && !is_published && op->kind == REPL_META_INSTALL)

@@ -74,15 +74,15 @@ static int classify_ranges(const struct ring_placement *old, const struct ring_p
         if (!ring_set_has(&range->write, self))
             continue;
         const bool is_new = before->write.count && !ring_set_has(&before->write, old_index);
-        const bool lacks =
+        const bool must_stream =
             move && ring_set_has(&move->lacking, self) && !ring_set_has(&move->from, self);
         /* A checkpoint skips epochs. The node may have lost the range and regained it during those,
          * although both placements list it as an owner. Assume so if it has to stream the range and
          * the move changed after the old epoch. */
-        const bool may_be_new = skips_epochs && lacks && move->since > old->state->epoch;
-        if (lacks && now->state->members[self].excluded) {
+        const bool may_be_new = skips_epochs && must_stream && move->since > old->state->epoch;
+        if (must_stream && now->state->members[self].excluded) {
             rc = add_range(&out->excluded, after, upto);
-        } else if (lacks && (is_new || may_be_new)) {
+        } else if (must_stream && (is_new || may_be_new)) {
             rc = add_range(&out->regained, after, upto);
         } else if (is_new) {
             rc = add_range(&out->orphaned, after, upto);

@@ -31,7 +31,7 @@ void nodei_session_internal_free(struct node_session *session)
         return;
     struct node *node = session->node;
     BASE_ASSERT(session->open_reads == 0);
-    BASE_ASSERT(atomic_load(&session->inside) == 0);
+    BASE_ASSERT(atomic_load(&session->entered_epoch) == 0);
     pthread_mutex_lock(&node->sessions_mutex);
     if (session->prev)
         session->prev->next = session->next;
@@ -45,14 +45,14 @@ void nodei_session_internal_free(struct node_session *session)
 
 void nodei_enter_store(struct node_session *session)
 {
-    BASE_ASSERT(atomic_load_explicit(&session->inside, memory_order_relaxed) == 0);
-    atomic_store(&session->inside,
+    BASE_ASSERT(atomic_load_explicit(&session->entered_epoch, memory_order_relaxed) == 0);
+    atomic_store(&session->entered_epoch,
                  1 + atomic_load_explicit(&session->node->schema_epoch, memory_order_relaxed));
 }
 
 void nodei_leave_store(struct node_session *session)
 {
-    atomic_store_explicit(&session->inside, 0, memory_order_release);
+    atomic_store_explicit(&session->entered_epoch, 0, memory_order_release);
 }
 
 /* Looks up the table in the current schema and in the store, after a miss in the session's
@@ -94,7 +94,7 @@ void nodei_table_mark_built(struct node_session *session, const struct base_tabl
 int nodei_table_find(struct node_session *session, const struct base_table *table,
                      struct nodei_table_ref *out, struct base_err *err)
 {
-    BASE_ASSERT(atomic_load_explicit(&session->inside, memory_order_relaxed) != 0);
+    BASE_ASSERT(atomic_load_explicit(&session->entered_epoch, memory_order_relaxed) != 0);
     uint64_t epoch = atomic_load(&session->node->schema_epoch);
     struct nodei_table_ref *ref = get_slot(session, table);
     if (BASE_LIKELY(ref->epoch == epoch && base_uuid_equal(ref->id, table->id))) {
@@ -113,8 +113,8 @@ static bool has_older_session(struct node *node, uint64_t epoch)
     bool behind = false;
     pthread_mutex_lock(&node->sessions_mutex);
     for (struct node_session *s = node->sessions; s && !behind; s = s->next) {
-        uint64_t inside = atomic_load(&s->inside);
-        behind = inside != 0 && inside < 1 + epoch;
+        uint64_t entered_epoch = atomic_load(&s->entered_epoch);
+        behind = entered_epoch != 0 && entered_epoch < 1 + epoch;
     }
     pthread_mutex_unlock(&node->sessions_mutex);
     return behind;

@@ -70,7 +70,7 @@ static int connect_host(struct nodei_foreign *f, struct nodei_connection *conn, 
     return rc == BASE_E_UNAUTHORIZED ? add_remedy(f, rc, err) : rc;
 }
 
-static struct nodei_connection *connection_of(struct nodei_pooled *one)
+static struct nodei_connection *connection_of(struct nodei_pool_entry *one)
 {
     return one ? BASE_CONTAINER(one, struct nodei_connection, pooled) : NULL;
 }
@@ -99,7 +99,7 @@ struct idle_filter {
     bool without_keyspace; /* Matches only connections that have not executed USE. */
 };
 
-static bool matches_idle_filter(const struct nodei_pooled *one, const void *ctx)
+static bool matches_idle_filter(const struct nodei_pool_entry *one, const void *ctx)
 {
     const struct nodei_connection *conn =
         BASE_CONTAINER(one, const struct nodei_connection, pooled);
@@ -232,7 +232,7 @@ void nodei_foreign_fork(struct node *node, enum nodei_fork_phase phase)
         pthread_mutex_unlock(&f->pool.mutex);
         pthread_mutex_unlock(&f->events_mutex);
     } else {
-        for (struct nodei_pooled *one = f->pool.all; one; one = one->older)
+        for (struct nodei_pool_entry *one = f->pool.all; one; one = one->older)
             close(
                 /* Send nothing, because the parent still uses the connection. */
                 connection_of(one)->c.fd);

@@ -131,8 +131,8 @@ BASE_MUST int nodei_foreign_check_available(struct node_session *session,
                                             const struct base_table *table, struct base_slice pkey,
                                             int consistency, struct nodei_availability *out,
                                             struct base_err *err);
-BASE_MUST int nodei_foreign_check_batch(struct node_session *session, struct nodei_tally *tally,
-                                        struct base_err *err);
+BASE_MUST int nodei_foreign_check_batch(struct node_session *session,
+                                        struct nodei_write_totals *tally, struct base_err *err);
 /* Translates a mutation without sending it, and adds the number of its statements and their bytes
  * in a BATCH request to the totals. Returns INVALID if CQL cannot express it. (write.c) */
 BASE_MUST int nodei_foreign_measure_mutation(struct node_session *session,
@@ -145,7 +145,7 @@ size_t nodei_cassandra_data_size(const struct base_schema *schema, const struct 
 
 /* Connection pool (connections.c). */
 struct nodei_connection { /* a connection to one node, used by one thread at a time */
-    struct nodei_pooled pooled;
+    struct nodei_pool_entry pooled;
     struct driver_connection c;
     size_t host; /* index into the cluster's hosts */
     char name[64];

@@ -296,8 +296,8 @@ static bool adds_to_counter(const struct base_mutation *m)
 /* Returns INVALID if `m`, which ends at the offset `end` of the transaction's buffer, adds to a
  * counter that the transaction has deleted. */
 static int check_counter_reuse(const struct node_session *session, const struct base_schema *schema,
-                               const struct base_mutation *m, size_t end, struct nodei_tally *tally,
-                               struct base_err *err)
+                               const struct base_mutation *m, size_t end,
+                               struct nodei_write_totals *tally, struct base_err *err)
 {
     const struct base_table *table = base_schema_table_by_id(schema, m->table_id);
     if (!table || !base_table_has_counters(table))
@@ -332,7 +332,7 @@ static bool is_same_partition(const struct base_schema *schema, const struct bas
 /* Adds the new mutations to the totals that can be kept incrementally. Until the kind of server is
  * known, data_size takes the larger of the two ways to measure a mutation. */
 static int tally_new_mutations(struct node_session *session, const struct base_schema *schema,
-                               struct nodei_tally *tally, struct base_err *err)
+                               struct nodei_write_totals *tally, struct base_err *err)
 {
     const struct base_buf *buf = &session->txn.buf;
     struct base_reader start = base_reader(base_buf_view(buf));
@@ -357,7 +357,7 @@ static int tally_new_mutations(struct node_session *session, const struct base_s
 /* Replaces the upper bound in tally->data_size by the size after the writes to each partition have
  * been merged, as the server merges them. */
 static int measure_merged(const struct node_session *session, const struct base_schema *schema,
-                          bool is_ringlet, struct nodei_tally *tally)
+                          bool is_ringlet, struct nodei_write_totals *tally)
 {
     struct base_write batch = {.mutations = base_buf_view(&session->txn.buf)};
     struct base_mutation *all, m;
@@ -387,8 +387,8 @@ static int measure_merged(const struct node_session *session, const struct base_
 
 /* Returns LIMIT if a multi-partition transaction exceeds batch_size_fail_threshold. */
 static int check_data_size(const struct node_session *session, const struct base_schema *schema,
-                           const struct nodei_batch_limits *limits, struct nodei_tally *tally,
-                           struct base_err *err)
+                           const struct nodei_batch_limits *limits,
+                           struct nodei_write_totals *tally, struct base_err *err)
 {
     if (!tally->multi_partition || tally->data_size <= limits->data_size_max)
         return BASE_OK;
@@ -404,7 +404,7 @@ static int check_data_size(const struct node_session *session, const struct base
 }
 
 static int check_limits(struct node_session *session, const struct base_schema *schema,
-                        struct nodei_tally *tally, struct base_err *err)
+                        struct nodei_write_totals *tally, struct base_err *err)
 {
     if (tally->statement_count > NODEI_BATCH_STATEMENTS_MAX)
         return base_err_set(err, BASE_E_LIMIT,
@@ -422,7 +422,7 @@ static int check_limits(struct node_session *session, const struct base_schema *
     return check_data_size(session, schema, &limits, tally, err);
 }
 
-int nodei_foreign_check_batch(struct node_session *session, struct nodei_tally *tally,
+int nodei_foreign_check_batch(struct node_session *session, struct nodei_write_totals *tally,
                               struct base_err *err)
 {
     struct base_schema *schema = node_schema(session->node);

@@ -40,7 +40,7 @@ enum { CONN_POLL_US = 2000, CONN_POLLS_MAX = 5000 };
 #define HANDSHAKE_TIMEOUT_S 5
 
 struct conn { /* a connection to the owner */
-    struct nodei_pooled pooled;
+    struct nodei_pool_entry pooled;
     struct nodei_channel channel;
     uint64_t owner_generation;
 };
@@ -235,7 +235,7 @@ static void free_conn(struct nodei_attachment *a, struct conn *conn)
 
 static struct conn *take_conn(struct nodei_attachment *a)
 {
-    struct nodei_pooled *one = nodei_pool_take(&a->pool, NULL, NULL);
+    struct nodei_pool_entry *one = nodei_pool_take(&a->pool, NULL, NULL);
     return one ? BASE_CONTAINER(one, struct conn, pooled) : NULL;
 }
 
@@ -570,7 +570,7 @@ void nodei_ipc_fork(struct node *node, enum nodei_fork_phase phase)
         pthread_mutex_unlock(&a->pool.mutex);
     if (phase != NODEI_FORK_CHILD || node->coordinator_only || node->temporary)
         return;
-    for (struct nodei_pooled *one = a ? a->pool.all : NULL; one; one = one->older)
+    for (struct nodei_pool_entry *one = a ? a->pool.all : NULL; one; one = one->older)
         close(BASE_CONTAINER(one, struct conn, pooled)->channel.socket);
     node->attachment = NULL;
     if (nodei_ipc_become_client(node) != BASE_OK)

@@ -35,8 +35,8 @@
 enum { STACK_SIZE = 512 * 1024, EVENTS = 16 };
 #define CLIENTS_MAX 1000u
 #define HANDSHAKE_TIMEOUT_S 5
-#define READS_POLL_US 10000
-#define READS_POLLS_MAX 200
+#define OPEN_READS_POLL_US 10000
+#define OPEN_READS_POLLS_MAX 200
 #define ACCEPT_RETRY_US 10000 /* delay before retrying accept() when out of descriptors */
 #define BUFFER_RETAINED_MAX ((size_t)1 << 20) /* larger buffers are freed after each request */
 
@@ -148,14 +148,14 @@ static int check_can_release(struct node *node, struct base_err *err)
         return base_err_set(err, BASE_E_BUSY,
                             "process %ld is serving the directory as a node at %s", (long)getpid(),
                             nodei_cluster_address(node));
-    for (int i = 0; i < READS_POLLS_MAX; i++) {
+    for (int i = 0; i < OPEN_READS_POLLS_MAX; i++) {
         pthread_rwlock_rdlock(&node->owner_lock);
         if (node->store)
             lsm_get_stats(node->store, &stats);
         pthread_rwlock_unlock(&node->owner_lock);
         if (stats.open_reads == 0)
             return BASE_OK;
-        usleep(READS_POLL_US);
+        usleep(OPEN_READS_POLL_US);
     }
     return base_err_set(
         err, BASE_E_BUSY,

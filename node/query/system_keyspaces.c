@@ -347,13 +347,13 @@ static void free_state(struct nodei_cluster *cluster)
     free(nodei_system_keyspaces_get_state(cluster));
 }
 
-static void put_history(struct nodei_cluster *cluster, const struct repl_repair_report *report)
+static void on_repaired(struct nodei_cluster *cluster, const struct repl_repair_report *report)
 {
     if (cluster->serves_clients) /* a node that serves no clients does not maintain these tables */
         nodei_record_repair_history(cluster->node, report);
 }
 
-static void put_view_status(struct nodei_cluster *cluster, struct base_uuid view_id, bool built)
+static void on_view_built(struct nodei_cluster *cluster, struct base_uuid view_id, bool built)
 {
     if (cluster->serves_clients)
         nodei_record_view_status(cluster->node, view_id, built);
@@ -371,8 +371,8 @@ const struct nodei_service nodei_system_keyspaces_service = {
     .init = init_state,
     .on_state_change = check_auth_replication,
     .on_member = start_creator,
-    .repaired = put_history,
-    .view_built = put_view_status,
+    .repaired = on_repaired,
+    .view_built = on_view_built,
     .stop = stop_creator,
     .is_done = is_done,
     .free = free_state,

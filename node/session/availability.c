@@ -19,7 +19,7 @@
 #define SCHEMA_POLL_US_MAX 8000u
 #define SCHEMA_WAIT_NS UINT64_C(3000000000)
 
-static void check_on_loop(void *ctx, struct repl *repl)
+static void check_available_on_loop(void *ctx, struct repl *repl)
 {
     repl_check_available(repl, ctx);
 }
@@ -30,7 +30,7 @@ struct liveness_wait {
     bool pending;
 };
 
-static void await_on_loop(void *ctx, struct repl *repl)
+static void poll_liveness_on_loop(void *ctx, struct repl *repl)
 {
     struct liveness_wait *wait = ctx;
     wait->pending = repl_await_liveness(repl, &wait->since_ns);
@@ -40,7 +40,7 @@ bool nodei_refresh_liveness(struct node_session *session)
 {
     struct liveness_wait wait = {0};
     for (unsigned poll_us = POLL_US_MIN; session->node->coordinator_only; poll_us *= 2) {
-        if (nodei_run_on_loop(session->node, await_on_loop, &wait, NULL) != BASE_OK)
+        if (nodei_run_on_loop(session->node, poll_liveness_on_loop, &wait, NULL) != BASE_OK)
             break;
         if (!wait.pending)
             return true;
@@ -96,7 +96,7 @@ int nodei_check_available_in_cluster(struct node_session *session, const struct 
                                       .check_all_ranges = out->all_partitions};
     int rc = nodei_cluster_wait(session->node, session, err);
     for (unsigned poll_us = POLL_US_MIN; rc == BASE_OK; poll_us *= 2) {
-        rc = nodei_run_on_loop(session->node, check_on_loop, &check, err);
+        rc = nodei_run_on_loop(session->node, check_available_on_loop, &check, err);
         if (rc != BASE_OK || !check.liveness_pending || poll_us > POLL_US_MAX)
             break;
         if (nodei_interrupted(session))

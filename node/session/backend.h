@@ -28,7 +28,7 @@ struct cql_prepared;
 struct node;
 struct node_session;
 struct nodei_pages;
-struct nodei_tally;
+struct nodei_write_totals;
 
 /* The row stream of a read. Zero it before first use. When the read ends, the backend's
  * `release_stream` releases the stream but keeps its memory, which the next read on the same
@@ -81,7 +81,7 @@ struct nodei_backend {
     /* Adds the mutations in session->txn.buf after tally->len to the batch totals in *tally.
      * Returns LIMIT if the buffer no longer fits in one logged batch, and INVALID if a mutation
      * cannot be sent. NULL if the backend has no limits of its own. */
-    int (*check_batch)(struct node_session *session, struct nodei_tally *tally,
+    int (*check_batch)(struct node_session *session, struct nodei_write_totals *tally,
                        struct base_err *err);
     /* Executes a write immediately, with the semantics of node_write. `durable` comes from
      * `check_table`. */

@@ -93,7 +93,7 @@ static bool waiter_wait(struct waiter *w, const struct node_session *session)
     }
 }
 
-static int outcome_error(const struct repl_outcome *outcome, struct base_err *err)
+static int copy_outcome_error(const struct repl_outcome *outcome, struct base_err *err)
 {
     if (outcome->rc == BASE_OK)
         return BASE_OK;
@@ -277,7 +277,7 @@ static int write_once(struct node_session *session, const struct base_table *tab
     }
     base_shared_release(call->write.spec.bytes);
     call->write.spec.bytes = NULL;
-    rc = outcome_error(&call->write.outcome, err);
+    rc = copy_outcome_error(&call->write.outcome, err);
     if (rc == BASE_E_CONDITION && current &&
         base_buf_put_slice(current, base_buf_view(&call->current)) != BASE_OK)
         rc = base_err_set(err, BASE_E_NOMEM,
@@ -357,7 +357,7 @@ static void async_done(struct repl_write *write)
     struct async *async = BASE_CONTAINER(write, struct async, write);
     struct node_async_write *owner = async->owner;
     nodei_write_check_dropped(async->cluster->node, write);
-    owner->rc = outcome_error(&write->outcome, &owner->err);
+    owner->rc = copy_outcome_error(&write->outcome, &owner->err);
     owner->done(owner);
 }
 
@@ -465,7 +465,7 @@ static int change_schema(struct node *node, const struct base_change *change, st
     nodei_cluster_post(node->cluster, &call.task);
     (void)waiter_wait(&call.waiter, NULL);
     waiter_fini(&call.waiter);
-    return outcome_error(&call.change.repl.outcome, err);
+    return copy_outcome_error(&call.change.repl.outcome, err);
 }
 
 /* Reads. */
@@ -505,19 +505,19 @@ static void page_done(struct repl_read *read)
     waiter_signal(&p->waiter);
 }
 
-static void page_first(struct net_task *task)
+static void run_first_page_task(struct net_task *task)
 {
     struct cluster_pages *p = BASE_CONTAINER(task, struct cluster_pages, first_task);
     repl_read_start(p->cluster->repl, &p->read);
 }
 
-static void page_next(struct net_task *task)
+static void run_next_page_task(struct net_task *task)
 {
     struct cluster_pages *p = BASE_CONTAINER(task, struct cluster_pages, next_task);
     repl_read_next(p->cluster->repl, &p->read);
 }
 
-static void page_close(struct net_task *task)
+static void run_close_task(struct net_task *task)
 {
     struct cluster_pages *p = BASE_CONTAINER(task, struct cluster_pages, close_task);
     repl_read_close(p->cluster->repl, &p->read);
@@ -545,7 +545,7 @@ static int take_page(struct nodei_pages *pages, struct base_slice *page, bool *m
         return base_err_set(err, BASE_E_INTERRUPTED, "interrupted");
     *page = p->read.page;
     *more = p->read.more;
-    return outcome_error(&p->read.outcome, err);
+    return copy_outcome_error(&p->read.outcome, err);
 }
 
 /* Closes the read. If a page is in flight, the close task runs after its request and cancels it,
@@ -583,9 +583,9 @@ static struct cluster_pages *pages_new(struct node_session *session)
     nodei_pages_init(&p->pages, &pages_ops);
     p->cluster = session->node->cluster;
     p->session = session;
-    p->first_task.run = page_first;
-    p->next_task.run = page_next;
-    p->close_task.run = page_close;
+    p->first_task.run = run_first_page_task;
+    p->next_task.run = run_next_page_task;
+    p->close_task.run = run_close_task;
     waiter_init(&p->waiter);
     waiter_init(&p->close_waiter);
     base_buf_init(&p->last, LAST_PAGE_BYTES);

@@ -271,7 +271,7 @@ int nodei_evaluate_and_write(struct node_session *session, const struct base_tab
  * one group. */
 
 /* The state of a counter write. Each update sees the results of the earlier ones in the group. */
-struct counting {
+struct counter_id {
     struct node_session *session;
     struct base_schema *schema;
     struct lsm_overlay *results; /* results so far; NULL if there is only one mutation */
@@ -281,7 +281,7 @@ struct counting {
 };
 
 /* Opens a read of the stored counters, merged with the earlier results of this write. */
-static int read_counters(struct counting *c, const struct base_table *table,
+static int read_counters(struct counter_id *c, const struct base_table *table,
                          const struct base_read *cmd, struct base_source **out)
 {
     struct base_source *results = NULL;
@@ -304,7 +304,7 @@ static int read_counters(struct counting *c, const struct base_table *table,
 
 /* Adds the increments of `m` to the current values, and appends the resulting mutation to
  * c->group. */
-static int apply_counter_update(struct counting *c, const struct base_mutation *m)
+static int apply_counter_update(struct counter_id *c, const struct base_mutation *m)
 {
     struct node *node = c->session->node;
     struct base_read cmd = BASE_READ_INIT;
@@ -325,8 +325,8 @@ static int apply_counter_update(struct counting *c, const struct base_mutation *
     if (rc != BASE_OK)
         return rc;
     const size_t at = c->group.len;
-    atomic_store(&node->counting.counts, true);
-    rc = base_counters_add(m, source, node->counting.host, node_timestamp(node), &c->arena,
+    atomic_store(&node->counter_id.counts, true);
+    rc = base_counters_add(m, source, node->counter_id.host, node_timestamp(node), &c->arena,
                            &c->group, c->err);
     source->ops->close(source);
     return rc == BASE_OK && c->results
@@ -353,7 +353,7 @@ static int write_counters(struct node_session *session, const struct base_write 
                           struct base_err *err)
 {
     struct node *node = session->node;
-    struct counting c = {.session = session, .err = err};
+    struct counter_id c = {.session = session, .err = err};
     struct base_reader in = base_reader(spec->mutations);
     struct base_mutation m;
     uint64_t locks;

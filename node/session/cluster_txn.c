@@ -54,7 +54,7 @@ void nodei_write_check_dropped(struct node *node, struct repl_write *write)
         fail_as_dropped(&write->outcome);
 }
 
-static void repl_done(struct repl_transaction *repl)
+static void on_transaction_done(struct repl_transaction *repl)
 {
     struct nodei_transaction *t = BASE_CONTAINER(repl, struct nodei_transaction, repl);
     t->outcome = repl->outcome;
@@ -66,7 +66,8 @@ static void repl_done(struct repl_transaction *repl)
 
 void nodei_transaction_start(struct nodei_cluster *cluster, struct nodei_transaction *t)
 {
-    t->repl = (struct repl_transaction){.spec = t->spec, .done = repl_done, .ctx = cluster->node};
+    t->repl = (struct repl_transaction){
+        .spec = t->spec, .done = on_transaction_done, .ctx = cluster->node};
     repl_transaction_start(cluster->repl, &t->repl);
 }
 

@@ -211,9 +211,9 @@ static int read_list_positions(struct node_session *session, const struct base_t
     struct base_read cmd;
     struct base_source *rows;
     struct base_buf page;
-    bool is_checked = false;
-    int rc = nodei_prepare_transactional_access(session, table, false, &is_checked, err);
-    if (rc != BASE_OK || !is_checked)
+    bool needs_validation = false;
+    int rc = nodei_prepare_transactional_access(session, table, false, &needs_validation, err);
+    if (rc != BASE_OK || !needs_validation)
         return rc;
     rc = make_read(session, m, arena, &cmd, err);
     if (rc == BASE_OK)

@@ -112,10 +112,10 @@ static int open_stream(struct node_read *read, const struct base_table *table, i
 {
     struct node_session *session = read->session;
     struct node *node = session->node;
-    bool is_checked = false;
+    bool needs_validation = false;
     int rc = node->backend->wait(node, session, err);
     if (rc == BASE_OK && BASE_UNLIKELY(table->options.transactional))
-        rc = nodei_prepare_transactional_access(session, table, false, &is_checked, err);
+        rc = nodei_prepare_transactional_access(session, table, false, &needs_validation, err);
     else if (rc == BASE_OK && BASE_UNLIKELY(table->view != NULL))
         rc = check_view_readable(session, table, err);
     if (rc != BASE_OK)
@@ -130,7 +130,7 @@ static int open_stream(struct node_read *read, const struct base_table *table, i
     read->backend = backend;
     read->age = node->age;
     read->stream.values = false;
-    if (is_checked) {
+    if (needs_validation) {
         free_stream(read);
         rc = nodei_open_validated_read(session, table, &read->cmd, &read->page,
                                        &read->stream.source, err);

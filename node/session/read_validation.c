@@ -81,16 +81,16 @@ static int call_access_callback(struct node_session *session, bool writes, struc
 }
 
 int nodei_prepare_transactional_access(struct node_session *session, const struct base_table *table,
-                                       bool writes, bool *is_checked, struct base_err *err)
+                                       bool writes, bool *needs_validation, struct base_err *err)
 {
-    *is_checked = false;
+    *needs_validation = false;
     if (!table->options.transactional)
         return BASE_OK;
     int rc = call_access_callback(session, writes, err);
     const size_t count = session->checked ? session->checked->partitions.count : 0;
-    *is_checked = session->txn.open || is_explicit_transaction(session->read_scope) ||
-                  (session->read_scope == NODE_READS_STATEMENT &&
-                   session->node->backend->transact && count < NODE_STATEMENT_READS_MAX);
+    *needs_validation = session->txn.open || is_explicit_transaction(session->read_scope) ||
+                        (session->read_scope == NODE_READS_STATEMENT &&
+                         session->node->backend->transact && count < NODE_STATEMENT_READS_MAX);
     return rc;
 }
 
@@ -390,14 +390,15 @@ static int read_and_record(struct node_session *session, const struct base_table
  * conflict: the leftover reads may have caused it, and a retry can succeed. */
 static int handle_read_result(struct node_session *session, int rc, struct base_err *err)
 {
-    const bool may_be_stale = !session->txn.open && session->read_scope != NODE_READS_TRANSACTION;
-    if (may_be_stale && rc == BASE_E_LIMIT && session->checked->partitions.count &&
+    const bool may_have_earlier_reads =
+        !session->txn.open && session->read_scope != NODE_READS_TRANSACTION;
+    if (may_have_earlier_reads && rc == BASE_E_LIMIT && session->checked->partitions.count &&
         session->read_scope == NODE_READS_UNKNOWN_START)
         rc = base_err_set(err, BASE_E_CONFLICT,
                           "the end of the previous transaction could not be detected, and its "
                           "reads count towards the limit: ROLLBACK, and run this one again");
     session->checked->conflict |= rc == BASE_E_CONFLICT;
-    if (!may_be_stale || rc != BASE_E_CONFLICT)
+    if (!may_have_earlier_reads || rc != BASE_E_CONFLICT)
         return rc;
     /* Announce a write to the callback. That makes the SQL layer join SQLite's transaction, which
      * opens session->txn and guarantees that its end is reported. If that fails, discard the

@@ -137,12 +137,12 @@ BASE_MUST int nodei_read_ordinary(struct node_session *session, const struct bas
 /* Validation of an SQL transaction's reads of transactional tables (read_validation.c). */
 
 /* Calls the callback of node_session_on_transactional_access() if the table, which is about to be
- * accessed, is transactional. Sets *is_checked if the access must be validated, in which case a
- * read goes through nodei_open_validated_read instead of the backend. Returns the error of the
+ * accessed, is transactional. Sets *needs_validation if the access must be validated, in which case
+ * a read goes through nodei_open_validated_read instead of the backend. Returns the error of the
  * callback. */
 BASE_MUST int nodei_prepare_transactional_access(struct node_session *session,
                                                  const struct base_table *table, bool writes,
-                                                 bool *is_checked, struct base_err *err);
+                                                 bool *needs_validation, struct base_err *err);
 /* Returns INVALID if `operation`, which cannot be validated, would read a transactional table
  * or a view of one inside a transaction. `table` is NULL if it is known to be transactional. */
 BASE_MUST int nodei_reject_unvalidated_read(struct node_session *session,

@@ -82,7 +82,7 @@ static void clear_buffer(struct nodei_txn *txn)
     release_first_write(txn);
     txn->count = 0;
     txn->guard_count = 0;
-    txn->tally = (struct nodei_tally){0};
+    txn->tally = (struct nodei_write_totals){0};
     txn->durable = false;
     txn->consistency = BASE_CL_ANY;
     if (txn->buf.cap > NODEI_KEEP_BYTES)
@@ -259,14 +259,14 @@ int node_write(struct node_session *session, const struct base_table *table,
             err, BASE_E_INVALID,
             "cannot modify materialized view %.*s.%.*s directly; write to its base table",
             BASE_SLICE_ARG(table->keyspace), BASE_SLICE_ARG(table->name));
-    bool is_checked = false;
+    bool needs_validation = false;
     if (rc == BASE_OK && BASE_UNLIKELY(table->options.transactional))
-        rc = nodei_prepare_transactional_access(session, table, true, &is_checked, err);
+        rc = nodei_prepare_transactional_access(session, table, true, &needs_validation, err);
     if (rc != BASE_OK)
         return rc;
     if (!spec->condition.len)
         rc = write_plain(session, table, spec, err);
-    else if (is_checked || (session->txn.open && !session->node->backend->evaluates_remotely))
+    else if (needs_validation || (session->txn.open && !session->node->backend->evaluates_remotely))
         rc = nodei_evaluate_and_write(session, table, spec, current, err);
     else if (session->txn.open)
         rc = base_err_set(

@@ -76,7 +76,7 @@ uint64_t nodei_hash_partition(struct base_uuid table_id, struct base_slice pkey)
 }
 
 /* Counts the mutation's partition if it is new. The count stops at one above the limit. */
-static void count_partition(struct nodei_write_checks *checks, struct nodei_tally *tally,
+static void count_partition(struct nodei_write_checks *checks, struct nodei_write_totals *tally,
                             const struct base_mutation *m)
 {
     if (tally->partition_count == BASE_COUNT(checks->partitions))
@@ -94,7 +94,7 @@ static void count_partition(struct nodei_write_checks *checks, struct nodei_tall
  * Without reads, it does so only for a logged write to a transactional table in a cluster, which a
  * nonzero `cluster_size_max` indicates. */
 static int check_partition_count(const struct node_session *session,
-                                 const struct nodei_tally *tally, struct base_err *err)
+                                 const struct nodei_write_totals *tally, struct base_err *err)
 {
     const struct nodei_write_checks *checks = &session->checks;
     size_t count =
@@ -192,7 +192,7 @@ static bool next_mutation(struct walk *walk)
 /* Checks the availability of the partitions of the new mutations. COMMIT uses one level for all
  * mutations, so the earlier ones are checked again if it changes. */
 static int check_replicas(struct walk *walk, const struct nodei_backend *backend,
-                          struct nodei_tally *tally, int consistency, struct base_err *err)
+                          struct nodei_write_totals *tally, int consistency, struct base_err *err)
 {
     const int level = tally->transactional ? BASE_CL_SERIAL : consistency;
     int rc = BASE_OK;
@@ -213,7 +213,7 @@ int nodei_check_buffered_writes(struct node_session *session, const struct base_
         return BASE_OK;
 
     struct nodei_write_checks *checks = &session->checks;
-    struct nodei_tally tally = session->txn.tally;
+    struct nodei_write_totals tally = session->txn.tally;
     struct walk walk = {.session = session, .table = table};
     const size_t len = session->txn.buf.len;
     int rc = BASE_OK;

@@ -37,7 +37,7 @@ void repli_route_set(struct repl *repl, const struct ring_member *member, uint32
         repl->route_count++;
     repl->routes[at] = (struct repli_route){.host_id = member->host_id,
                                             .generation = generation,
-                                            .logged_address = hash_address(member)};
+                                            .ring_address_hash = hash_address(member)};
     memcpy(repl->routes[at].address, address.data, address.len);
 }
 
@@ -49,7 +49,7 @@ void repli_routes_prune(struct repl *repl)
     for (size_t i = repl->route_count; i-- > 0;) {
         int at = ring_member_find(repl->ring, repl->routes[i].host_id);
         const struct ring_member *member = at < 0 ? NULL : &repl->ring->members[at];
-        if (!member || (hash_address(member) != repl->routes[i].logged_address &&
+        if (!member || (hash_address(member) != repl->routes[i].ring_address_hash &&
                         !ring_address_is_placeholder(member->address)))
             repl->routes[i] = repl->routes[--repl->route_count];
     }

@@ -18,7 +18,7 @@ struct repli_route {
     struct base_uuid host_id;
     /* the member's generation (number of starts) when it announced the address */
     uint32_t generation;
-    uint64_t logged_address; /* the hash of its address in the ring at that time */
+    uint64_t ring_address_hash; /* the hash of its address in the ring at that time */
     char address[RING_ADDRESS_LEN_MAX + 1];
 };
 

@@ -51,7 +51,7 @@ static void finish_store_op(struct repl *repl, struct repl_store_op *op)
     repl->writes_before_views -= op->kind == REPL_STORE_WRITE && op->epoch < repl->views_epoch;
     op->done = op->submitter_done;
     if (BASE_UNLIKELY(repl->undecided) && op->kind == REPL_STORE_WRITE && op->rc == BASE_OK)
-        repl->decisions->written(repl, op->group);
+        repl->paxos_hooks->written(repl, op->group);
 }
 
 static void store_op_done(struct repl_store_op *op)
@@ -105,7 +105,8 @@ enum repl_progress repli_store_submit(struct repl *repl, struct repl_store_op *o
         finish_store_op(repl, op);
         return REPL_DONE;
     }
-    bool views = op->kind == REPL_STORE_WRITE && repl->schema->view_count && !op->views_known;
+    bool views =
+        op->kind == REPL_STORE_WRITE && repl->schema->view_count && !op->includes_view_updates;
     enum repl_progress progress = BASE_UNLIKELY(views)
                                       ? repl->views_submit(repl, op)
                                       : repl->ports.store->ops->submit(repl->ports.store, op);

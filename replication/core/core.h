@@ -251,7 +251,7 @@ struct repl {
     int64_t cluster_wall_us, clock_ahead_us;
     /* Whether `cluster_wall_us` is reliable enough to report to coordinator-only nodes: the clocks
      * of all live members have been measured, or those of a majority agree. */
-    bool has_all_clocks;
+    bool is_cluster_time_known;
     /* The last accepted cluster time minus the local monotonic clock. Trusted time checks the
      * system clock against it (base/timestamp/trusted_time.h). */
     int64_t reference_us;
@@ -308,7 +308,7 @@ struct repl {
     /* Replaces the store's `submit` for writes while materialized views exist
      * (replication/view/update.c). */
     enum repl_progress (*views_submit)(struct repl *repl, struct repl_store_op *op);
-    const struct repli_paxos_hooks *decisions; /* the entry points of Paxos */
+    const struct repli_paxos_hooks *paxos_hooks; /* the entry points of Paxos */
     size_t undecided; /* partitions with a possibly chosen write that is not applied here yet */
     /* This node has lost Paxos state, and abstains from voting because it might break a promise
      * that it has forgotten (replication/paxos/recovery.c). */

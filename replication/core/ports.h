@@ -150,9 +150,10 @@ struct repl_store_op {
      * The result is STALE if a table of the group was truncated since (lsm_write_at). A READ that
      * a write depends on can set it too. */
     uint64_t accepted_epoch;
-    bool is_streamed;    /* rows copied from other replicas, which must not delay client writes */
-    bool views_known;    /* internal: the group already includes its materialized view updates */
-    uint64_t timeout_ns; /* longest wait for memory, after which the result is OVERLOADED */
+    bool is_streamed; /* rows copied from other replicas, which must not delay client writes */
+    bool
+        includes_view_updates; /* internal: the group already includes its materialized view updates */
+    uint64_t timeout_ns;       /* longest wait for memory, after which the result is OVERLOADED */
     /* READ: the store opens a source (a partition iterator) for `cmd`, passes it to `consume`, and
      * closes it afterwards. The source includes tombstones. If `cmd` has filters, it yields only
      * live rows, and an index may omit rows that do not match. `consume` runs where it may block
@@ -295,7 +296,7 @@ struct repl_config {
     uint32_t generation; /* counts starts; a higher one supersedes in gossip */
     /* The result of repl_get_counter_id() at the last shutdown, provided that the store has
      * everything written until then. Zero if unknown or uncertain. */
-    struct base_uuid counter_host;
+    struct base_uuid initial_counter_id;
     struct base_versions versions; /* versions that this program supports */
     /* A coordinator-only node may leave `dc` empty to adopt that of its first contact. */
     struct base_slice cluster_name, address, dc, rack;

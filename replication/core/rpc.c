@@ -159,7 +159,7 @@ static void add_clock_sample(const struct repl *repl, const struct repl_inbound 
     uint8_t verb = in->message.verb;
     if (verb != REPL_VERB_GOSSIP && verb != REPL_VERB_ECHO && verb != REPL_VERB_LIVENESS)
         return;
-    if (verb == REPL_VERB_LIVENESS && !repl->has_all_clocks && repl->ring->member_count > 1)
+    if (verb == REPL_VERB_LIVENESS && !repl->is_cluster_time_known && repl->ring->member_count > 1)
         return;
     uint64_t arrived_ns = in->deadline_ns - (uint64_t)in->message.timeout_ms * 1000000u,
              held_ns = repl->now_ns > arrived_ns ? repl->now_ns - arrived_ns : 0;

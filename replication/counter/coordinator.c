@@ -81,7 +81,8 @@ static void start_task(struct repl *repl, struct repli_counter_task *task);
 
 /* Leader selection. */
 
-static struct peer_generation *peer_slot(const struct repl *repl, struct base_uuid host_id)
+static struct peer_generation *get_generation_slot(const struct repl *repl,
+                                                   struct base_uuid host_id)
 {
     return &repl->counters->known[base_get_le64(host_id.b) % PEERS_MAX];
 }
@@ -89,7 +90,7 @@ static struct peer_generation *peer_slot(const struct repl *repl, struct base_uu
 /* Returns the host's cached generation, or 0 if it is unknown. */
 static uint32_t get_cached_generation(const struct repl *repl, struct base_uuid host_id)
 {
-    const struct peer_generation *known = peer_slot(repl, host_id);
+    const struct peer_generation *known = get_generation_slot(repl, host_id);
     return base_uuid_equal(known->host_id, host_id) ? known->generation : 0;
 }
 
@@ -337,7 +338,7 @@ static void call_done(struct repl *repl, struct repli_call *call, int rc,
                       const struct base_message *reply)
 {
     struct repli_counter_task *task = BASE_CONTAINER(call, struct repli_counter_task, call);
-    struct peer_generation *known = peer_slot(repl, task->leader);
+    struct peer_generation *known = get_generation_slot(repl, task->leader);
     struct repli_counter_result result = {
         .rc = rc, .required = 1, .alive = 1, .received = rc == BASE_OK};
     const uint32_t before = get_cached_generation(repl, task->leader);

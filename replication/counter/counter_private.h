@@ -28,7 +28,7 @@ struct repli_counter_update {
     struct base_shared *bytes; /* buffer that holds `mutation`; NULL if the message holds it */
     struct base_uuid table_id;
     struct base_slice pkey;
-    bool only_adds; /* the mutation has no deletions, so it can be merged with others */
+    bool has_only_increments; /* the mutation has no deletions, so it can be merged with others */
     int consistency;
     uint64_t deadline_ns;
     size_t admitted; /* bytes charged to admission control */

@@ -210,7 +210,7 @@ static void replication_done(struct repl_write *write)
 }
 
 /* Returns 15/16 of the time until the round's latest deadline, which leaves time for the reply. */
-static uint64_t time_left(const struct repl *repl, const struct round *r)
+static uint64_t get_time_left_ns(const struct repl *repl, const struct round *r)
 {
     uint64_t now = repli_now(repl), until = 0;
     for (const struct repli_counter_update *update = r->updates; update; update = update->next)
@@ -227,7 +227,7 @@ static void replicate(struct repl *repl, struct round *r)
         .spec = {.mutations = base_buf_view(&r->shards),
                  .mutation_count = 1,
                  .consistency = r->updates->consistency},
-        .timeout_ns = time_left(repl, r),
+        .timeout_ns = get_time_left_ns(repl, r),
         .done = replication_done,
     };
     r->bytes = base_buf_share(&r->shards);
@@ -297,7 +297,7 @@ static enum repl_progress submit_write(struct repl *repl, struct round *r)
     r->store_op.accepted_epoch = r->epoch;
     r->store_op.mutation_count = 1;
     r->store_op.durability = r->durable ? REPL_DURABLE_LOG : REPL_DURABLE_MEMORY;
-    r->store_op.timeout_ns = time_left(repl, r);
+    r->store_op.timeout_ns = get_time_left_ns(repl, r);
     return repli_store_submit(repl, &r->store_op);
 }
 
@@ -391,7 +391,8 @@ static void expire_update(struct repl *repl, struct repli_counter_update *update
 static bool can_merge(const struct repli_counter_update *update,
                       const struct repli_counter_update *first)
 {
-    return update->only_adds && first->only_adds && update->consistency == first->consistency &&
+    return update->has_only_increments && first->has_only_increments &&
+           update->consistency == first->consistency &&
            base_uuid_equal(update->table_id, first->table_id) &&
            base_slice_equal(update->pkey, first->pkey);
 }
@@ -526,7 +527,7 @@ void repli_counter_lead(struct repl *repl, struct repli_counter_update *update)
     }
     update->table_id = m.table_id;
     update->pkey = m.pkey;
-    update->only_adds = base_counters_has_only_increments(&m);
+    update->has_only_increments = base_counters_has_only_increments(&m);
     update->next = NULL;
     struct queue *queue = &leader->queues[base_checksum(m.pkey.data, m.pkey.len) % QUEUE_COUNT];
     bool idle = !queue->head && !queue->round && !queue->running;
@@ -664,7 +665,7 @@ static int leader_open(struct repl *repl, struct base_err *err)
     for (size_t i = 0; i < QUEUE_COUNT; i++)
         leader->queues[i].end = &leader->queues[i].head;
     leader->started_ns = repli_now(repl);
-    leader->counter_id = repl->config.counter_host;
+    leader->counter_id = repl->config.initial_counter_id;
     leader->has_counter_id = !base_uuid_equal(leader->counter_id, none);
     leader->fence = repl->ring->fence;
     leader->ring = repl->ring->moves_count ? ring_state_acquire(repl->ring) : NULL;

@@ -215,7 +215,7 @@ static void update_reference(struct repl *repl)
         median.is_confirmed || (!repl->disputed_ns && base_reference_is_known(repl->reference_us));
     set_reference(repl, is_trusted ? median.us : BASE_REFERENCE_UNCONFIRMED);
     update_own_skew(repl, median.us);
-    repl->has_all_clocks = has_enough_clocks(repl, median.us);
+    repl->is_cluster_time_known = has_enough_clocks(repl, median.us);
 }
 
 void repli_clocks_on_members(struct repl *repl)

@@ -163,7 +163,7 @@ static const struct past_result *find_past_result(struct repl *repl, const struc
  * its own, so a recorded write with the same checksum must be another request's. In that case, and
  * for a local client, whose requests are never duplicated, returns OK: the answer is "not applied".
  * Otherwise returns INTERNAL, and the client is told that the outcome is unknown. */
-static int check_writer_known(struct repl *repl, struct condition *c)
+static int check_stored_by_other_request(struct repl *repl, struct condition *c)
 {
     const struct past_result *all = repl->lwt->results;
     const uint64_t checksum = base_checksum(c->mutation.data, c->mutation.len);
@@ -317,7 +317,7 @@ static enum repl_progress start_condition(struct repl *repl, struct condition *c
                           "this replica is missing a decided Paxos write");
     c->wait = (struct repli_paxos_waiter){.resume = resume_after_wait};
     if (rc == BASE_OK && BASE_UNLIKELY(repl->undecided) &&
-        repl->decisions->defer_read(repl, &c->cmd, &c->wait))
+        repl->paxos_hooks->defer_read(repl, &c->cmd, &c->wait))
         return REPL_PENDING;
     if (rc == BASE_OK)
         return submit_read(repl, c, STAGE_READING);
@@ -327,7 +327,7 @@ static enum repl_progress start_condition(struct repl *repl, struct condition *c
 
 /* Continues after the reads, whose result is `rc`. Submits the write if the conditions hold and
  * range ownership has not changed, and otherwise completes the request. */
-static enum repl_progress write_or_end(struct repl *repl, struct condition *c, int rc)
+static enum repl_progress submit_write_or_finish(struct repl *repl, struct condition *c, int rc)
 {
     if (rc == BASE_OK && c->epoch < repl->ring->fence)
         rc = base_err_set(&c->store_op.err, BASE_E_STALE,
@@ -335,7 +335,7 @@ static enum repl_progress write_or_end(struct repl *repl, struct condition *c, i
     if (rc == BASE_OK && c->evaluation.holds)
         return submit_write(repl, c);
     if (rc == BASE_OK && c->evaluation.is_stored)
-        rc = check_writer_known(repl, c);
+        rc = check_stored_by_other_request(repl, c);
     finish_condition(repl, c, rc, false, rc != BASE_OK && c->evaluation.is_stored);
     return REPL_DONE;
 }
@@ -356,12 +356,12 @@ static enum repl_progress advance_request(struct repl *repl, struct condition *c
         if (rc != BASE_OK || !c->evaluation.holds ||
             !repli_lwt_may_conflict(c->evaluation.table, &c->decoded, c->evaluation.newest_us,
                                     &c->since_us))
-            return write_or_end(repl, c, rc);
+            return submit_write_or_finish(repl, c, rc);
         rc = base_overwrite_find_slices(&c->decoded, 1, &c->arena, &c->cmd.slices);
         return rc == BASE_OK ? submit_read(repl, c, STAGE_RAISING_TIMESTAMPS)
-                             : write_or_end(repl, c, rc);
+                             : submit_write_or_finish(repl, c, rc);
     case STAGE_RAISING_TIMESTAMPS:
-        return write_or_end(repl, c, rc);
+        return submit_write_or_finish(repl, c, rc);
     case STAGE_WRITING:
         break;
     }
@@ -796,7 +796,7 @@ static void route_write(struct repl *repl, struct repl_write *write, uint64_t de
     if (rc == BASE_OK)
         replica = find_replica(repl, write, &rc, &needs_paxos);
     if (rc == BASE_OK && needs_paxos) {
-        repl->decisions->start(repl, write);
+        repl->paxos_hooks->start(repl, write);
         return;
     }
     if (rc == BASE_OK) {

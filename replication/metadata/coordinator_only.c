@@ -64,7 +64,7 @@ struct repli_coordinator_only {
      * invariant 1 is satisfied; at least one report has arrived. */
     bool checkpoint_wanted, liveness_wanted, ready, has_liveness;
     struct repli_incoming_checkpoint incoming; /* the partially received checkpoint */
-    uint64_t liveness_ns;                      /* when the latest report arrived */
+    uint64_t report_received_ns;               /* when the latest report arrived */
     /* the epoch of the latest report, and the end of its schema lease */
     uint64_t lease_epoch, lease_end_ns;
     /* A sweep queries the contacts in turn, without backoff, until one returns a liveness
@@ -74,7 +74,7 @@ struct repli_coordinator_only {
     /* Callers of repli_coordinator_only_await_liveness() that began up to this time need not wait.
      * It is when the latest report was requested, or when a sweep began in which every contact
      * failed. */
-    uint64_t checked_ns;
+    uint64_t liveness_checked_ns;
     bool has_unknown_dc;          /* no member is in the configured data centre */
     bool alive[RING_MEMBERS_MAX]; /* indexed like the ring's members */
     struct forwarded_change *changes;
@@ -330,7 +330,7 @@ static void record_attempt(struct repl *repl, bool ok, const struct base_message
     } else {
         node->attempts++;
         if (node->sweep_tries && --node->sweep_tries == 0)
-            node->checked_ns = node->sweep_began_ns;
+            node->liveness_checked_ns = node->sweep_began_ns;
         next_contact(repl);
         if (!node->ready)
             set_status_text(repl, "no contact point has responded");
@@ -415,11 +415,11 @@ static void on_liveness_response(struct repl *repl, struct repli_call *call, int
         repli_clocks_adopt_cluster_time(repl, call->sent_ns, reply);
         record_lease(repl, call->sent_ns, reply->epoch);
         node->has_liveness = true;
-        node->checked_ns = call->sent_ns;
+        node->liveness_checked_ns = call->sent_ns;
         if (call->sent_ns >= node->sweep_began_ns)
             node->sweep_tries = 0;
         node->liveness_wanted = node->sweep_tries > 0;
-        node->liveness_ns = repli_now(repl);
+        node->report_received_ns = repli_now(repl);
         if (are_all_members_alive(repl))
             repli_timer_disarm(repl, &node->poll);
         else
@@ -499,7 +499,7 @@ static void refresh_liveness(struct repl *repl)
     if (!repli_is_coordinator_only(repl))
         return;
     struct repli_coordinator_only *node = repl->coordinator_only;
-    if (!node->ready || repli_now(repl) - node->liveness_ns < LIVENESS_MAX_AGE_NS)
+    if (!node->ready || repli_now(repl) - node->report_received_ns < LIVENESS_MAX_AGE_NS)
         return;
     node->liveness_wanted = true;
     schedule_request(repl);
@@ -508,7 +508,7 @@ static void refresh_liveness(struct repl *repl)
 bool repli_coordinator_only_await_liveness(struct repl *repl, uint64_t since_ns)
 {
     struct repli_coordinator_only *node = repl->coordinator_only;
-    if (!node || !node->ready || node->checked_ns >= since_ns)
+    if (!node || !node->ready || node->liveness_checked_ns >= since_ns)
         return false;
     if (node->sweep_tries == 0) {
         /* The first pass over the contacts skips dead members, and the second includes them. */
@@ -562,11 +562,11 @@ int repli_coordinator_only_check_contacts(struct repl *repl, bool *is_outdated,
     const struct repli_coordinator_only *node = repl->coordinator_only;
     /* While requests arrive, the report is refreshed after LIVENESS_MAX_AGE_NS. A report of twice
      * that age therefore means that this node has been idle or cannot reach its contacts. */
-    *is_outdated = repli_now(repl) - node->liveness_ns >= 2 * LIVENESS_MAX_AGE_NS;
+    *is_outdated = repli_now(repl) - node->report_received_ns >= 2 * LIVENESS_MAX_AGE_NS;
     if (!*is_outdated)
         refresh_liveness(repl);
-    if (!*is_outdated ||
-        (node->attempts < contact_count(repl) && node->checked_ns <= node->liveness_ns))
+    if (!*is_outdated || (node->attempts < contact_count(repl) &&
+                          node->liveness_checked_ns <= node->report_received_ns))
         return BASE_OK;
     return base_err_set(err, BASE_E_UNAVAILABLE,
                         "no node of the cluster is responding; check that the nodes are running");

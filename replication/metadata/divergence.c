@@ -184,7 +184,7 @@ void repli_divergence_reject(struct repl *repl, struct repl_inbound *in)
  * cluster state, whose logs have therefore diverged.
  *
  * An epoch consists of a group number, a branch number and a counter, from the high bits down. Each
- * recovery increments the group and picks a random branch (ring_group_next()), so two such
+ * recovery increments the group and picks a random branch (ring_next_group_epoch()), so two such
  * recoveries give the same group with different branches. The branch also changes within one log
  * when the counter overflows into it. To exclude that case, the epochs must be at least one whole
  * branch apart. */

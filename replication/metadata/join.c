@@ -330,11 +330,11 @@ void repli_join_form_cluster(struct repl *repl)
 
 /* Returns true if this node may now propose a change that registers its address (invariant 4). The
  * members must have connected to this node, and no other member may be listed at the address,
- * except the one with index `successor_of` (-1 for none), which this node replaces.
+ * except the one with index `replaced_member` (-1 for none), which this node replaces.
  *
  * If another member is listed there, proposes to set that member's address to a placeholder.
  * Whenever the result is false, another step of the state machine follows. */
-static bool claim_address(struct repl *repl, int successor_of)
+static bool claim_address(struct repl *repl, int replaced_member)
 {
     char text[RING_ADDRESS_LEN_MAX + 1];
     int holder = ring_member_find_address(repl->ring, repl->own_address);
@@ -344,7 +344,7 @@ static bool claim_address(struct repl *repl, int successor_of)
         return false;
     }
     repl->join->unconfirmed_attempts = 0;
-    if (holder < 0 || holder == successor_of)
+    if (holder < 0 || holder == replaced_member)
         return true;
     const struct ring_member *m = &repl->ring->members[holder];
     unsigned version = m->gone ? ring_cluster_version(repl->ring) : m->version;

@@ -54,7 +54,7 @@ static void apply_pending(struct repl *repl);
 
 /* The queue. */
 
-static void learned_free(struct repli_chosen_entry *learned)
+static void chosen_entry_free(struct repli_chosen_entry *learned)
 {
     base_buf_fini(&learned->entry);
     free(learned);
@@ -90,7 +90,7 @@ static void queue_insert(struct repl *repl, uint64_t epoch, uint32_t parent,
         return;
     base_buf_init(&learned->entry, entry.len);
     if (base_buf_put_slice(&learned->entry, entry) != BASE_OK) {
-        learned_free(learned);
+        chosen_entry_free(learned);
         return;
     }
     learned->epoch = epoch;
@@ -177,7 +177,7 @@ static void finish_append(struct repl *repl)
     else
         repli_metadata_publish_entry(repl, base_buf_view(&current->entry), schema, ring);
     repli_acceptor_process_queue(repl);
-    learned_free(current);
+    chosen_entry_free(current);
 }
 
 static void submit_append(struct repl *repl)
@@ -238,7 +238,7 @@ static void failed_to_apply(struct repl *repl, int rc, const char *why)
         repli_metadata_stop(repl, BASE_LOG_ERROR, text);
     l->attempts++;
     l->prefer_source = false;
-    learned_free(bad);
+    chosen_entry_free(bad);
 }
 
 /* Returns true if `ring` results from a quorum recovery that excluded this member. (Each recovery
@@ -260,9 +260,9 @@ static bool defer_to_recovery(struct repl *repl, uint64_t epoch)
     if (ring_group(epoch) != ring_group(repl_epoch(repl)) || !repli_quorum_recovery_in_doubt(repl))
         return false;
     while (l->queue)
-        learned_free(queue_pop(l));
+        chosen_entry_free(queue_pop(l));
     l->target = repl_epoch(repl);
-    repli_metadata_resume_recovery(repl);
+    repli_metadata_resume_quorum_recovery(repl);
     return true;
 }
 
@@ -281,7 +281,7 @@ static bool apply_first(struct repl *repl)
     struct repli_learner *l = learner_of(repl);
     struct base_err err = {0};
     if (!matches_last_entry(repl, l->queue->parent)) {
-        learned_free(queue_pop(l));
+        chosen_entry_free(queue_pop(l));
         return false;
     }
     int rc = repli_entry_apply(repl->schema, repl->ring, base_buf_view(&l->queue->entry),
@@ -393,7 +393,7 @@ static void apply_pending(struct repl *repl)
     l->is_applying = true;
     while (!l->current && !repl->metadata->stopped) {
         while (l->queue && l->queue->epoch <= repl_epoch(repl))
-            learned_free(queue_pop(l));
+            chosen_entry_free(queue_pop(l));
         if (!begin_next(repl))
             break;
         submit_append(repl);
@@ -548,7 +548,7 @@ static void start_recovery_round(struct repl *repl)
         repli_now(repl) - l->recovered_ns < RECOVER_NS)
         return;
     l->recovered_ns = repli_now(repl);
-    repli_metadata_recover(repl);
+    repli_metadata_start_recovery_round(repl);
 }
 
 static void on_fetch_response(struct repl *repl, struct repli_call *call, int rc,
@@ -668,39 +668,39 @@ struct repli_fetch_request {
     struct repli_fetch_request *next;
 };
 
-static void serve_free(struct repli_fetch_request *serve)
+static void fetch_request_free(struct repli_fetch_request *request)
 {
-    struct repli_learner *l = learner_of(serve->repl);
+    struct repli_learner *l = learner_of(request->repl);
     struct repli_fetch_request **at = &l->serving;
-    while (*at != serve)
+    while (*at != request)
         at = &(*at)->next;
-    *at = serve->next;
+    *at = request->next;
     l->serving_count--;
-    serve->repl->meta_ops--;
-    base_buf_fini(&serve->body);
-    free(serve);
+    request->repl->meta_ops--;
+    base_buf_fini(&request->body);
+    free(request);
 }
 
-static void finish_serving(struct repli_fetch_request *serve)
+static void finish_serving(struct repli_fetch_request *request)
 {
-    struct repl *repl = serve->repl;
-    static const uint8_t cut = REPLI_FETCH_TRUNCATED;
-    if (serve->op.rc == BASE_OK)
-        repli_reply(repl, serve->in, base_buf_view(&serve->body));
-    else if (serve->op.rc == BASE_E_NOTFOUND)
-        repli_reply(repl, serve->in, base_slice(&cut, 1));
+    struct repl *repl = request->repl;
+    static const uint8_t truncated = REPLI_FETCH_TRUNCATED;
+    if (request->op.rc == BASE_OK)
+        repli_reply(repl, request->in, base_buf_view(&request->body));
+    else if (request->op.rc == BASE_E_NOTFOUND)
+        repli_reply(repl, request->in, base_slice(&truncated, 1));
     else
-        repli_reply_failure(repl, serve->in, serve->op.rc, (struct base_slice){0},
-                            serve->op.err.text);
-    serve_free(serve);
+        repli_reply_failure(repl, request->in, request->op.rc, (struct base_slice){0},
+                            request->op.err.text);
+    fetch_request_free(request);
 }
 
-static void serve_done(struct repl_meta_op *op)
+static void on_log_read_done(struct repl_meta_op *op)
 {
-    struct repli_fetch_request *serve = op->ctx;
-    struct repl *repl = serve->repl;
+    struct repli_fetch_request *request = op->ctx;
+    struct repl *repl = request->repl;
     repli_event_begin(repl);
-    finish_serving(serve);
+    finish_serving(request);
     repli_event_end(repl);
 }
 
@@ -725,33 +725,33 @@ static void serve_entries(struct repl *repl, struct repl_inbound *in, uint64_t a
 {
     struct repli_learner *l = learner_of(repl);
     static const struct base_slice none;
-    struct repli_fetch_request *serve =
-        l->serving_count < SERVING_MAX ? calloc(1, sizeof *serve) : NULL;
-    if (!serve) {
+    struct repli_fetch_request *request =
+        l->serving_count < SERVING_MAX ? calloc(1, sizeof *request) : NULL;
+    if (!request) {
         repli_reply_failure(repl, in, BASE_E_OVERLOADED, none,
                             "too many concurrent reads of the metadata log on this node");
         return;
     }
-    serve->repl = repl;
-    serve->in = in;
-    serve->next = l->serving;
-    l->serving = serve;
+    request->repl = repl;
+    request->in = in;
+    request->next = l->serving;
+    l->serving = request;
     l->serving_count++;
     repl->meta_ops++;
-    base_buf_init(&serve->body, PAGE_BYTES + 2 * REPLI_PROPOSAL_SIZE_MAX - ((size_t)1 << 20));
-    serve->op = (struct repl_meta_op){
+    base_buf_init(&request->body, PAGE_BYTES + 2 * REPLI_PROPOSAL_SIZE_MAX - ((size_t)1 << 20));
+    request->op = (struct repl_meta_op){
         .kind = REPL_META_READ_LOG,
-        .done = serve_done,
+        .done = on_log_read_done,
         .epoch = after + 1,
         .bytes_max = bytes_max < PAGE_BYTES ? (size_t)bytes_max : PAGE_BYTES,
-        .buf = &serve->body,
-        .ctx = serve,
+        .buf = &request->body,
+        .ctx = request,
     };
-    serve->op.rc = base_buf_put_u8(&serve->body, REPLI_FETCH_ENTRIES);
-    if (serve->op.rc == BASE_OK && after < repl_epoch(repl) &&
-        repl->ports.meta->ops->submit(repl->ports.meta, &serve->op) == REPL_PENDING)
+    request->op.rc = base_buf_put_u8(&request->body, REPLI_FETCH_ENTRIES);
+    if (request->op.rc == BASE_OK && after < repl_epoch(repl) &&
+        repl->ports.meta->ops->submit(repl->ports.meta, &request->op) == REPL_PENDING)
         return;
-    finish_serving(serve);
+    finish_serving(request);
 }
 
 void repli_fetch_handle(struct repl *repl, struct repl_inbound *in)
@@ -802,10 +802,10 @@ void repli_learner_close(struct repl *repl)
     BASE_ASSERT(!l->serving);
     if (l->current) {
         repli_applied_fini(&l->applied);
-        learned_free(l->current);
+        chosen_entry_free(l->current);
     }
     while (l->queue)
-        learned_free(queue_pop(l));
+        chosen_entry_free(queue_pop(l));
     discard_checkpoint(l);
     base_buf_fini(&l->incoming.bytes);
     repli_checkpoint_close(repl, &l->checkpoint);

@@ -107,17 +107,17 @@ static struct repli_proposal *detach_proposals(struct repl *repl)
     return list;
 }
 
-/* A sole voter decides an entry by its own durable write, without Paxos (`standalone`). The other
- * members have not heard of such an entry yet, so it is announced to them here. */
+/* A sole voter decides an entry by its own durable write, without Paxos (`is_decided_locally`). The
+ * other members have not heard of such an entry yet, so it is announced to them here. */
 void repli_metadata_publish_entry(struct repl *repl, struct base_slice entry,
                                   struct base_schema *schema, struct ring_state *ring)
 {
     uint64_t epoch = ring->epoch;
-    bool standalone = proposer_of(repl)->standalone;
+    bool is_decided_locally = proposer_of(repl)->is_decided_locally;
     /* Detach the proposals first, because publishing may start new ones for the next entry. */
     struct repli_proposal *list = detach_proposals(repl);
     repli_publish_snapshots(repl, schema, ring);
-    if (standalone)
+    if (is_decided_locally)
         repli_proposer_announce(repl, epoch, entry);
     for (struct repli_proposal *next; list; list = next) {
         next = list->next;
@@ -291,13 +291,13 @@ void repli_change_submit(struct repl *repl, struct repl_change *change)
 }
 
 /* Does nothing, because no client waits for a recovery round. */
-static void on_recovery_done(struct repl_change *change)
+static void on_recovery_round_done(struct repl_change *change)
 {
     (void)change;
 }
 
 /* Starts a recovery round by queueing a proposal with an empty entry. */
-void repli_metadata_recover(struct repl *repl)
+void repli_metadata_start_recovery_round(struct repl *repl)
 {
     struct repl_change *change = &repl->metadata->recovery;
     if (proposer_of(repl)->first || repl->metadata->stopped || repl->closing ||
@@ -306,7 +306,7 @@ void repli_metadata_recover(struct repl *repl)
     struct repli_proposal *proposal = calloc(1, sizeof *proposal);
     if (!proposal)
         return; /* the caller retries */
-    *change = (struct repl_change){.done = on_recovery_done};
+    *change = (struct repl_change){.done = on_recovery_round_done};
     proposal_begin(repl, proposal, change);
 }
 
@@ -355,27 +355,27 @@ struct repli_forwarded_proposal {
     struct repli_forwarded_proposal *next;
 };
 
-static void propose_serve_free(struct repli_forwarded_proposal *serve)
+static void forwarded_proposal_free(struct repli_forwarded_proposal *forwarded)
 {
-    struct repli_forwarded_proposal **at = &serve->repl->metadata->serving;
-    while (*at != serve)
+    struct repli_forwarded_proposal **at = &forwarded->repl->metadata->serving;
+    while (*at != forwarded)
         at = &(*at)->next;
-    *at = serve->next;
-    base_arena_fini(&serve->arena);
-    free(serve);
+    *at = forwarded->next;
+    base_arena_fini(&forwarded->arena);
+    free(forwarded);
 }
 
 static void on_forwarded_change_done(struct repl_change *change)
 {
-    struct repli_forwarded_proposal *serve = change->ctx;
+    struct repli_forwarded_proposal *forwarded = change->ctx;
     uint8_t epoch[BASE_VARINT_LEN_MAX];
     size_t len = (size_t)(base_put_varint(epoch, change->epoch) - epoch);
     if (change->outcome.rc == BASE_OK)
-        repli_reply(serve->repl, serve->in, base_slice(epoch, len));
+        repli_reply(forwarded->repl, forwarded->in, base_slice(epoch, len));
     else
-        repli_reply_failure(serve->repl, serve->in, change->outcome.rc, (struct base_slice){0},
-                            change->outcome.err.text);
-    propose_serve_free(serve);
+        repli_reply_failure(forwarded->repl, forwarded->in, change->outcome.rc,
+                            (struct base_slice){0}, change->outcome.err.text);
+    forwarded_proposal_free(forwarded);
 }
 
 /* Returns true if this request was received before, and otherwise records it. A duplicate must not
@@ -427,40 +427,40 @@ static void handle_propose(struct repl *repl, struct repl_inbound *in)
     size_t serving = 0;
     for (const struct repli_forwarded_proposal *s = repl->metadata->serving; s; s = s->next)
         serving++;
-    struct repli_forwarded_proposal *serve =
-        serving < SERVING_MAX ? calloc(1, sizeof *serve) : NULL;
-    if (!serve) {
+    struct repli_forwarded_proposal *forwarded =
+        serving < SERVING_MAX ? calloc(1, sizeof *forwarded) : NULL;
+    if (!forwarded) {
         repli_reply_failure(repl, in, BASE_E_OVERLOADED, none,
                             "too many changes are queued on this node");
         return;
     }
-    serve->repl = repl;
-    serve->in = in;
-    serve->next = repl->metadata->serving;
-    repl->metadata->serving = serve;
-    base_arena_init(&serve->arena);
-    int rc = base_change_decode(&serve->arena, entry, &serve->decoded, &err);
+    forwarded->repl = repl;
+    forwarded->in = in;
+    forwarded->next = repl->metadata->serving;
+    repl->metadata->serving = forwarded;
+    base_arena_init(&forwarded->arena);
+    int rc = base_change_decode(&forwarded->arena, entry, &forwarded->decoded, &err);
     if (rc == BASE_OK && repl->draining)
         rc = base_err_set(&err, BASE_E_CLOSED, "the contacted node is shutting down");
     if (rc == BASE_OK && repl_stage(repl) != REPL_MEMBER)
         rc = base_err_set(&err, BASE_E_UNAVAILABLE, "the contacted node is not a member: %s",
                           repl_stage_text(repl));
-    if (rc == BASE_OK && serve->decoded.kind == BASE_CHANGE_TOPOLOGY)
+    if (rc == BASE_OK && forwarded->decoded.kind == BASE_CHANGE_TOPOLOGY)
         rc = base_err_set(&err, BASE_E_INVALID, "only a member can propose a membership change");
     if (rc != BASE_OK) {
         repli_reply_failure(repl, in, rc, none, err.text);
-        propose_serve_free(serve);
+        forwarded_proposal_free(forwarded);
         return;
     }
     uint64_t now = repli_now(repl);
-    serve->change = (struct repl_change){
-        .change = &serve->decoded,
+    forwarded->change = (struct repl_change){
+        .change = &forwarded->decoded,
         .timeout_ns = in->deadline_ns > now ? in->deadline_ns - now : 1,
         .agreed = true,
         .done = on_forwarded_change_done,
-        .ctx = serve,
+        .ctx = forwarded,
     };
-    repli_change_submit(repl, &serve->change);
+    repli_change_submit(repl, &forwarded->change);
 }
 
 /* Requests from peers. */
@@ -480,8 +480,8 @@ static void handle_learn(struct repl *repl, struct repl_inbound *in)
          * That works only if the sender's last entry is that predecessor. If it is another one,
          * ignore the announcement; the entry is fetched later. If the sender supplies no hash,
          * there is nothing to compare, and the entry is accepted. */
-        bool has_parent = !in->message.entry_hash || in->message.epoch + 1 == epoch;
-        if (repli_cluster_is_ours(repl, id) && has_parent)
+        bool is_hash_usable = !in->message.entry_hash || in->message.epoch + 1 == epoch;
+        if (repli_cluster_is_ours(repl, id) && is_hash_usable)
             repli_metadata_learn(repl, epoch, in->message.entry_hash, entry);
     }
     repli_drop(repl, in);
@@ -518,7 +518,7 @@ static void epoch_check_fired(struct repl *repl, struct repli_timer *timer)
 {
     repli_timer_arm_after(repl, timer, EPOCH_CHECK_INTERVAL_NS);
     if (repli_quorum_recovery_in_doubt(repl))
-        repli_metadata_recover(repl);
+        repli_metadata_start_recovery_round(repl);
     struct base_uuid peer_id = {0};
     uint64_t greatest = repl_epoch(repl);
     for (size_t i = 0; i < repl->ring->member_count; i++) {
@@ -534,7 +534,7 @@ static void epoch_check_fired(struct repl *repl, struct repli_timer *timer)
 }
 
 /* Resumes a quorum recovery by firing the epoch check now, unless a proposal is in progress. */
-void repli_metadata_resume_recovery(struct repl *repl)
+void repli_metadata_resume_quorum_recovery(struct repl *repl)
 {
     if (!proposer_of(repl)->first)
         repli_timer_arm_after(repl, &repl->metadata->epoch_check_timer, 0);
@@ -565,7 +565,7 @@ static void metadata_start(struct repl *repl)
     base_logf(repl->ports.log, BASE_LOG_WARN,
               "metadata: resuming an interrupted `ringlet cluster recover`; this node applies no "
               "other change until all members that took part in it have responded");
-    repli_metadata_resume_recovery(repl);
+    repli_metadata_resume_quorum_recovery(repl);
 }
 
 static void metadata_close(struct repl *repl)

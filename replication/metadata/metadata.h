@@ -35,15 +35,16 @@ struct repli_topology_proposal {
     void (*done)(struct repl *repl, struct repli_topology_proposal *topology,
                  const struct repl_outcome *outcome);
     struct repl *repl;
-    /* the request that is submitted to the log; it points to `decoded` */
+    /* the request that is submitted to the log; it points to `log_change` */
     struct repl_change change;
-    struct base_change decoded; /* the contents of the log entry, which wrap `bytes` */
-    struct base_buf bytes;      /* the encoded ring change */
-    bool pending;               /* a proposal is in progress, and `done` has not been called yet */
+    struct base_change log_change; /* the contents of the log entry, which wrap `bytes` */
+    struct base_buf bytes;         /* the encoded ring change */
+    bool pending; /* a proposal is in progress, and `done` has not been called yet */
 };
-/* Proposes `what` against the current epoch. The outcome is STALE if another change comes first. */
+/* Proposes `change_to_propose` against the current epoch. The outcome is STALE if another change
+ * comes first. */
 void repli_topology_propose(struct repl *repl, struct repli_topology_proposal *topology,
-                            const struct ring_change *what);
+                            const struct ring_change *change_to_propose);
 /* Cancels a pending proposal without calling `done`, and frees the buffer. */
 void repli_topology_close(struct repl *repl, struct repli_topology_proposal *topology);
 

@@ -240,8 +240,9 @@ BASE_MUST int repli_fetch_request_put(struct base_buf *out, struct base_uuid clu
 struct repli_proposal { /* one client change; stored in its repl_change's `state` */
     struct repl *repl;
     struct repl_change *change;
-    struct base_buf entry;    /* empty for a recovery round; see repli_metadata_recover() */
-    uint64_t epoch;           /* the entry that it competes for */
+    struct base_buf
+        entry;      /* empty for a recovery round; see repli_metadata_start_recovery_round() */
+    uint64_t epoch; /* the entry that it competes for */
     struct repli_timer timer; /* fires at the deadline */
     uint64_t deadline_ns, began_ns;
     bool accept_sent; /* once set, the change may take effect without this node */
@@ -276,7 +277,7 @@ struct repli_proposer {
     uint64_t greatest_round; /* highest round seen so far */
     /* This node is the sole voter, so it decides the entry by a local durable write, without Paxos.
      * The entry is announced to the other members after that write. */
-    bool standalone;
+    bool is_decided_locally;
     /* Rounds for this entry, and consecutive rounds in which no majority responded. */
     unsigned attempts, minority_rounds;
     size_t responded;           /* voters that responded in the last completed round */
@@ -395,9 +396,9 @@ void repli_change_submit(struct repl *repl, struct repl_change *change);
  * the voters have accepted for the next entry. It is used when that entry is known to be chosen but
  * cannot be fetched. It does not start a quorum recovery, but does finish one that this node is in
  * doubt about. Does nothing while a proposal is in progress, because that has the same effect. */
-void repli_metadata_recover(struct repl *repl);
+void repli_metadata_start_recovery_round(struct repl *repl);
 /* Resumes, from a later event, the RECOVER that this node is in doubt about. */
-void repli_metadata_resume_recovery(struct repl *repl);
+void repli_metadata_resume_quorum_recovery(struct repl *repl);
 /* Cancels the proposal of `change`, if there is one, without calling `done`. */
 void repli_change_cancel(struct repl *repl, struct repl_change *change);
 /* Ends a proposal that has timed out or cannot reach a majority, with the outcome from

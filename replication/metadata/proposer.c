@@ -78,7 +78,7 @@ void repli_proposer_reset(struct repl *repl)
     p->tag++;
     p->attempts = p->minority_rounds = 0;
     p->responded = p->voter_count = 0;
-    p->standalone = false;
+    p->is_decided_locally = false;
     p->silent_addresses[0] = 0;
     base_buf_reset(&p->value);
 }
@@ -421,7 +421,7 @@ static void begin_round(struct repl *repl)
     repl->stats.metadata_proposals++;
     if (p->first->entry.len && is_sole_decider(repl)) {
         p->round = REPLI_ROUND_CHOSEN;
-        p->standalone = true;
+        p->is_decided_locally = true;
         p->first->accept_sent = true;
         repli_metadata_learn(repl, p->first->epoch, 0, base_buf_view(&p->first->entry));
         return;

@@ -274,7 +274,7 @@ static void validate_and_propose(struct repli_quorum_recovery *r)
         .host_id = repl->config.host_id,
         .hosts = r->lost,
         .host_count = r->lost_count,
-        .since = ring_group_next(repl_epoch(repl), base_random_u64(repl->ports.random)),
+        .since = ring_next_group_epoch(repl_epoch(repl), base_random_u64(repl->ports.random)),
     };
     base_logf(repl->ports.log, BASE_LOG_WARN,
               "cluster: starting quorum recovery without %zu unresponsive members", r->lost_count);

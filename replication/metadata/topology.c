@@ -14,7 +14,7 @@ static void on_change_done(struct repl_change *change)
 }
 
 void repli_topology_propose(struct repl *repl, struct repli_topology_proposal *t,
-                            const struct ring_change *what)
+                            const struct ring_change *change_to_propose)
 {
     BASE_ASSERT(t->done && !t->pending);
     t->repl = repl;
@@ -22,11 +22,11 @@ void repli_topology_propose(struct repl *repl, struct repli_topology_proposal *t
     if (!t->bytes.len_max)
         base_buf_init(&t->bytes, CHANGE_SIZE_MAX);
     base_buf_reset(&t->bytes);
-    int rc = ring_change_encode(what, &t->bytes);
-    t->decoded = (struct base_change){.kind = BASE_CHANGE_TOPOLOGY,
-                                      .expected_epoch = repl_epoch(repl),
-                                      .topology = base_buf_view(&t->bytes)};
-    t->change = (struct repl_change){.change = &t->decoded, .done = on_change_done, .ctx = t};
+    int rc = ring_change_encode(change_to_propose, &t->bytes);
+    t->log_change = (struct base_change){.kind = BASE_CHANGE_TOPOLOGY,
+                                         .expected_epoch = repl_epoch(repl),
+                                         .topology = base_buf_view(&t->bytes)};
+    t->change = (struct repl_change){.change = &t->log_change, .done = on_change_done, .ctx = t};
     if (rc == BASE_OK) {
         repli_change_submit(repl, &t->change);
         return;

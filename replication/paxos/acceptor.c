@@ -453,7 +453,7 @@ static void reserve_ballots(struct repl *repl, uint64_t ballot)
 /* Returns whether the local rows are inconclusive, because a value that may have been chosen is not
  * written here, or because the value is a part (one partition's share) of a multi-partition
  * transaction that is not yet complete in all its partitions. */
-static bool lacks_write(const struct repli_instance *i)
+static bool has_inconclusive_rows(const struct repli_instance *i)
 {
     return i->accepted && (!i->written || repli_instance_is_part(i));
 }
@@ -461,7 +461,7 @@ static bool lacks_write(const struct repli_instance *i)
 /* Returns whether PREPAREs must wait until the accepted value is written or its recovery starts. */
 static bool is_undecided(const struct repl *repl, const struct repli_instance *i)
 {
-    return lacks_write(i) && !i->recovering && i->recover_at_ns > repli_now(repl);
+    return has_inconclusive_rows(i) && !i->recovering && i->recover_at_ns > repli_now(repl);
 }
 
 /* Returns whether this PREPARE must wait for an undecided value. A deep PREPARE is sent to complete
@@ -511,7 +511,7 @@ static void try_promise(struct repl *repl, struct repli_paxos_request *request)
         reject_ballot(repl, request, promised_ballot);
     } else if (is_blocked_by_undecided(repl, i, request) ||
                (is_lease_taken(repl, i, request) &&
-                (request->waits || (!request->deep && lacks_write(i))))) {
+                (request->waits || (!request->deep && has_inconclusive_rows(i))))) {
         wait_for_lease(i, request);
         repli_instance_arm_timer(repl, i);
     } else if (!request->deep && is_lease_taken(repl, i, request) && request->read_spec.len) {

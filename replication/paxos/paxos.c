@@ -68,7 +68,7 @@ static bool drop_accepted(struct repl *repl)
     return is_empty;
 }
 
-static const struct repli_paxos_hooks decisions = {
+static const struct repli_paxos_hooks paxos_hooks = {
     .decode_records = repli_paxos_decode_records,
     .drop_accepted = drop_accepted,
     .has_unresolved_before_move = has_unresolved_before_move,
@@ -112,7 +112,7 @@ static int paxos_open(struct repl *repl, struct base_err *err)
         return base_err_no_memory(err, "cluster: conditional writes");
     subsystem->awaiting_reservation_end = &subsystem->awaiting_reservation;
     subsystem->load_retry_timer.fired = on_load_retry;
-    repl->decisions = &decisions;
+    repl->paxos_hooks = &paxos_hooks;
     return BASE_OK;
 }
 
@@ -155,7 +155,7 @@ static void paxos_close(struct repl *repl)
         waits->resume(repl, waits);
     }
     repli_paxos_free_instances(repl);
-    repl->decisions = NULL;
+    repl->paxos_hooks = NULL;
     repl->undecided = 0;
     free(subsystem->promises);
     free(subsystem);

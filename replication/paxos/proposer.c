@@ -62,7 +62,7 @@ struct repli_proposal {
     bool holds;           /* the conditions hold on the rows returned so far */
     bool own;             /* the proposed mutation is ours */
     bool may_be_accepted; /* some acceptor may have accepted ours */
-    bool is_sealing;      /* an empty value is proposed, to make the outcome of ours final */
+    bool is_finalizing;   /* an empty value is proposed, to make the outcome of ours final */
     bool is_final;        /* ours has taken effect, or never will */
     struct base_slice own_mutation; /* our own value, as proposed */
     uint64_t last_own_ballot;       /* the last ballot under which we proposed it */
@@ -197,7 +197,7 @@ static bool has_local_replica(const struct repl *repl, const struct ring_set *se
  * this data centre only. A majority of the whole cluster need not overlap with that majority, so it
  * could complete a value that has been superseded. The exception is a range that is moving out of
  * this data centre altogether: its value is completed by a global majority. */
-static bool holds_local_value(struct repl *repl, const struct repli_round *round)
+static bool holds_local_serial_value(struct repl *repl, const struct repli_round *round)
 {
     const struct repli_instance *i = repli_instance_find(repl, &round->table_id, round->pkey);
     const struct base_table *table = base_schema_table_by_id(repl->schema, round->table_id);
@@ -227,7 +227,8 @@ static int plan_round(struct repl *repl, struct repli_proposal *p, struct repl_o
     const int level = !p->write || p->write->spec.consistency == BASE_CL_ANY
                           ? BASE_CL_ONE
                           : p->write->spec.consistency;
-    const bool local = p->write ? p->write->spec.local_serial : holds_local_value(repl, &p->round);
+    const bool local =
+        p->write ? p->write->spec.local_serial : holds_local_serial_value(repl, &p->round);
     int rc = repli_round_plan(repl, &p->round, &p->arena, level, local, outcome);
     return rc == BASE_OK && p->conditions.len
                ? base_conditions_check(p->conditions, p->round.table, &outcome->err)
@@ -238,7 +239,7 @@ static void begin_round(struct repl *repl, struct repli_proposal *p)
 {
     struct repl_outcome unused_outcome = {0};
     p->phase = PHASE_PREPARE;
-    p->holds = p->is_sealing = false;
+    p->holds = p->is_finalizing = false;
     if (p->round.outdated && repl_epoch(repl) <= p->round.epoch) {
         p->phase = PHASE_WAITING;
         repli_timer_arm_after(repl, &p->retry_timer, RETRY_NS);
@@ -271,7 +272,7 @@ static void schedule_retry(struct repl *repl, struct repli_proposal *p, uint64_t
 
 /* Starts the commit of the chosen value. An empty value needs no write, so its round is done at
  * once. */
-static void write_chosen(struct repl *repl, struct repli_proposal *p)
+static void commit_chosen_value(struct repl *repl, struct repli_proposal *p)
 {
     const struct repli_round *r = &p->round;
     struct repli_value value;
@@ -398,7 +399,7 @@ static void fail_as_superseded(struct repl *repl, struct repli_proposal *p)
  * after the client has been given the error. To prevent that, an empty value is first chosen under
  * the current, higher ballot. That step is skipped if the promises show that our last ballot or a
  * later one has been chosen already. */
-static void seal_outcome(struct repl *repl, struct repli_proposal *p)
+static void finalize_unknown_outcome(struct repl *repl, struct repli_proposal *p)
 {
     struct base_slice empty;
     uint64_t done;
@@ -409,7 +410,7 @@ static void seal_outcome(struct repl *repl, struct repli_proposal *p)
     } else if (make_empty_mutation(p, p->round.table_id, p->round.pkey, &empty) == BASE_OK &&
                append_id(repl, p, &empty) == BASE_OK) {
         p->own = false;
-        p->is_sealing = true;
+        p->is_finalizing = true;
         propose(repl, p, empty);
     } else {
         release_promises(repl, p);
@@ -462,7 +463,7 @@ static bool evaluate_conditions(struct repl *repl, struct repli_proposal *p, boo
         p->own = true;
         propose(repl, p, p->own_mutation);
     } else if (majority_promised && p->may_be_accepted && !is_empty) {
-        seal_outcome(repl, p);
+        finalize_unknown_outcome(repl, p);
     } else if (!proposes) {
         respond_with_result(repl, p, evaluation.holds, base_buf_view(&evaluation.current));
     }
@@ -585,7 +586,7 @@ static void write_at_level(struct repl *repl, struct repli_proposal *p)
  * acceptances also satisfy the client's consistency level. */
 static void finish_accept(struct repl *repl, struct repli_proposal *p, bool level_met)
 {
-    write_chosen(repl, p);
+    commit_chosen_value(repl, p);
     if (p->write && p->own && level_met && !repli_round_level_needs_all(repl, &p->round)) {
         p->write->outcome.required = p->round.serial.required;
         p->write->outcome.received = repli_round_count_votes(&p->round, REPLI_VOTE_AGREED);
@@ -593,9 +594,10 @@ static void finish_accept(struct repl *repl, struct repli_proposal *p, bool leve
     } else if (p->write && p->own) {
         p->is_final = true;
         write_at_level(repl, p);
-    } else if (p->is_sealing) {
+    } else if (p->is_finalizing) {
         fail_as_superseded(repl, p);
-        /* We have completed another proposer's value, so start again with ours. The replicas respond
+        /* We have completed another proposer's value, so start again with ours. The replicas
+         * respond
      * once they have written that value. */
     } else if (p->write) {
         p->deep = false;

@@ -125,12 +125,12 @@ struct prune_write {
         deferred_entries;
     /* The write ends a round that began before range ownership last changed, and is counted in
      * `older_prune_writes`. */
-    bool is_older;
+    bool predates_ring_change;
 };
 
 static void prune_write_free(struct prune_write *prune_write)
 {
-    prune_write->repl->paxos->older_prune_writes -= prune_write->is_older;
+    prune_write->repl->paxos->older_prune_writes -= prune_write->predates_ring_change;
     base_buf_fini(&prune_write->group);
     base_buf_fini(&prune_write->deferred_entries);
     free(prune_write);
@@ -205,8 +205,8 @@ static int end_round(struct repl *repl, struct prune_write *prune_write,
     if (written && i->accepted && i->accepted < ballot && !i->written)
         repli_instance_reject_waiters(repl, i);
     if (end != END_RELEASED && i->accepted && i->accepted <= ballot) {
-        if (!prune_write->is_older && repli_instance_predates_ring_change(repl, i)) {
-            prune_write->is_older = true;
+        if (!prune_write->predates_ring_change && repli_instance_predates_ring_change(repl, i)) {
+            prune_write->predates_ring_change = true;
             repl->paxos->older_prune_writes++;
         }
         base_shared_release(i->value);

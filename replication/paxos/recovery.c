@@ -201,8 +201,9 @@ static bool poll_member(struct repl *repl, struct repli_paxos_recovery *r, size_
     return peer->is_recovered;
 }
 
-/* Completes write_floor(). Releases the fences (ranges marked as possibly lost) of the Paxos tables
- * and resumes voting, unless the write failed or a new loss has restarted the recovery. */
+/* Completes rewrite_reservation(). Releases the fences (ranges marked as possibly lost) of the
+ * Paxos tables and resumes voting, unless the write failed or a new loss has restarted the
+ * recovery. */
 static void end_recovery(struct repl_store_op *op)
 {
     struct repl *repl = op->ctx;
@@ -220,7 +221,7 @@ static void end_recovery(struct repl_store_op *op)
 }
 
 /* Rewrites the ballot reservation, whose row may have been lost, and then ends the recovery. */
-static void write_floor(struct repl *repl, struct repli_paxos_recovery *r)
+static void rewrite_reservation(struct repl *repl, struct repli_paxos_recovery *r)
 {
     const struct repli_paxos *subsystem = repl->paxos;
     base_buf_reset(&r->group);
@@ -254,7 +255,7 @@ static void poll_members(struct repl *repl, struct repli_timer *timer)
         if (!repli_is_self(repl, repl->ring->members[member].host_id))
             all_recovered &= poll_member(repl, r, member);
     if (all_recovered && !r->is_writing)
-        write_floor(repl, r);
+        rewrite_reservation(repl, r);
 }
 
 void repli_paxos_on_fences(struct repl *repl)

@@ -440,7 +440,8 @@ static void commit(struct repl *repl, struct transaction *t)
 /* Executing a client's transaction. */
 
 /* Encodes the read commands for this partition into part->read_spec. */
-static int put_reads(struct transaction *t, const struct base_transaction *spec, struct part *part)
+static int encode_part_reads(struct transaction *t, const struct base_transaction *spec,
+                             struct part *part)
 {
     struct base_buf read_spec, command;
     int rc = BASE_OK;
@@ -787,17 +788,17 @@ static void on_all_agreed(struct repl *repl, struct transaction *t)
 /* Handles a phase that can no longer reach a majority in some partition. */
 static void on_rejected(struct repl *repl, struct transaction *t)
 {
-    bool by_ballot = false, outdated = false;
+    bool is_ballot_rejected = false, outdated = false;
     for (size_t i = 0; i < t->part_count; i++) {
         const struct repli_round *r = &t->parts[i].round;
-        by_ballot |= repli_round_count_votes(r, REPLI_VOTE_REFUSED) > 0;
+        is_ballot_rejected |= repli_round_count_votes(r, REPLI_VOTE_REFUSED) > 0;
         outdated |= r->outdated;
     }
     if (t->phase == PHASE_ACCEPT)
         begin_resolution(repl, t);
     else
         schedule_retry(repl, t,
-                       by_ballot && !outdated && !t->may_be_accepted
+                       is_ballot_rejected && !outdated && !t->may_be_accepted
                            ? 0
                            : RETRY_NS + base_random_u64(repl->ports.random) % RETRY_NS);
 }
@@ -904,7 +905,7 @@ static int admit_client_transaction(struct repl *repl, struct repl_transaction *
     for (size_t i = 0; i < spec->partition_count && rc == BASE_OK; i++)
         rc = add_part(t, &spec->partitions[i]);
     for (size_t i = 0; i < t->part_count && rc == BASE_OK; i++)
-        rc = put_reads(t, spec, &t->parts[i]);
+        rc = encode_part_reads(t, spec, &t->parts[i]);
     if (rc == BASE_OK)
         rc = put_footprints(t, spec);
     if (rc != BASE_OK) {

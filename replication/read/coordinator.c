@@ -360,7 +360,7 @@ static void retry_timer_fired(struct repl *repl, struct repli_timer *timer)
  * coordinator-only node (one without tokens or data) may not have learned of a change yet, so it
  * always retries after UNAVAILABLE. It also retries after a TIMEOUT well before the deadline, which
  * means that a connection broke. */
-static bool retry_unavailable(struct read_state *s, int rc)
+static bool should_retry_unavailable(struct read_state *s, int rc)
 {
     const bool may_be_outdated =
         repli_is_coordinator_only(s->repl)
@@ -400,7 +400,8 @@ static void on_round_failed(struct read_state *s, int rc)
         end_stale_page(s);
         return;
     }
-    if ((rc != BASE_E_STALE && !retry_unavailable(s, rc)) || repli_now(repl) >= s->deadline_ns) {
+    if ((rc != BASE_E_STALE && !should_retry_unavailable(s, rc)) ||
+        repli_now(repl) >= s->deadline_ns) {
         page_end(s, rc);
         return;
     }

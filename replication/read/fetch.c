@@ -412,7 +412,7 @@ static void request_subrange_digests(struct repli_fetch *f)
 }
 
 /* Handles a digest mismatch by requesting pages from the same replicas. */
-static void begin_full(struct repli_fetch *f)
+static void begin_full_read(struct repli_fetch *f)
 {
     bool skipped = f->request.limits.partition_rows_max != UINT64_MAX;
     f->phase = f->request.by_index || f->request.cmd.unrepaired_s ? REPLI_FETCH_ROW_KEYS
@@ -570,7 +570,7 @@ static struct repli_contact *take_spare_contact(struct repli_fetch *f)
 /* Finds a substitute for each replica whose repair failed, for example on a full disk, and sends it
  * the whole merged page. The data that was read must still reach the same number of replicas.
  * Returns false if there is no spare replica or memory is exhausted. */
-static bool repair_substitutes(struct repli_fetch *f)
+static bool send_repairs_to_substitutes(struct repli_fetch *f)
 {
     for (struct repli_contact *c = f->contacts; c; c = c->next) {
         if (!c->repair_failed)
@@ -601,7 +601,7 @@ static void step_repair(struct repli_fetch *f)
         if (c->state == REPLI_CONTACT_RESPONDED && c->repair_count)
             return; /* a repair is still in flight */
     }
-    if (f->failure_rank > 0 && f->failure_rc != BASE_E_STALE && repair_substitutes(f))
+    if (f->failure_rank > 0 && f->failure_rc != BASE_E_STALE && send_repairs_to_substitutes(f))
         return;
     if (f->failure_rank >
         /* The repair may have been written. A retry is safe, but the consistency level was not
@@ -663,7 +663,7 @@ static void step_compare(struct repli_fetch *f)
     if (repli_compare_next(f))
         request_subrange_digests(f);
     else
-        begin_full(f);
+        begin_full_read(f);
 }
 
 /* Advances phases FIRST, ROW_KEYS and FULL. Contacts more replicas if responses are missing, and
@@ -693,11 +693,11 @@ static void step_requests(struct repli_fetch *f)
     else if (f->repair_bytes && repli_compare_begin(f, page))
         request_subrange_digests(f);
     else
-        begin_full(f);
+        begin_full_read(f);
 }
 
 /* Enters phase FIRST and schedules the speculative retry. */
-static void begin_first(struct repli_fetch *f)
+static void begin_digest_read(struct repli_fetch *f)
 {
     uint64_t now = repli_now(f->repl), left = f->deadline_ns > now ? f->deadline_ns - now : 0;
     f->phase = REPLI_FETCH_FIRST;
@@ -717,7 +717,7 @@ static void begin_first(struct repli_fetch *f)
 
 /* Enters phase CHOOSE. The local node supplies the counts if it is a candidate, which saves a
  * message. */
-static void begin_choose(struct repli_fetch *f, uint64_t left_ns)
+static void begin_index_choice(struct repli_fetch *f, uint64_t left_ns)
 {
     size_t at = f->member_count - 1;
     while (at && !repli_is_self(f->repl, f->ring->members[f->members[at]].host_id))
@@ -731,7 +731,7 @@ static void begin_choose(struct repli_fetch *f, uint64_t left_ns)
 }
 
 /* Enters phase FIRST once the index counts have arrived, failed or taken too long. */
-static void step_choose(struct repli_fetch *f)
+static void step_index_choice(struct repli_fetch *f)
 {
     if (f->contacts && f->contacts->state == REPLI_CONTACT_PENDING && !f->is_speculation_due)
         return;
@@ -739,7 +739,7 @@ static void step_choose(struct repli_fetch *f)
         repli_index_choice_apply_counts(f, NULL);
     repli_timer_disarm(f->repl, &f->speculation);
     repli_fetch_release_contacts(f);
-    begin_first(f);
+    begin_digest_read(f);
 }
 
 static void fetch_step(struct repli_fetch *f)
@@ -754,7 +754,7 @@ static void fetch_step(struct repli_fetch *f)
             finish(f, base_err_set(&f->err, BASE_E_STALE,
                                    "range ownership changed during the request"));
         else if (f->phase == REPLI_FETCH_CHOOSE_INDEX)
-            step_choose(f);
+            step_index_choice(f);
         else if (f->phase == REPLI_FETCH_REPAIR)
             step_repair(f);
         else if (f->phase == REPLI_FETCH_COMPARE)
@@ -791,8 +791,8 @@ void repli_fetch_start(struct repli_fetch *f)
     f->is_speculation_due = false;
     repli_timer_arm(repl, &f->timer, f->deadline_ns);
     if (repli_needs_index_choice(f))
-        begin_choose(f, left);
+        begin_index_choice(f, left);
     else
-        begin_first(f);
+        begin_digest_read(f);
     fetch_step(f);
 }

@@ -3,10 +3,10 @@
  *
  * The command's range is split where the replica set changes. Adjacent ranges form one subrange as
  * long as the live replicas they have in common can satisfy the consistency level. The subranges
- * ("slots") are queued in token order. The first `factor` are fetched concurrently, and their
- * results are returned in order. This concurrency factor starts at 1, and is then the estimated
- * number of subranges that the remaining rows will take. It is at most 32, and concurrency is
- * further limited to what fits into PAGES_MAX pages, going by the sizes seen so far.
+ * ("slots") are queued in token order. The first `concurrency_factor` are fetched concurrently, and
+ * their results are returned in order. This concurrency factor starts at 1, and is then the
+ * estimated number of subranges that the remaining rows will take. It is at most 32, and
+ * concurrency is further limited to what fits into PAGES_MAX pages, going by the sizes seen so far.
  *
  * Invariants:
  *  1. The queue and the tokens after `next_after` are exactly what has not been returned yet.
@@ -54,12 +54,12 @@ struct repli_range {
     int64_t next_after;        /* tokens after this one are not queued yet */
     bool is_fully_queued;      /* the queue reaches the end of the command's range */
     bool avoids_combining; /* a replica has lost data, so adjacent ranges are no longer combined */
-    unsigned factor;       /* the concurrency factor */
-    size_t index_choice;   /* the filter whose index is used; passed from fetch to fetch */
+    unsigned concurrency_factor; /* the concurrency factor */
+    size_t index_choice;         /* the filter whose index is used; passed from fetch to fetch */
     uint64_t subranges_done, rows_seen, bytes_seen; /* totals of the finished subranges */
     /* The current page. The flags mean: a page is requested; range_step() is running; it must make
      * another iteration; it must free the range when it returns. */
-    bool active, is_stepping, needs_step, freed;
+    bool is_page_in_progress, is_stepping, needs_step, is_free_deferred;
     uint64_t rows_wanted, partition_row_limit, began_ns, deadline_ns;
     struct base_buf out, end; /* the page, and its last position */
     size_t end_pkey_len;
@@ -90,7 +90,7 @@ struct repli_range *repli_range_new(struct repl *repl, const struct repl_read *r
         .ctx = ctx,
         .next_after = cmd->token_after,
         .is_fully_queued = cmd->token_after >= cmd->token_upto,
-        .factor = 1,
+        .concurrency_factor = 1,
         .index_choice = SIZE_MAX,
     };
     base_buf_init(&range->out, PAGE_BYTES_MAX);
@@ -110,8 +110,8 @@ void repli_range_free(struct repli_range *range)
 {
     if (!range)
         return;
-    range->active = range->needs_step = false;
-    range->freed = true;
+    range->is_page_in_progress = range->needs_step = false;
+    range->is_free_deferred = true;
     if (range->is_stepping)
         return; /* range_step() is still using the queue, and frees it afterwards */
     while (range->head) {
@@ -250,8 +250,8 @@ static int plan_slot(struct slot *slot)
 
 static void page_end(struct repli_range *range, int rc, bool more)
 {
-    BASE_ASSERT(range->active);
-    range->active = false;
+    BASE_ASSERT(range->is_page_in_progress);
+    range->is_page_in_progress = false;
     range->result.rc = rc;
     range->result.more = more;
     range->done(range, range->ctx); /* may free the range or request the next page */
@@ -299,7 +299,7 @@ static void on_slot_fetched(struct repli_fetch *f)
          * candidates only the replicas common to all of them, which may leave no substitute. Plan
          * the slot again without combining. */
         range->avoids_combining = true;
-    } else if (range->active) {
+    } else if (range->is_page_in_progress) {
         struct repl_outcome *outcome = &range->result.outcome;
         outcome->received = f->received;
         outcome->failures = f->failures;
@@ -477,9 +477,11 @@ static void update_concurrency(struct repli_range *range, const struct slot *slo
         range->rows_wanted > range->result.rows ? range->rows_wanted - range->result.rows : 1;
     double per_subrange = (double)range->rows_seen / (double)range->subranges_done,
            need = per_subrange > 0 ? (double)left / per_subrange : SUBRANGES_MAX;
-    range->factor = need >= SUBRANGES_MAX ? SUBRANGES_MAX : need < 1 ? 1 : (unsigned)need + 1;
-    if (range->factor > SUBRANGES_MAX)
-        range->factor = SUBRANGES_MAX;
+    range->concurrency_factor = need >= SUBRANGES_MAX ? SUBRANGES_MAX
+                                : need < 1            ? 1
+                                                      : (unsigned)need + 1;
+    if (range->concurrency_factor > SUBRANGES_MAX)
+        range->concurrency_factor = SUBRANGES_MAX;
 }
 
 /* Appends the first slot's result to the page, and completes the page if it has to end there. */
@@ -533,18 +535,20 @@ static bool has_fetch_budget(const struct repli_range *range)
     return bytes + per_subrange <= PAGES_MAX * page;
 }
 
-/* Fetches the first `factor` subranges, extending the queue if it is shorter. */
+/* Fetches the first `concurrency_factor` subranges, extending the queue if it is shorter. */
 static int start_more_fetches(struct repli_range *range)
 {
     unsigned n = 0;
     int rc = BASE_OK;
     for (struct slot *slot = range->head;
-         rc == BASE_OK && slot && n < range->factor && range->active; slot = slot->next, n++) {
+         rc == BASE_OK && slot && n < range->concurrency_factor && range->is_page_in_progress;
+         slot = slot->next, n++) {
         if (slot->state == SLOT_IDLE && has_fetch_budget(range))
             rc = start_slot_fetch(slot);
     }
-    while (rc == BASE_OK && range->active && range->count < range->factor &&
-           !range->is_fully_queued && has_fetch_budget(range))
+    while (rc == BASE_OK && range->is_page_in_progress &&
+           range->count < range->concurrency_factor && !range->is_fully_queued &&
+           has_fetch_budget(range))
         rc = queue_next_subrange(range);
     return rc;
 }
@@ -555,11 +559,11 @@ static void range_step(struct repli_range *range)
     if (range->is_stepping)
         return;
     range->is_stepping = true;
-    while (range->needs_step && range->active) {
+    while (range->needs_step && range->is_page_in_progress) {
         range->needs_step = false;
-        while (range->active && range->head && range->head->state == SLOT_READY)
+        while (range->is_page_in_progress && range->head && range->head->state == SLOT_READY)
             emit_head_slot(range);
-        if (range->needs_step || !range->active)
+        if (range->needs_step || !range->is_page_in_progress)
             continue;
         if (!range->head && range
                                 /* The range is exhausted or was empty, so this is the last page. */
@@ -570,19 +574,19 @@ static void range_step(struct repli_range *range)
             continue;
         }
         int rc = start_more_fetches(range);
-        if (rc != BASE_OK && range->active)
+        if (rc != BASE_OK && range->is_page_in_progress)
             page_fail(range, rc);
     }
     range->is_stepping = false;
-    if (range->freed)
+    if (range->is_free_deferred)
         repli_range_free(range);
 }
 
 void repli_range_page(struct repli_range *range, uint64_t rows_wanted, uint64_t partition_row_limit,
                       uint64_t deadline_ns)
 {
-    BASE_ASSERT(!range->active && rows_wanted > 0);
-    range->active = true;
+    BASE_ASSERT(!range->is_page_in_progress && rows_wanted > 0);
+    range->is_page_in_progress = true;
     range->rows_wanted = rows_wanted;
     range->partition_row_limit = partition_row_limit;
     range->began_ns = repli_now(range->repl);

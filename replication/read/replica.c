@@ -373,12 +373,12 @@ static bool begin_or_wait(struct repl *repl, struct repli_replica_read *r)
     if (repl->closing && r->rc == BASE_OK)
         r->rc = base_err_set(&r->err, BASE_E_CLOSED, "this node is shutting down");
     if (BASE_UNLIKELY(repl->is_abstaining) && r->rc == BASE_OK && !r->request.skip_paxos_wait &&
-        !repl->decisions->may_read(repl, &r->request.cmd))
+        !repl->paxos_hooks->may_read(repl, &r->request.cmd))
         r->rc = base_err_set(&r->err, BASE_E_BUSY,
                              "this replica has lost Paxos state and serves only reads at ONE until "
                              "the range's other replicas have completed all earlier rounds");
     if (BASE_UNLIKELY(repl->undecided) && r->rc == BASE_OK && !r->request.skip_paxos_wait &&
-        repl->decisions->defer_read(repl, &r->request.cmd, &r->wait))
+        repl->paxos_hooks->defer_read(repl, &r->request.cmd, &r->wait))
         return false;
     return continue_read(r);
 }
@@ -499,7 +499,7 @@ void repli_replica_read_handle(struct repl *repl, struct repl_inbound *in)
         return;
     }
     if (in->message.verb == REPL_VERB_COPY &&
-        (repl->writes_before_move > 0 || repl->decisions->has_unresolved_before_move(repl) ||
+        (repl->writes_before_move > 0 || repl->paxos_hooks->has_unresolved_before_move(repl) ||
          repli_now(repl) < repl->reads->throttle_until_ns)) {
         defer_copy(repl, in);
         return;

@@ -38,7 +38,7 @@ static void report_repair(struct repl *repl)
         repli_timer_arm_after(repl, &subsystem->auto_repair_timer, REPORT_RETRY_NS);
         return;
     }
-    repli_topology_propose(repl, &subsystem->repaired,
+    repli_topology_propose(repl, &subsystem->repaired_proposal,
                            &(struct ring_change){.kind = RING_CHANGE_REPAIRED,
                                                  .host_id = repl->config.host_id,
                                                  .repaired_s = subsystem->began_s,
@@ -48,7 +48,7 @@ static void report_repair(struct repl *repl)
 static void retry_report(struct repl *repl, struct repli_timer *timer)
 {
     (void)timer;
-    if (!repl->repairs->repaired.pending)
+    if (!repl->repairs->repaired_proposal.pending)
         report_repair(repl);
 }
 
@@ -173,7 +173,7 @@ static void interrupt_run(struct repl *repl, struct repli_timer *timer)
 
 void repli_auto_repair_open(struct repl *repl)
 {
-    repl->repairs->repaired.done = on_report_decided;
+    repl->repairs->repaired_proposal.done = on_report_decided;
 }
 
 void repli_auto_repair_on_epoch(struct repl *repl)
@@ -191,6 +191,6 @@ void repli_auto_repair_on_epoch(struct repl *repl)
 
 void repli_auto_repair_close(struct repl *repl)
 {
-    repli_topology_close(repl, &repl->repairs->repaired);
+    repli_topology_close(repl, &repl->repairs->repaired_proposal);
     repli_timer_disarm(repl, &repl->repairs->auto_repair_timer);
 }

@@ -163,7 +163,7 @@ static void advance_recovery(struct repl *repl, struct repli_timer *timer)
     save_current_time(repl);
     if (!repl->is_too_old || self < 0 || subsystem->rebuild.pending || repl->draining)
         return;
-    if (!repl->decisions->drop_accepted(repl)) {
+    if (!repl->paxos_hooks->drop_accepted(repl)) {
         repli_timer_arm_after(repl, timer, RETRY_NS);
     } else if (subsystem->is_data_invalidated) {
         repl->is_too_old = false;

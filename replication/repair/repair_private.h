@@ -103,9 +103,9 @@ struct repli_repairs {
     size_t replica_step_count;     /* peers' session steps in progress here */
     /* The remaining fields belong to auto_repair.c. */
     struct repl_repair auto_repair;
-    struct repli_timer auto_repair_timer;    /* starts or interrupts a run, or retries its report */
-    struct repli_topology_proposal repaired; /* reports a run to the metadata log */
-    uint64_t since;                          /* epoch at which the auto repair began */
+    struct repli_timer auto_repair_timer; /* starts or interrupts a run, or retries its report */
+    struct repli_topology_proposal repaired_proposal; /* reports a run to the metadata log */
+    uint64_t since;                                   /* epoch at which the auto repair began */
     /* The time that the run reports as repaired, in wall-clock seconds. It is an hour before the
      * run's start, because a deletion with an earlier time may still have been in flight to the
      * replicas when the run began. */

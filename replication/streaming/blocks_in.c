@@ -350,7 +350,8 @@ static void call_done(struct repl *repl, struct repli_call *call, int rc,
     } else if (d->state == TRANSFERRING && lost && ++d->tries < TRIES_MAX) {
         d->timer.fired = retry_piece;
         repli_timer_arm_after(repl, &d->timer, RETRY_NS);
-        /* NOSPACE is retried indefinitely, which is meant for the local disk. If the source's disk is
+        /* NOSPACE is retried indefinitely, which is meant for the local disk. If the source's disk
+         * is
      * full, use another code, so that the session ends and the caller can copy by rows. */
     } else {
         fail_attempt(d, rc == BASE_E_NOSPACE ? BASE_E_UNAVAILABLE : rc,

@@ -218,8 +218,8 @@ static bool is_read_replica(const struct ring_range *range, int self)
 
 /* Returns whether this node is a read replica for the whole span. Otherwise it may no longer have
  * the rows. */
-static bool has_rows(const struct repl *repl, const struct ring_placement *placement,
-                     const struct repl_span *span)
+static bool is_read_replica_of_span(const struct repl *repl, const struct ring_placement *placement,
+                                    const struct repl_span *span)
 {
     const struct ring_range *range = ring_placement_find(placement, span->after + 1),
                             *end = placement->ranges + placement->range_count;
@@ -240,7 +240,7 @@ static bool has_lost_paxos_state(struct repl *repl, struct base_uuid table_id,
 {
     const struct base_read cmd = {
         .table_id = table_id, .token_after = span->after, .token_upto = span->upto};
-    return repl->is_abstaining && !repl->decisions->may_read(repl, &cmd);
+    return repl->is_abstaining && !repl->paxos_hooks->may_read(repl, &cmd);
 }
 
 /* Checks that this node can serve an OPEN request. Returns OK, STALE, BUSY, OVERLOADED or NOMEM. */
@@ -259,7 +259,7 @@ static int check_open_request(struct repl *repl, struct task *task,
     if (!placement)
         return base_err_no_memory(err, "placement");
     for (size_t i = 0; i < request->span_count; i++) {
-        if (!has_rows(repl, placement, &request->spans[i]))
+        if (!is_read_replica_of_span(repl, placement, &request->spans[i]))
             return base_err_set(err, BASE_E_STALE,
                                 "this node is not a read replica for all requested ranges");
         if (has_lost_paxos_state(repl, table->id, &request->spans[i]))
@@ -319,7 +319,7 @@ static void execute_request(struct repl *repl, struct repl_inbound *in,
 static bool must_wait(struct repl *repl, const struct repli_blocks_request *request)
 {
     return request->kind == REPLI_BLOCKS_OPEN
-               ? repl->writes_before_move > 0 || repl->decisions->has_unresolved_before_move(repl)
+               ? repl->writes_before_move > 0 || repl->paxos_hooks->has_unresolved_before_move(repl)
                : repli_now(repl) < repli_stream_throttle_until_ns(repl);
 }
 

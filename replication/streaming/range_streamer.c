@@ -626,9 +626,9 @@ static void handle_records_reply(struct repl *repl, struct repli_call *call, int
     base_buf_reset(&copy->group);
     if (!base_get_u64le(&in, &last) || (int64_t)last <= copy->records.after ||
         (int64_t)last > copy->scan.upto ||
-        repl->decisions->decode_records(repl, copy->scan.keyspace,
-                                        base_slice(in.p, base_reader_left(&in)), &copy->group,
-                                        &count) != BASE_OK) {
+        repl->paxos_hooks->decode_records(repl, copy->scan.keyspace,
+                                          base_slice(in.p, base_reader_left(&in)), &copy->group,
+                                          &count) != BASE_OK) {
         requeue(copy);
         return;
     }
@@ -782,8 +782,8 @@ void repli_range_streamer_on_epoch(struct repl *repl)
 
 /* Proposing READY. */
 
-static void announcement_done(struct repl *repl, struct repli_topology_proposal *topology,
-                              const struct repl_outcome *outcome)
+static void on_ready_decided(struct repl *repl, struct repli_topology_proposal *topology,
+                             const struct repl_outcome *outcome)
 {
     (void)topology;
     if (!repl->streaming->copies)
@@ -885,7 +885,7 @@ void repli_range_streamer_open(struct repl *repl)
     struct repli_streaming *subsystem = repl->streaming;
     subsystem->start_timer.fired = start_queued_copies;
     subsystem->announce_timer.fired = announce_ready;
-    subsystem->ready.done = announcement_done;
+    subsystem->ready.done = on_ready_decided;
 }
 
 void repli_range_streamer_close(struct repl *repl)

@@ -271,7 +271,7 @@ static enum repl_progress submit_group(struct repl *repl, struct view_write *w,
 {
     const struct repl_store_op *original = w->original;
     store_op_init(w, REPL_STORE_WRITE);
-    w->store_op.views_known = true;
+    w->store_op.includes_view_updates = true;
     w->store_op.group = group;
     w->store_op.accepted_epoch = original->accepted_epoch;
     w->store_op.mutation_count =

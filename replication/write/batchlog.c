@@ -447,7 +447,7 @@ static void batchlog_handle(struct repl *repl, struct repl_inbound *in)
 
 int repli_batchlog_store_local(struct repl *repl, struct repli_batch_endpoint *endpoint)
 {
-    struct repli_batch *batch = endpoint->batch;
+    struct repli_logged_batch *batch = endpoint->batch;
     struct put_op *op = put_op_new(repl);
     const size_t head = sizeof batch->head;
     if (!op)

@@ -89,7 +89,7 @@ static void op_free(struct repl *repl, struct repli_write_op *op)
     *op->prev = op->next;
     if (op->next)
         op->next->prev = op->prev;
-    for (struct repli_replica_batch *unit = op->units; unit; unit = unit->next)
+    for (struct repli_write_unit *unit = op->units; unit; unit = unit->next)
         base_shared_release(unit->bytes);
     base_arena_reset(&op->arena);
     if (write_state->free_op_count < FREE_OPS_MAX) {
@@ -104,7 +104,7 @@ static void op_free(struct repl *repl, struct repli_write_op *op)
 
 /* Returns the timeout for a replica request that starts now. Once the client has been answered or
  * its deadline has passed, the rest of a batch still proceeds, with a full write timeout. */
-static uint64_t time_left(const struct repl *repl, const struct repli_write_op *op)
+static uint64_t get_replica_timeout_ns(const struct repl *repl, const struct repli_write_op *op)
 {
     uint64_t now = repli_now(repl);
     return op->write && now < op->deadline_ns ? op->deadline_ns - now
@@ -115,7 +115,7 @@ static uint64_t time_left(const struct repl *repl, const struct repli_write_op *
 
 /* Completes the write with `rc`, reporting the replica counts of `unit`. */
 static void complete_write(struct repl *repl, struct repli_write_op *op, int rc,
-                           const struct repli_replica_batch *unit)
+                           const struct repli_write_unit *unit)
 {
     struct repl_write *write = op->write;
     struct repl_outcome *outcome = &write->outcome;
@@ -158,7 +158,7 @@ static void complete_write(struct repl *repl, struct repli_write_op *op, int rc,
 
 /* Answers the write if this unit was the last to meet its consistency level, or can no longer meet
  * it. */
-static void check_unit_progress(struct repl *repl, struct repli_replica_batch *unit)
+static void check_unit_progress(struct repl *repl, struct repli_write_unit *unit)
 {
     struct repli_write_op *op = unit->op;
     bool met = true, possible = true, open = false;
@@ -186,7 +186,7 @@ static void op_timed_out(struct repl *repl, struct repli_timer *timer)
 {
     struct repli_write_op *op = BASE_CONTAINER(timer, struct repli_write_op, timer);
     BASE_ASSERT(op->write);
-    const struct repli_replica_batch *unit = op->units;
+    const struct repli_write_unit *unit = op->units;
     while (unit && unit->met)
         unit = unit->next;
     op->pending++;
@@ -204,7 +204,7 @@ static void op_timed_out(struct repl *repl, struct repli_timer *timer)
 static void hint_done(struct repl *repl, void *ctx, int rc)
 {
     struct repli_slot *slot = ctx;
-    struct repli_replica_batch *unit = slot->unit;
+    struct repli_write_unit *unit = slot->unit;
     struct repli_write_op *op = unit->op;
     BASE_ASSERT(slot->hint == REPLI_HINT_PENDING);
     slot->hint = rc == BASE_OK ? REPLI_HINT_STORED : REPLI_HINT_FAILED;
@@ -213,8 +213,8 @@ static void hint_done(struct repl *repl, void *ctx, int rc)
         unit->scopes[i].open--;
         unit->scopes[i].received += rc == BASE_OK;
     }
-    if (slot->held) {
-        slot->held = false;
+    if (slot->delays_response) {
+        slot->delays_response = false;
         op->awaited_hints--;
         if (op->write && op->unmet == 0 && op->awaited_hints == 0)
             complete_write(repl, op, BASE_OK, op->units);
@@ -234,7 +234,7 @@ static int find_slot_member(const struct repl *repl, const struct repli_slot *sl
  * consistency level ANY, and on a coordinator-only node, whose process may exit at any time. */
 static void store_slot_hint(struct repl *repl, struct repli_slot *slot)
 {
-    struct repli_replica_batch *unit = slot->unit;
+    struct repli_write_unit *unit = slot->unit;
     struct repli_write_op *op = unit->op;
     int member = find_slot_member(repl, slot);
     if (op->log == REPLI_LOG_REPLICAS && !op->logged)
@@ -253,7 +253,7 @@ static void store_slot_hint(struct repl *repl, struct repli_slot *slot)
         return;
     }
     slot->hint = REPLI_HINT_PENDING;
-    slot->held = hold;
+    slot->delays_response = hold;
     op->awaited_hints += hold;
     op->pending++;
     op->needs_timer = true;
@@ -269,7 +269,7 @@ static void store_slot_hint(struct repl *repl, struct repli_slot *slot)
 
 /* Records that the first replica has stored the batchlog entry, and stores the hints that were
  * postponed until then. */
-static void mark_batch_logged(struct repl *repl, struct repli_replica_batch *unit)
+static void mark_batch_logged(struct repl *repl, struct repli_write_unit *unit)
 {
     unit->op->logged = true;
     for (uint16_t i = 0; i < unit->slot_count; i++) {
@@ -284,7 +284,7 @@ static void mark_batch_logged(struct repl *repl, struct repli_replica_batch *uni
  * that decides it. Releases the slot's reference to the op. */
 static void finish_slot(struct repl *repl, struct repli_slot *slot, enum repli_slot_state state)
 {
-    struct repli_replica_batch *unit = slot->unit;
+    struct repli_write_unit *unit = slot->unit;
     struct repli_write_op *op = unit->op;
     BASE_ASSERT(slot->state == REPLI_SLOT_SENT);
     slot->state = (uint8_t)state;
@@ -368,7 +368,7 @@ static void call_done(struct repl *repl, struct repli_call *call, int rc,
 
 static void slot_send(struct repl *repl, struct repli_slot *slot)
 {
-    struct repli_replica_batch *unit = slot->unit;
+    struct repli_write_unit *unit = slot->unit;
     int member = find_slot_member(repl, slot);
     unit->op->pending++;
     slot->state = REPLI_SLOT_SENT;
@@ -380,7 +380,7 @@ static void slot_send(struct repl *repl, struct repli_slot *slot)
     slot->call.bytes = unit->bytes;
     repli_call_start(repl, &slot->call, repli_member_peer(repl, (size_t)member), REPL_LANE_POINT,
                      unit->op->log == REPLI_LOG_REPLICAS ? REPL_VERB_WRITE_BATCH : REPL_VERB_WRITE,
-                     unit->message, time_left(repl, unit->op));
+                     unit->message, get_replica_timeout_ns(repl, unit->op));
 }
 
 static void finish_local_write(struct repl *repl, struct repl_store_op *store_op)
@@ -404,7 +404,7 @@ static void local_write_done(struct repl_store_op *store_op)
 /* Applies the unit to the local replica. */
 static void apply_locally(struct repl *repl, struct repli_slot *slot)
 {
-    struct repli_replica_batch *unit = slot->unit;
+    struct repli_write_unit *unit = slot->unit;
     struct repli_write_op *op = unit->op;
     struct repl_store_op *store_op =
         unit == op->units ? &op->first_store_op : base_arena_alloc(&op->arena, sizeof *store_op);
@@ -433,7 +433,7 @@ static void apply_locally(struct repl *repl, struct repli_slot *slot)
     store_op->group = unit->kept ? base_buf_view(&group) : unit->body;
     store_op->mutation_count = unit->mutation_count + (unit->kept != NULL);
     store_op->durability = unit->durable || unit->kept ? REPL_DURABLE_LOG : REPL_DURABLE_MEMORY;
-    store_op->timeout_ns = time_left(repl, op);
+    store_op->timeout_ns = get_replica_timeout_ns(repl, op);
     store_op->ctx = slot;
     if (repli_store_submit(repl, store_op) == REPL_DONE)
         finish_local_write(repl, store_op);
@@ -443,7 +443,7 @@ static void apply_locally(struct repl *repl, struct repli_slot *slot)
 
 /* Sends the unit to its live replicas and stores hints for the others. The local write comes last,
  * because the disk may be slower than the network. */
-static void unit_send(struct repl *repl, struct repli_replica_batch *unit)
+static void unit_send(struct repl *repl, struct repli_write_unit *unit)
 {
     struct repli_slot *own = NULL;
     base_trace(repl->ports.log, "write: %zu mutations, %zu bytes to %u replicas at %s",
@@ -465,7 +465,7 @@ static void unit_send(struct repl *repl, struct repli_replica_batch *unit)
 static void send_all(struct repl *repl, struct repli_write_op *op)
 {
     BASE_ASSERT(op->pending > 0); /* the caller's reference keeps the op alive */
-    for (struct repli_replica_batch *unit = op->units; unit; unit = unit->next)
+    for (struct repli_write_unit *unit = op->units; unit; unit = unit->next)
         unit_send(repl, unit);
     if (op->write && op->needs_timer && !op->deliver_or_hint)
         repli_timer_arm(repl, &op->timer, op->deadline_ns);
@@ -475,7 +475,7 @@ static void send_all(struct repl *repl, struct repli_write_op *op)
 
 /* Sends BATCH_DONE to every node that may have the batchlog entry, including replicas that did not
  * respond. */
-static void notify_batch_done(struct repl *repl, const struct repli_write_op *op)
+static void notify_batchlog_holders(struct repl *repl, const struct repli_write_op *op)
 {
     if (op->log == REPLI_LOG_ENDPOINTS) {
         repli_batch_notify_endpoints(repl, op->batch);
@@ -494,7 +494,7 @@ static bool hint_stale_replicas(struct repl *repl, struct repli_write_op *op)
 {
     op->outdated = false;
     op->pending = 1;
-    for (struct repli_replica_batch *unit = op->units; unit; unit = unit->next)
+    for (struct repli_write_unit *unit = op->units; unit; unit = unit->next)
         for (uint16_t i = 0; i < unit->slot_count; i++)
             if (unit->slots[i].state == REPLI_SLOT_FAILED && unit->slots[i].rc == BASE_E_STALE)
                 store_slot_hint(repl, &unit->slots[i]);
@@ -511,13 +511,13 @@ static void op_release(struct repl *repl, struct repli_write_op *op)
     if (op->outdated && !op->dropped && hint_stale_replicas(repl, op))
         return;
     if (op->write) {
-        const struct repli_replica_batch *unit = repli_write_find_undelivered(op);
+        const struct repli_write_unit *unit = repli_write_find_undelivered(op);
         /* A client's write was already answered when its last replica was counted. */
         BASE_ASSERT(op->deliver_or_hint);
         complete_write(repl, op, unit ? BASE_E_TIMEOUT : BASE_OK, unit ? unit : op->units);
     }
     if (op->logged && !op->dropped && !repli_write_find_undelivered(op))
-        notify_batch_done(repl, op);
+        notify_batchlog_holders(repl, op);
     op_free(repl, op);
 }
 
@@ -551,7 +551,7 @@ static void finish_batchlog_write(struct repl *repl, struct repli_write_op *op)
     }
 }
 
-static void on_batchlog_done(struct repl *repl, struct repli_batch *batch)
+static void on_batchlog_done(struct repl *repl, struct repli_logged_batch *batch)
 {
     struct repli_write_op *op = batch->ctx;
     finish_batchlog_write(repl, op);
@@ -768,7 +768,7 @@ static void writes_on_epoch(struct repl *repl)
 static void op_stop_waiting(struct repl *repl, struct repli_write_op *op)
 {
     op->pending++; /* keeps the op alive during the loop */
-    for (struct repli_replica_batch *unit = op->units; unit; unit = unit->next)
+    for (struct repli_write_unit *unit = op->units; unit; unit = unit->next)
         for (uint16_t i = 0; i < unit->slot_count; i++) {
             struct repli_slot *slot = &unit->slots[i];
             if (!slot->call.pending)
@@ -781,9 +781,9 @@ static void op_stop_waiting(struct repl *repl, struct repli_write_op *op)
 
 /* Stops waiting for the replicas of writes that have been answered. Other writes are given until
  * REPL_DRAIN_NS after the start of the drain. */
-static void drain_fired(struct repl *repl, struct repli_timer *timer)
+static void on_drain_timer(struct repl *repl, struct repli_timer *timer)
 {
-    bool all = repli_now(repl) - repl->writes->drained_ns >= REPL_DRAIN_NS;
+    bool all = repli_now(repl) - repl->writes->drain_started_ns >= REPL_DRAIN_NS;
     (void)timer;
     for (struct repli_write_op *op = repl->writes->ops, *next; op; op = next) {
         next = op->next;
@@ -796,14 +796,14 @@ static void drain_fired(struct repl *repl, struct repli_timer *timer)
 static void arm_drain_timer(struct repl *repl)
 {
     struct repli_writes *write_state = repl->writes;
-    write_state->drain.fired = drain_fired;
+    write_state->drain.fired = on_drain_timer;
     if (repl->draining && write_state->ops && !repli_timer_is_armed(&write_state->drain))
         repli_timer_arm_after(repl, &write_state->drain, DRAIN_POLL_NS);
 }
 
 static void writes_drain(struct repl *repl)
 {
-    repl->writes->drained_ns = repli_now(repl);
+    repl->writes->drain_started_ns = repli_now(repl);
     repli_batch_notify_all(repl);
     arm_drain_timer(repl);
 }
@@ -823,7 +823,7 @@ static int writes_open(struct repl *repl, struct base_err *err)
  * op. */
 static void op_close(struct repl *repl, struct repli_write_op *op)
 {
-    for (struct repli_replica_batch *unit = op->units; unit; unit = unit->next)
+    for (struct repli_write_unit *unit = op->units; unit; unit = unit->next)
         for (uint16_t i = 0; i < unit->slot_count; i++)
             repli_call_cancel(repl, &unit->slots[i].call);
     if (op->write) {

@@ -656,7 +656,8 @@ static void count_end(struct repl *repl, struct count_op *c)
         struct repli_hint_host *found = get_or_create_host(repl, c->hosts[i].host_id);
         if (!found) {
             rc = BASE_E_NOMEM;
-            /* This is a rescan after corruption. Hints may have been stored or delivered while it ran,
+            /* This is a rescan after corruption. Hints may have been stored or delivered while it
+             * ran,
          * so its totals are not used. The host is recounted separately once it is idle. */
         } else if (repl->hints->scanned && !repl->closing) {
             found->needs_count = true;

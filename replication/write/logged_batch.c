@@ -24,7 +24,7 @@
 /* Maximum bytes of queued batch ids, which only an unresponsive endpoint reaches. */
 #define ID_BYTES_MAX (65536u * REPLI_BATCH_ID_LEN)
 
-static bool was_tried(const struct repli_batch *batch, struct base_uuid host_id)
+static bool was_tried(const struct repli_logged_batch *batch, struct base_uuid host_id)
 {
     for (size_t i = 0; i < batch->tried_count; i++)
         if (base_uuid_equal(batch->tried[i], host_id))
@@ -34,7 +34,7 @@ static bool was_tried(const struct repli_batch *batch, struct base_uuid host_id)
 
 /* Scores a candidate endpoint; higher is better. A rack other than this node's counts most, then a
  * rack other than those of the endpoints already tried. */
-static unsigned score_endpoint(const struct repl *repl, const struct repli_batch *batch,
+static unsigned score_endpoint(const struct repl *repl, const struct repli_logged_batch *batch,
                                const struct ring_member *m)
 {
     unsigned score = base_slice_equal(m->rack, repl->config.rack) ? 0 : 2;
@@ -49,7 +49,7 @@ static unsigned score_endpoint(const struct repl *repl, const struct repli_batch
 /* Returns the index of a live member that has not been tried yet, or -1. Prefers the local data
  * centre, then other racks, and breaks ties randomly (Cassandra:
  * ReplicaPlans.filterBatchlogEndpoints). */
-static int find_endpoint(struct repl *repl, const struct repli_batch *batch)
+static int find_endpoint(struct repl *repl, const struct repli_logged_batch *batch)
 {
     const struct ring_state *ring = repl->ring;
     unsigned best = 0, tie_count = 0;
@@ -90,7 +90,7 @@ static void endpoint_call_done(struct repl *repl, struct repli_call *call, int r
  * Returns false if no candidate is left. */
 static bool endpoint_start(struct repl *repl, struct repli_batch_endpoint *endpoint)
 {
-    struct repli_batch *batch = endpoint->batch;
+    struct repli_logged_batch *batch = endpoint->batch;
     uint64_t now = repli_now(repl);
     bool self = !repli_is_coordinator_only(repl) && repli_self_index(repl) >= 0 &&
                 !was_tried(batch, repl->config.host_id);
@@ -116,7 +116,7 @@ static bool endpoint_start(struct repl *repl, struct repli_batch_endpoint *endpo
 
 /* Once all endpoints have a result, sets batch->rc and calls `done` if the caller is waiting for
  * it. */
-static void finish_batch_if_complete(struct repl *repl, struct repli_batch *batch)
+static void finish_batch_if_complete(struct repl *repl, struct repli_logged_batch *batch)
 {
     if (batch->starting || batch->in_flight > 0)
         return;
@@ -135,7 +135,7 @@ static void finish_batch_if_complete(struct repl *repl, struct repli_batch *batc
 void repli_batch_endpoint_ended(struct repl *repl, struct repli_batch_endpoint *endpoint, int rc,
                                 bool is_not_stored)
 {
-    struct repli_batch *batch = endpoint->batch;
+    struct repli_logged_batch *batch = endpoint->batch;
     BASE_ASSERT(batch->in_flight > 0);
     batch->in_flight--;
     if (rc == BASE_OK) {
@@ -161,7 +161,7 @@ void repli_batch_time_put(struct repl *repl, uint8_t out[REPLI_BATCH_HEADER_LEN]
     base_put_le64(out + REPLI_BATCH_ID_LEN, (uint64_t)repl->ports.timestamp(repl->ports.ctx));
 }
 
-enum repl_progress repli_batch_store(struct repl *repl, struct repli_batch *batch,
+enum repl_progress repli_batch_store(struct repl *repl, struct repli_logged_batch *batch,
                                      struct base_slice mutations, size_t mutation_count,
                                      uint64_t deadline_ns)
 {
@@ -187,14 +187,14 @@ enum repl_progress repli_batch_store(struct repl *repl, struct repli_batch *batc
     return batch->pending ? REPL_PENDING : REPL_DONE;
 }
 
-void repli_batch_notify_endpoints(struct repl *repl, struct repli_batch *batch)
+void repli_batch_notify_endpoints(struct repl *repl, struct repli_logged_batch *batch)
 {
     for (size_t i = 0; i < REPLI_BATCH_ENDPOINTS; i++)
         if (batch->endpoints[i].kept)
             repli_batch_notify_done(repl, batch->endpoints[i].host_id, batch->head);
 }
 
-void repli_batch_cancel(struct repl *repl, struct repli_batch *batch)
+void repli_batch_cancel(struct repl *repl, struct repli_logged_batch *batch)
 {
     for (size_t i = 0; i < REPLI_BATCH_ENDPOINTS; i++)
         repli_call_cancel(repl, &batch->endpoints[i].call);

@@ -8,11 +8,11 @@
 
 /* While the range moves, `required` and `received` describe the old replicas if they lack
  * acknowledgments, and otherwise the new ones. */
-void repli_write_get_counts(const struct repli_replica_batch *unit, struct repl_outcome *outcome)
+void repli_write_get_counts(const struct repli_write_unit *unit, struct repl_outcome *outcome)
 {
     outcome->alive = outcome->failures = 0;
     for (uint16_t i = 0; i < unit->scope_count; i++) {
-        if (i % unit->side_scopes == 0) {
+        if (i % unit->scopes_per_replica_set == 0) {
             if (i && outcome->received < outcome->required)
                 break;
             outcome->required = outcome->received = 0;
@@ -60,7 +60,7 @@ void repli_write_set_error_message(const struct repl *repl, const struct repli_w
                            outcome->failures, cause, then);
 }
 
-int repli_write_get_failure_code(const struct repli_replica_batch *unit)
+int repli_write_get_failure_code(const struct repli_write_unit *unit)
 {
     for (uint16_t i = 0; i < unit->scope_count; i++) {
         unsigned contacted = 0, failed = 0;
@@ -81,7 +81,7 @@ int repli_write_get_failure_code(const struct repli_replica_batch *unit)
  * eligible for a hint is skipped if the consistency level is met. While the range moves, the level
  * must be met among the old and among the new replicas, because the move may either finish or be
  * aborted. */
-static bool is_delivered_or_hinted(const struct repli_replica_batch *unit)
+static bool is_delivered_or_hinted(const struct repli_write_unit *unit)
 {
     bool is_met = true;
     for (uint16_t i = 0; i < unit->scope_count; i++)
@@ -96,9 +96,9 @@ static bool is_delivered_or_hinted(const struct repli_replica_batch *unit)
     return unit->slot_count > 0;
 }
 
-const struct repli_replica_batch *repli_write_find_undelivered(const struct repli_write_op *op)
+const struct repli_write_unit *repli_write_find_undelivered(const struct repli_write_op *op)
 {
-    const struct repli_replica_batch *unit = op->units;
+    const struct repli_write_unit *unit = op->units;
     while (unit && is_delivered_or_hinted(unit))
         unit = unit->next;
     return unit;

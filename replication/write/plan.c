@@ -21,8 +21,8 @@ struct planner {
     struct repl *repl;
     struct repli_write_op *op;
     struct repl_outcome *outcome;
-    struct base_hash_table units;     /* by write set, in the arena of `op` */
-    struct repli_replica_batch *unit; /* unit of the previous mutation */
+    struct base_hash_table units;  /* by write set, in the arena of `op` */
+    struct repli_write_unit *unit; /* unit of the previous mutation */
     bool logged;
     /* The previous mutation's table, cached because most requests write only one. */
     struct base_uuid table_id;
@@ -94,15 +94,14 @@ static uint64_t hash_write_set(const struct ring_range *range)
     return sum >> 40;
 }
 
-static bool has_capacity(const struct planner *p, const struct repli_replica_batch *unit,
-                         size_t size)
+static bool has_capacity(const struct planner *p, const struct repli_write_unit *unit, size_t size)
 {
     return p->logged || unit->size + size <= REPLI_WRITE_MESSAGE_MAX;
 }
 
-static struct repli_replica_batch *new_unit(struct planner *p, const struct ring_range *range)
+static struct repli_write_unit *new_unit(struct planner *p, const struct ring_range *range)
 {
-    struct repli_replica_batch *unit = base_arena_zalloc(&p->op->arena, sizeof *unit);
+    struct repli_write_unit *unit = base_arena_zalloc(&p->op->arena, sizeof *unit);
     if (!unit)
         return NULL;
     unit->op = p->op;
@@ -119,13 +118,13 @@ static struct repli_replica_batch *new_unit(struct planner *p, const struct ring
 
 /* Returns a unit for the range's replicas that has capacity for `size` more bytes, creating one if
  * necessary. Returns NULL if memory runs out. */
-static struct repli_replica_batch *find_unit(struct planner *p, const struct ring_range *range,
-                                             size_t size)
+static struct repli_write_unit *find_unit(struct planner *p, const struct ring_range *range,
+                                          size_t size)
 {
     if (p->unit && p->unit->range == range && has_capacity(p, p->unit, size))
         return p->unit;
     /* The first match is the newest unit of this write set. The older ones are full. */
-    BASE_HASH_FOREACH_MATCH (struct repli_replica_batch, unit, &p->units, hash_write_set(range),
+    BASE_HASH_FOREACH_MATCH (struct repli_write_unit, unit, &p->units, hash_write_set(range),
                              by_write_set)
         if (unit->placement == p->placement && is_same_set(&unit->range->write, &range->write) &&
             is_same_move(unit->range->move, range->move))
@@ -133,7 +132,7 @@ static struct repli_replica_batch *find_unit(struct planner *p, const struct rin
     return new_unit(p, range);
 }
 
-static int unit_append(struct planner *p, struct repli_replica_batch *unit, struct base_slice bytes)
+static int unit_append(struct planner *p, struct repli_write_unit *unit, struct base_slice bytes)
 {
     struct repli_segment *last = unit->last_segment;
     if (last && last->bytes.data + last->bytes.len == bytes.data) {
@@ -186,7 +185,7 @@ static int group_mutations(struct planner *p, struct base_slice mutations, size_
         const struct ring_range *range =
             ring_placement_find(p->placement, base_token_get(m.pkey.data));
         struct base_slice bytes = {start, (size_t)(in.p - start)};
-        struct repli_replica_batch *unit = find_unit(p, range, bytes.len);
+        struct repli_write_unit *unit = find_unit(p, range, bytes.len);
         if (!unit || unit_append(p, unit, bytes) != BASE_OK)
             return refuse(p, BASE_E_NOMEM, "write: out of memory");
         count_partition(p, &m);
@@ -203,7 +202,7 @@ static int group_mutations(struct planner *p, struct base_slice mutations, size_
 /* Sets `sides` to the replica sets in which the consistency level must be met, and returns their
  * number. That is the write set, or both the old and the new replicas while the range moves. The
  * move may either finish or be aborted, so each set must have the write, even at ANY. */
-static unsigned get_replica_sets(const struct repli_replica_batch *unit,
+static unsigned get_replica_sets(const struct repli_write_unit *unit,
                                  const struct ring_set *sides[2])
 {
     const struct ring_move *move = unit->range->move;
@@ -215,28 +214,28 @@ static unsigned get_replica_sets(const struct repli_replica_batch *unit,
 /* Creates the unit's scopes, the sets of replicas whose acknowledgments are counted together. Each
  * set from get_replica_sets() has one, or one per data centre if the level counts them
  * separately. */
-static int add_scopes(struct planner *p, struct repli_replica_batch *unit,
+static int add_scopes(struct planner *p, struct repli_write_unit *unit,
                       const struct repli_requirement *need)
 {
     const struct ring_set *sides[2];
     const struct ring_placement *placement = unit->placement;
     bool each = need->each_dc && placement->dc_count > 0;
     unsigned side_count = get_replica_sets(unit, sides);
-    unit->side_scopes = (uint16_t)(each ? placement->dc_count : 1);
-    unit->scope_count = (uint16_t)(side_count * unit->side_scopes);
+    unit->scopes_per_replica_set = (uint16_t)(each ? placement->dc_count : 1);
+    unit->scope_count = (uint16_t)(side_count * unit->scopes_per_replica_set);
     unit->scopes = base_arena_zalloc(&p->op->arena, unit->scope_count * sizeof *unit->scopes);
     if (!unit->scopes)
         return refuse(p, BASE_E_NOMEM, "write: out of memory");
     for (uint16_t i = 0; i < unit->scope_count; i++)
         unit->scopes[i].required = repli_count_required(
-            p->repl, need, placement, unit->range, sides[i / unit->side_scopes],
-            each ? &placement->dcs[i % unit->side_scopes].dc : NULL);
+            p->repl, need, placement, unit->range, sides[i / unit->scopes_per_replica_set],
+            each ? &placement->dcs[i % unit->scopes_per_replica_set].dc : NULL);
     return BASE_OK;
 }
 
 /* Returns the index, among the scopes of `side`, of the one that the member's acknowledgment counts
  * towards, or REPLI_SCOPE_NONE. */
-static uint16_t find_scope(const struct planner *p, const struct repli_replica_batch *unit,
+static uint16_t find_scope(const struct planner *p, const struct repli_write_unit *unit,
                            const struct repli_requirement *need, const struct ring_set *side,
                            uint16_t member)
 {
@@ -246,14 +245,14 @@ static uint16_t find_scope(const struct planner *p, const struct repli_replica_b
         return REPLI_SCOPE_NONE;
     if (!need->each_dc || placement->dc_count == 0)
         return 0;
-    for (uint16_t i = 0; i < unit->side_scopes; i++)
+    for (uint16_t i = 0; i < unit->scopes_per_replica_set; i++)
         if (base_slice_equal(placement->state->members[member].dc, placement->dcs[i].dc))
             return i;
     return REPLI_SCOPE_NONE;
 }
 
 /* Creates a slot, the state of the write to one replica, for each member of the write set. */
-static int add_slots(struct planner *p, struct repli_replica_batch *unit,
+static int add_slots(struct planner *p, struct repli_write_unit *unit,
                      const struct repli_requirement *need)
 {
     const struct ring_set *set = &unit->range->write, *sides[2];
@@ -275,8 +274,9 @@ static int add_slots(struct planner *p, struct repli_replica_batch *unit,
             uint16_t scope = side < side_count
                                  ? find_scope(p, unit, need, sides[side], set->members[i])
                                  : REPLI_SCOPE_NONE;
-            slot->scopes[side] =
-                scope == REPLI_SCOPE_NONE ? scope : (uint16_t)(side * unit->side_scopes + scope);
+            slot->scopes[side] = scope == REPLI_SCOPE_NONE
+                                     ? scope
+                                     : (uint16_t)(side * unit->scopes_per_replica_set + scope);
             if (scope != REPLI_SCOPE_NONE && slot->state == REPLI_SLOT_IDLE)
                 unit->scopes[slot->scopes[side]].open++;
         }
@@ -286,7 +286,7 @@ static int add_slots(struct planner *p, struct repli_replica_batch *unit,
 
 /* Checks that consistency level ANY can be met, either by live replicas or by a hint for a dead
  * one. */
-static int check_any(struct planner *p, const struct repli_replica_batch *unit)
+static int check_consistency_any(struct planner *p, const struct repli_write_unit *unit)
 {
     bool is_possible = true;
     for (uint16_t i = 0; i < unit->scope_count; i++)
@@ -306,7 +306,7 @@ static int check_any(struct planner *p, const struct repli_replica_batch *unit)
 
 /* Creates the unit's scopes and slots, and checks that enough replicas are alive for a client's
  * write. */
-static int add_replicas(struct planner *p, struct repli_replica_batch *unit)
+static int add_replicas(struct planner *p, struct repli_write_unit *unit)
 {
     struct repli_requirement need;
     int rc = repli_get_requirement(p->repl, unit->placement, p->op->consistency, true, &need,
@@ -318,14 +318,14 @@ static int add_replicas(struct planner *p, struct repli_replica_batch *unit)
     if (rc == BASE_OK)
         rc = add_slots(p, unit, &need);
     if (rc == BASE_OK && p->op->consistency == BASE_CL_ANY && !p->op->deliver_or_hint)
-        rc = check_any(p, unit);
+        rc = check_consistency_any(p, unit);
     return rc;
 }
 
 /* Makes the unit's mutations contiguous in a reference-counted buffer, from which messages and
  * hints are made. The buffer outlives the caller's, because the request may time out while the
  * store is still reading it. */
-static int build_unit_message(struct planner *p, struct repli_replica_batch *unit)
+static int build_unit_message(struct planner *p, struct repli_write_unit *unit)
 {
     struct base_shared *bytes = p->op->write->spec.bytes;
     size_t head = p->op->log == REPLI_LOG_REPLICAS ? REPLI_BATCH_HEADER_LEN : 0;
@@ -357,7 +357,7 @@ static int build_unit_message(struct planner *p, struct repli_replica_batch *uni
  * store the entry, except at ANY, which hints alone may satisfy. */
 static enum repli_batchlog_location choose_batchlog_location(const struct repli_write_op *op)
 {
-    const struct repli_replica_batch *first = op->units;
+    const struct repli_write_unit *first = op->units;
     unsigned live_count = 0;
     if (!op->write->spec.logged || op->partition_count < 2 ||
         (op->unit_count == 1 && first->slot_count == 1))
@@ -389,21 +389,21 @@ int repli_write_plan(struct repl *repl, struct repli_write_op *op, struct repl_o
     op->epoch = repl_epoch(repl);
     p.units.arena = &op->arena;
     int rc = group_mutations(&p, op->write->spec.mutations, op->write->spec.mutation_count);
-    for (struct repli_replica_batch *unit = op->units; rc == BASE_OK && unit; unit = unit->next)
+    for (struct repli_write_unit *unit = op->units; rc == BASE_OK && unit; unit = unit->next)
         rc = add_replicas(&p, unit);
-    for (struct repli_replica_batch *unit = op->units; unit; unit = unit->next) {
+    for (struct repli_write_unit *unit = op->units; unit; unit = unit->next) {
         ring_placement_release(unit->placement);
         unit->placement = NULL;
         unit->range = NULL;
     }
     if (rc != BASE_OK)
         return rc;
-    struct repli_replica_batch *first = op->units;
+    struct repli_write_unit *first = op->units;
     op->is_local = op->unit_count == 1 && first->slot_count == 1 && first->slots[0].self;
     op->log = choose_batchlog_location(op);
     op->unmet = op->unit_count;
     rc = check_batch_size(&p);
-    for (struct repli_replica_batch *unit = first; rc == BASE_OK && unit; unit = unit->next)
+    for (struct repli_write_unit *unit = first; rc == BASE_OK && unit; unit = unit->next)
         rc = build_unit_message(&p, unit);
     return rc;
 }

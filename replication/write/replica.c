@@ -29,9 +29,9 @@ struct repli_replica_op {
     /* The group to write if it differs from the message body: either the mutations that are not
      * obsolete, or a batch together with its batchlog entry. */
     struct base_buf group_copy;
-    struct repli_batchlog_entry *kept; /* the batchlog entry, or NULL */
-    bool spans_tables;                 /* the group spans several tables */
-    size_t admitted;                   /* admission cost, which is released after the reply */
+    struct repli_batchlog_entry *batchlog_entry; /* the batchlog entry, or NULL */
+    bool spans_tables;                           /* the group spans several tables */
+    size_t admitted; /* admission cost, which is released after the reply */
     struct repli_replica_op *next;
 };
 
@@ -51,7 +51,7 @@ static struct repli_replica_op *op_new(struct repl *repl)
     base_err_clear(&op->store_op.err);
     op->store_op.next = NULL;
     base_buf_init(&op->group_copy, SIZE_MAX);
-    op->kept = NULL;
+    op->batchlog_entry = NULL;
     op->repl = repl;
     op->next = NULL;
     return op;
@@ -90,8 +90,8 @@ static void finish_write(struct repl *repl, struct repli_replica_op *op)
 {
     struct repl_inbound *in = op->in;
     int rc = op->store_op.rc;
-    if (op->kept)
-        repli_batchlog_on_written(repl, op->kept, rc);
+    if (op->batchlog_entry)
+        repli_batchlog_on_written(repl, op->batchlog_entry, rc);
     /* NOTFOUND means that a table was dropped during the write and none of the group was written.
      * If the group includes other tables, it must fail so that the sender retries them. */
     if (rc == BASE_OK || (rc == BASE_E_NOTFOUND && is_hint_or_repair(in) && !op->spans_tables))
@@ -223,7 +223,7 @@ static void submit_write(struct repl *repl, struct repl_inbound *in, struct base
             copy_valid_mutations(repl, body, in->message.epoch < repl_epoch(repl), &op->group_copy);
     else if (rc == BASE_OK && head)
         rc = repli_batchlog_record(repl, head, in->message.epoch, validation->count, body,
-                                   &op->group_copy, &op->kept);
+                                   &op->group_copy, &op->batchlog_entry);
     if (op && op->group_copy.len)
         body = base_buf_view(&op->group_copy);
     if (rc != BASE_OK) {
@@ -240,9 +240,9 @@ static void submit_write(struct repl *repl, struct repl_inbound *in, struct base
     op->store_op.done = on_store_done;
     op->store_op.group = body;
     op->store_op.accepted_epoch = in->message.epoch;
-    op->store_op.mutation_count = validation->count + (op->kept != NULL);
+    op->store_op.mutation_count = validation->count + (op->batchlog_entry != NULL);
     op->store_op.durability =
-        validation->durable || op->kept ? REPL_DURABLE_LOG : REPL_DURABLE_MEMORY;
+        validation->durable || op->batchlog_entry ? REPL_DURABLE_LOG : REPL_DURABLE_MEMORY;
     op->store_op.timeout_ns = in->deadline_ns - repli_now(repl);
     if (repli_store_submit(repl, &op->store_op) == REPL_DONE)
         finish_write(repl, op);
@@ -250,8 +250,8 @@ static void submit_write(struct repl *repl, struct repl_inbound *in, struct base
 
 /* Validates and applies the mutations in `body`, and replies. `head` is the header of the batchlog
  * entry to store with them, or NULL. */
-static void handle(struct repl *repl, struct repl_inbound *in, struct base_slice body,
-                   const uint8_t *head)
+static void handle_write(struct repl *repl, struct repl_inbound *in, struct base_slice body,
+                         const uint8_t *head)
 {
     struct base_err err;
     base_err_clear(&err);
@@ -271,7 +271,7 @@ static void handle(struct repl *repl, struct repl_inbound *in, struct base_slice
 
 void repli_replica_write(struct repl *repl, struct repl_inbound *in, struct base_slice body)
 {
-    handle(repl, in, body, NULL);
+    handle_write(repl, in, body, NULL);
 }
 
 /* Handles WRITE_BATCH. A duplicate applies its mutations again, which is harmless, but creates no
@@ -282,7 +282,7 @@ static void handle_batch(struct repl *repl, struct repl_inbound *in)
     struct base_slice body = in->message.body;
     const uint8_t *head = body.data;
     if (body.len < REPLI_BATCH_HEADER_LEN) {
-        handle(repl, in, (struct base_slice){0}, NULL); /* rejected like any empty message */
+        handle_write(repl, in, (struct base_slice){0}, NULL); /* rejected like any empty message */
         return;
     }
     enum repli_batchlog_entry_state state = repli_batchlog_get_state(repl, head);
@@ -290,7 +290,7 @@ static void handle_batch(struct repl *repl, struct repl_inbound *in)
     if (state == REPLI_BATCHLOG_WRITING)
         repli_drop(repl, in);
     else
-        handle(repl, in, body, state == REPLI_BATCHLOG_ABSENT ? head : NULL);
+        handle_write(repl, in, body, state == REPLI_BATCHLOG_ABSENT ? head : NULL);
 }
 
 void repli_writes_handle(struct repl *repl, struct repl_inbound *in)

@@ -19,9 +19,9 @@
 
 struct base_mutation;
 struct base_source;
-struct repli_batch;
+struct repli_logged_batch;
 struct repli_notification;
-struct repli_replica_batch;
+struct repli_write_unit;
 struct repli_write_op;
 struct ring_placement;
 struct ring_range;
@@ -48,7 +48,7 @@ enum repli_slot_hint { REPLI_HINT_NONE, REPLI_HINT_PENDING, REPLI_HINT_STORED, R
 /* The state of one unit's write to one replica. */
 struct repli_slot {
     struct repli_call call;
-    struct repli_replica_batch *unit;
+    struct repli_write_unit *unit;
     struct base_uuid host_id;
     uint16_t member; /* index in the ring of the op's epoch */
     /* The scopes that its acknowledgment counts towards, or REPLI_SCOPE_NONE. Normally only the
@@ -58,7 +58,7 @@ struct repli_slot {
     uint8_t state, hint;     /* enum repli_slot_state; enum repli_slot_hint */
     int rc;                  /* the error, if the state is FAILED */
     bool self;               /* the replica is this node */
-    bool held;               /* the response waits for this replica's hint */
+    bool delays_response;    /* the response waits for this replica's hint */
     bool failed_permanently; /* FAILED with an error that a retry cannot fix */
 };
 /* A set of replicas whose acknowledgments are counted together: all replicas, those of the local
@@ -71,9 +71,9 @@ struct repli_segment { /* contiguous mutations in the request's buffer */
     struct repli_segment *next;
 };
 /* A unit: mutations with the same replicas, sent to each of them in one message. */
-struct repli_replica_batch {
+struct repli_write_unit {
     struct repli_write_op *op;
-    struct repli_replica_batch *next;
+    struct repli_write_unit *next;
     struct base_hash_entry by_write_set; /* used during planning */
     /* Used only during planning. */
     struct ring_placement *placement;
@@ -90,7 +90,7 @@ struct repli_replica_batch {
     uint16_t slot_count, scope_count;
     /* The number of scopes for one set of replicas. While the range moves, `scopes` holds this many
      * for the old replicas, followed by as many for the new ones. */
-    uint16_t side_scopes;
+    uint16_t scopes_per_replica_set;
     bool durable, met; /* some keyspace has durable_writes; the consistency level is met */
     /* The local replica's batchlog entry while the local write is in flight, or NULL. */
     struct repli_batchlog_entry *kept;
@@ -100,12 +100,12 @@ struct repli_replica_batch {
 #define REPLI_BATCH_ENDPOINTS 2
 struct repli_batch_endpoint {
     struct repli_call call;
-    struct repli_batch *batch;
+    struct repli_logged_batch *batch;
     struct base_uuid host_id;
     bool self, kept; /* it is this node; it has stored the batch */
 };
 #define REPLI_BATCH_TRIES_MAX 6
-struct repli_batch {
+struct repli_logged_batch {
     uint8_t head[REPLI_BATCH_HEADER_LEN];
     struct base_buf body; /* body of the BATCH message */
     size_t mutation_count;
@@ -120,7 +120,7 @@ struct repli_batch {
     bool overloaded;         /* some endpoint returned OVERLOADED */
     /* OK, TIMEOUT (an endpoint may have the batch), UNAVAILABLE, OVERLOADED or NOMEM */
     int rc;
-    void (*done)(struct repl *repl, struct repli_batch *batch);
+    void (*done)(struct repl *repl, struct repli_logged_batch *batch);
     void *ctx;
 };
 
@@ -141,7 +141,7 @@ struct repli_write_op {
     uint64_t started_ns, deadline_ns, epoch;
     int64_t deferred_us; /* argument of repli_write_replay(); 0 for any other write */
     size_t admitted;     /* admission cost, which is released when the op is freed */
-    struct repli_replica_batch *units, **units_end;
+    struct repli_write_unit *units, **units_end;
     /* `unmet` counts the units that have not met the consistency level. `partition_count` is 1, or
      * 2 for any larger number of partitions. */
     size_t unit_count, unmet, partition_count;
@@ -165,8 +165,8 @@ struct repli_write_op {
     /* The batchlog entry is stored: on the endpoints for REPLI_LOG_ENDPOINTS, or on at least one
      * replica for REPLI_LOG_REPLICAS. */
     bool logged;
-    char failure[160];         /* error text of the first replica that failed */
-    struct repli_batch *batch; /* the write to the batchlog endpoints, or NULL */
+    char failure[160];                /* error text of the first replica that failed */
+    struct repli_logged_batch *batch; /* the write to the batchlog endpoints, or NULL */
     struct repl_store_op
         /* The local write of the first unit. Embedding it saves an allocation in the common
          * case. */
@@ -180,16 +180,16 @@ BASE_MUST int repli_write_plan(struct repl *repl, struct repli_write_op *op,
                                struct repl_outcome *outcome);
 
 /* Copies the unit's replica counts and failures to `outcome`. Defined in outcome.c. */
-void repli_write_get_counts(const struct repli_replica_batch *unit, struct repl_outcome *outcome);
+void repli_write_get_counts(const struct repli_write_unit *unit, struct repl_outcome *outcome);
 /* Sets outcome->err to the client's error message for `rc`, which is TIMEOUT or UNKNOWN. */
 void repli_write_set_error_message(const struct repl *repl, const struct repli_write_op *op,
                                    struct repl_outcome *outcome, int rc);
 /* Returns the error for a unit that can no longer meet its consistency level: UNKNOWN if replica
  * errors alone rule it out, otherwise TIMEOUT. */
-int repli_write_get_failure_code(const struct repli_replica_batch *unit);
+int repli_write_get_failure_code(const struct repli_write_unit *unit);
 /* Returns the first unit that some replica has not acknowledged and will not receive as a hint, or
  * NULL if there is none. Ignores the replicas that repli_write_deliver_or_hint() ignores. */
-const struct repli_replica_batch *repli_write_find_undelivered(const struct repli_write_op *op);
+const struct repli_write_unit *repli_write_find_undelivered(const struct repli_write_op *op);
 
 /* Returns whether a deferred mutation was accepted before the table's last TRUNCATE, and so must
  * not be written. A mutation normally records the epoch at which it was accepted, and the store
@@ -240,7 +240,7 @@ struct repli_writes {
     struct repli_write_op *ops, *free_ops; /* ops in progress; cached ops for reuse */
     struct repli_timer drain;              /* armed while the node drains with writes in flight */
     struct repli_timer replan; /* armed when an outdated op may be ready for replanning */
-    uint64_t drained_ns;       /* when the drain began */
+    uint64_t drain_started_ns; /* when the drain began */
     /* Caches the result of the check that a majority of the members are up and none of those has a
      * newer epoch than this node. Until this time, repli_get_view_updates_time() does not repeat
      * that check (deferred_mutations.c). */
@@ -259,13 +259,13 @@ struct repli_writes {
 
 /* Stores the mutations on two live batchlog endpoints. Returns PENDING if batch->done will be
  * called from a later event, or DONE if batch->rc already holds the result. */
-enum repl_progress repli_batch_store(struct repl *repl, struct repli_batch *batch,
+enum repl_progress repli_batch_store(struct repl *repl, struct repli_logged_batch *batch,
                                      struct base_slice mutations, size_t mutation_count,
                                      uint64_t deadline_ns);
 /* Notifies the endpoints that stored the batch that they can delete it. */
-void repli_batch_notify_endpoints(struct repl *repl, struct repli_batch *batch);
+void repli_batch_notify_endpoints(struct repl *repl, struct repli_logged_batch *batch);
 /* Cancels the batch's RPCs and frees its contents, but not the struct. */
-void repli_batch_cancel(struct repl *repl, struct repli_batch *batch);
+void repli_batch_cancel(struct repl *repl, struct repli_logged_batch *batch);
 void repli_batch_notify_all(struct repl *repl); /* sends the queued notifications now */
 void repli_batch_notify_close(struct repl *repl);
 /* Stores the endpoint's batch in the local batchlog. If this returns OK, the result is reported

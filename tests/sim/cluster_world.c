@@ -358,7 +358,7 @@ static int open_repl(struct cluster_node *node, const struct repl_initial *initi
     struct repl_config config = w->options.config;
     config.host_id = node->host_id;
     config.generation = node->generation;
-    config.counter_host = node->counter_host;
+    config.initial_counter_id = node->initial_counter_id;
     config.versions = node->versions;
     config.cluster_name = base_slice_str(node->cluster_name ? node->cluster_name : "simulated");
     config.address = node->coordinator_only ? (struct base_slice){0} : node->addresses;
@@ -397,9 +397,9 @@ static void process_end(struct cluster_node *node, bool crash)
         lsm_fences_watch(node->store, NULL, NULL);
     if (node->repl && cluster_is_posted(&node->fences_event))
         repl_on_fences(node->repl);
-    node->counter_host = node->repl && (!crash || w->options.keeps_counter_host)
-                             ? repl_get_counter_id(node->repl)
-                             : (struct base_uuid){{0}};
+    node->initial_counter_id = node->repl && (!crash || w->options.keeps_counter_host)
+                                   ? repl_get_counter_id(node->repl)
+                                   : (struct base_uuid){{0}};
     if (node->repl)
         repl_close(node->repl);
     node->repl = NULL;
@@ -805,7 +805,7 @@ void cluster_world_form(struct cluster_world *w)
         if (i)
             draw_tokens(w, node, count, tokens);
         else
-            ring_allocate_first(count, tokens);
+            ring_allocate_evenly_spaced(count, tokens);
         topology_change(w, &change);
     }
     free(tokens);

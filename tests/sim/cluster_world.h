@@ -170,11 +170,11 @@ struct cluster_node {
     _Atomic int64_t timestamp_us; /* the last timestamp issued */
     struct base_timestamp_limits timestamp_limits;
     uint32_t generation;
-    struct base_uuid counter_host; /* of the last clean stop, as node/ownership.c keeps it */
-    struct base_versions versions; /* of the program that the next start runs */
-    uint64_t slow_disk;            /* latency multiplier for store operations; normally 1 */
-    bool power_off;                /* down by power loss: senders get no error */
-    uint64_t ended_ns;             /* when its last process ended */
+    struct base_uuid initial_counter_id; /* of the last clean stop, as node/ownership.c keeps it */
+    struct base_versions versions;       /* of the program that the next start runs */
+    uint64_t slow_disk;                  /* latency multiplier for store operations; normally 1 */
+    bool power_off;                      /* down by power loss: senders get no error */
+    uint64_t ended_ns;                   /* when its last process ended */
     /* the process */
     enum cluster_node_state state;
     struct repl *repl;

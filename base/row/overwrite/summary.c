@@ -95,7 +95,7 @@ int base_overwrite_make_footprint(const struct base_table *table, const struct b
 }
 
 /* Adds the timestamps of a row or a range tombstone to *stats. Returns false if it is corrupt. */
-static bool add_times(const struct base_item *item, struct base_row_stats *stats)
+static bool add_timestamps(const struct base_item *item, struct base_row_stats *stats)
 {
     if (item->kind == BASE_ITEM_ROW)
         return base_row_stats(item->row, stats);
@@ -118,7 +118,7 @@ int base_overwrite_find_timestamp_range(struct base_source *source, int64_t *old
         struct base_item item = {.kind = BASE_ITEM_MARKER, .before = partition.deletion};
         is_valid &= !partition.static_row.len || base_row_stats(partition.static_row, &stats);
         while (rc == BASE_OK && item.kind != BASE_ITEM_END) {
-            is_valid &= add_times(&item, &stats);
+            is_valid &= add_timestamps(&item, &stats);
             rc = source->ops->next(source, &item, err);
         }
         if (rc != BASE_OK)
@@ -253,7 +253,7 @@ static int add_range(struct summary *s, const struct base_item *marker)
 static int add_item(struct summary *s, const struct base_item *item)
 {
     struct base_row_stats stats = BASE_ROW_STATS_INIT;
-    int rc = add_times(item, &stats) ? BASE_OK : BASE_E_CORRUPT;
+    int rc = add_timestamps(item, &stats) ? BASE_OK : BASE_E_CORRUPT;
     const bool has_positions = s->extends_list && item->kind == BASE_ITEM_ROW;
     if (rc == BASE_OK && (stats.ts_max >= s->since_us || has_positions)) {
         if (s->deletes_partition)

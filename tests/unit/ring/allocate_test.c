@@ -183,7 +183,7 @@ END_TEST
 START_TEST(first_of_a_data_centre)
 {
     int64_t even[4], tokens[4];
-    ring_allocate_first(4, even);
+    ring_allocate_evenly_spaced(4, even);
     ck_ok(ring_allocate(state, BASE_SLICE_LIT("dc1"), BASE_SLICE_LIT("r1"), 4, 3, tokens, &err),
           err);
     ck_assert_mem_eq(tokens, even, sizeof even);

@@ -85,7 +85,7 @@ static void lose_some(struct ring_state *state, const struct base_schema *schema
     struct ring_change c = {.kind = RING_CHANGE_RECOVER, .hosts = lost};
     struct ring_state *next, *again;
     struct base_buf bytes;
-    c.since = ring_group_next(state->epoch, state->epoch);
+    c.since = ring_next_group_epoch(state->epoch, state->epoch);
     for (size_t i = 0; i < state->member_count; i++)
         if ((state->epoch * 7 + i * 5) % 11 < 6)
             lost[c.host_count++] = state->members[i].host_id;

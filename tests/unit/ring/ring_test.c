@@ -11,7 +11,7 @@ START_TEST(first_tokens_are_ascending_and_evenly_spread)
     int64_t tokens[RING_TOKENS_MAX];
     for (size_t k = 0; k < BASE_COUNT(counts); k++) {
         size_t n = counts[k];
-        ring_allocate_first(n, tokens);
+        ring_allocate_evenly_spaced(n, tokens);
         uint64_t smallest = UINT64_MAX, largest = 0;
         for (size_t i = 1; i < n; i++) {
             ck_assert_int_lt(tokens[i - 1], tokens[i]);
@@ -27,7 +27,7 @@ START_TEST(first_tokens_are_ascending_and_evenly_spread)
         ck_assert_int_ne(tokens[0], INT64_MIN);
         ck_assert_int_eq(tokens[n - 1], INT64_MAX);
     }
-    ring_allocate_first(2, tokens);
+    ring_allocate_evenly_spaced(2, tokens);
     ck_assert_int_eq(tokens[0], -1);
 }
 END_TEST
