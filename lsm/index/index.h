@@ -8,7 +8,7 @@
  *    SSTable format, and is opened, attached and removed with its SSTable.
  *  - build.c builds components from rows by an external merge sort.
  *  - lsm/index_job.c builds missing components in the background.
- *  - term_lookup.c merges the row keys of a term from all memtables and SSTables, in order.
+ *  - by_term.c merges the row keys of a term from all memtables and SSTables, in order.
  *  - key_list.c iterates over the row keys that a read command lists explicitly.
  *  - scan.c finds the row keys of a term in a memtable or SSTable that lacks the index.
  *  - lsm/read_by_index.c reads the rows that the row keys identify.
@@ -116,7 +116,7 @@ struct lsmi_row_keys {
     void (*close)(struct lsmi_row_keys *row_keys);
 };
 
-/* Parameters of a term lookup across a table's memtables and SSTables (term_lookup.c). Those that lack
+/* Parameters of a term lookup across a table's memtables and SSTables (by_term.c). Those that lack
  * the index are scanned as the iterator advances. The memtables and SSTables, `cmd` and the indexer
  * must outlive the iterator. */
 struct lsmi_term_config {
