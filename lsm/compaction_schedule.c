@@ -224,7 +224,7 @@ static size_t choose_in_group(const struct lsmi_version *version,
         infos[n] = *lsmi_sst_info(version->sstables[i]);
         positions[n++] = i;
     }
-    size_t count = n > 1 ? settings->strategy->pick_inputs(infos, n, settings->options, chosen) : 0;
+    size_t count = n > 1 ? settings->strategy->pick(infos, n, settings->options, chosen) : 0;
     for (size_t i = 0; i < count; i++)
         chosen[i] = positions[chosen[i]];
     return count;

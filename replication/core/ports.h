@@ -151,9 +151,8 @@ struct repl_store_op {
      * a write depends on can set it too. */
     uint64_t accepted_epoch;
     bool is_streamed; /* rows copied from other replicas, which must not delay client writes */
-    bool
-        includes_view_updates; /* internal: the group already includes its materialized view updates */
-    uint64_t timeout_ns;       /* longest wait for memory, after which the result is OVERLOADED */
+    bool includes_view_updates; /* internal: the group already has its materialized view updates */
+    uint64_t timeout_ns;        /* longest wait for memory, after which the result is OVERLOADED */
     /* READ: the store opens a source (a partition iterator) for `cmd`, passes it to `consume`, and
      * closes it afterwards. The source includes tombstones. If `cmd` has filters, it yields only
      * live rows, and an index may omit rows that do not match. `consume` runs where it may block

@@ -175,7 +175,7 @@ START_TEST(counter_id_changes_after_crash_or_restore)
     run("rm -rf %s/* && mv %s.backup/* %s/");
     run("rmdir %s.backup");
     fixture_open();
-    ck_assert(!fixture.node->counting.is_reused);
+    ck_assert(!fixture.node->counter_id.is_reused);
     ck_assert_int_eq(sum(&shards), 4);
     add_one();
     ck_assert_int_eq(sum(&shards), 5);
