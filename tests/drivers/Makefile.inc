@@ -52,5 +52,5 @@ EXTRA_DIST += \
 	tests/drivers/cql/types.cql \
 	tests/drivers/cql/types.differs \
 	tests/drivers/cql/types.expected \
-	tests/drivers/python/cql_txn_condition.py \
+	tests/drivers/python/cql_test.py \
 	tests/drivers/python/side_by_side.py

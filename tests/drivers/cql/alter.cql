@@ -1,4 +1,4 @@
--- Tables that change while they have rows; run by ../python/cql_txn_condition.py. alter.expected is what Apache Cassandra 5.0.9 answered.
+-- Tables that change while they have rows; run by ../python/cql_test.py. alter.expected is what Apache Cassandra 5.0.9 answered.
 CREATE KEYSPACE alt WITH replication = {'class': 'SimpleStrategy', 'replication_factor': 1};
 USE alt;
 -- a row that only a dropped column holds up is no row

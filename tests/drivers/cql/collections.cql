@@ -1,4 +1,4 @@
--- Collections, tuples, user types and vectors at their corners; run by ../python/cql_txn_condition.py. collections.expected is what Apache Cassandra 5.0.6 answered.
+-- Collections, tuples, user types and vectors at their corners; run by ../python/cql_test.py. collections.expected is what Apache Cassandra 5.0.6 answered.
 CREATE KEYSPACE lang WITH replication = {'class': 'SimpleStrategy', 'replication_factor': 1};
 USE lang;
 CREATE TYPE point (x int, y int);

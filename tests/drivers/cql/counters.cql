@@ -1,4 +1,4 @@
--- Counters; run by ../python/cql_txn_condition.py. counters.expected is what Apache Cassandra 5.0.9 answered.
+-- Counters; run by ../python/cql_test.py. counters.expected is what Apache Cassandra 5.0.9 answered.
 CREATE KEYSPACE lang WITH replication = {'class': 'SimpleStrategy', 'replication_factor': 1};
 USE lang;
 -- tables

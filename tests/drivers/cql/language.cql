@@ -1,4 +1,4 @@
--- Statements of CQL, one after the other, each ended by a line with ";" at its end; run by ../python/cql_txn_condition.py, which compares what
+-- Statements of CQL, one after the other, each ended by a line with ";" at its end; run by ../python/cql_test.py, which compares what
 -- comes with language.expected: what Apache Cassandra 5.0.6 answered. A line "-- differs: why" allows the next statement to differ.
 CREATE KEYSPACE lang WITH replication = {'class': 'SimpleStrategy', 'replication_factor': 1};
 USE lang;

@@ -1,4 +1,4 @@
--- Options of keyspaces and tables, and definitions; run by ../python/cql_txn_condition.py. options.expected is what Apache Cassandra 5.0.9 answered.
+-- Options of keyspaces and tables, and definitions; run by ../python/cql_test.py. options.expected is what Apache Cassandra 5.0.9 answered.
 CREATE KEYSPACE opt WITH replication = {'class': 'SimpleStrategy', 'replication_factor': 1};
 USE opt;
 -- as a table has them when nothing is said

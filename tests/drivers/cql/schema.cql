@@ -1,4 +1,4 @@
--- Definitions and their errors; run by ../python/cql_txn_condition.py. schema.expected is what Apache Cassandra 5.0.9 answered.
+-- Definitions and their errors; run by ../python/cql_test.py. schema.expected is what Apache Cassandra 5.0.9 answered.
 CREATE KEYSPACE lang WITH replication = {'class': 'SimpleStrategy', 'replication_factor': 1};
 USE lang;
 -- keyspaces

@@ -1,4 +1,4 @@
--- SELECT at its corners; run by ../python/cql_txn_condition.py. select.expected is what Apache Cassandra 5.0.6 answered.
+-- SELECT at its corners; run by ../python/cql_test.py. select.expected is what Apache Cassandra 5.0.6 answered.
 CREATE KEYSPACE lang WITH replication = {'class': 'SimpleStrategy', 'replication_factor': 1};
 USE lang;
 CREATE TABLE w (p int, a int, b text, c int, s int static, v int, x text, d double, PRIMARY KEY (p, a, b, c)) WITH CLUSTERING ORDER BY (a ASC, b DESC, c ASC);

@@ -1,4 +1,4 @@
--- token() and ranges of tokens; run by ../python/cql_txn_condition.py. tokens.expected is what Apache Cassandra 5.0.9 answered.
+-- token() and ranges of tokens; run by ../python/cql_test.py. tokens.expected is what Apache Cassandra 5.0.9 answered.
 CREATE KEYSPACE tok WITH replication = {'class': 'SimpleStrategy', 'replication_factor': 1};
 USE tok;
 CREATE TABLE t (k text PRIMARY KEY, v int);

@@ -1,4 +1,4 @@
--- Literals, functions, operators, JSON, TTL and timestamps at their corners; run by ../python/cql_txn_condition.py. types.expected is what
+-- Literals, functions, operators, JSON, TTL and timestamps at their corners; run by ../python/cql_test.py. types.expected is what
 -- Apache Cassandra 5.0.6 answered.
 CREATE KEYSPACE lang WITH replication = {'class': 'SimpleStrategy', 'replication_factor': 1};
 USE lang;

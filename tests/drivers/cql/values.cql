@@ -1,5 +1,5 @@
 -- Values at their corners: JSON, texts for dates, times, addresses and tuples, dates and durations, aggregates, names of columns, digests, the
--- class of an error; run by ../python/cql_txn_condition.py. values.expected is what Apache Cassandra 5.0.9 answered.
+-- class of an error; run by ../python/cql_test.py. values.expected is what Apache Cassandra 5.0.9 answered.
 CREATE KEYSPACE lang WITH replication = {'class': 'SimpleStrategy', 'replication_factor': 1};
 USE lang;
 -- JSON, in and out

@@ -1,4 +1,4 @@
--- Materialized views: definitions, their errors, and what they show; run by ../python/cql_txn_condition.py. views.expected is what Apache Cassandra
+-- Materialized views: definitions, their errors, and what they show; run by ../python/cql_test.py. views.expected is what Apache Cassandra
 -- 5.0.9 answered (materialized_views_enabled: true).
 -- eventually
 CREATE KEYSPACE mv WITH replication = {'class': 'SimpleStrategy', 'replication_factor': 1};

@@ -1,5 +1,5 @@
 -- Writes at their corners: conditional batches, conditions on what is null, static columns under a row's condition, several changes of one
--- list, decimal keys, slices over mixed orders; run by ../python/cql_txn_condition.py. writes.expected is what Apache Cassandra 5.0.9 answered.
+-- list, decimal keys, slices over mixed orders; run by ../python/cql_test.py. writes.expected is what Apache Cassandra 5.0.9 answered.
 CREATE KEYSPACE lang WITH replication = {'class': 'SimpleStrategy', 'replication_factor': 1};
 USE lang;
 -- deletions of a partition, a range and a row beside a condition

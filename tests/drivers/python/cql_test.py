@@ -1,9 +1,9 @@
 """Runs the statements of ../cql/*.cql through the driver and compares the results as text.
 
-    cql_txn_condition.py record FILE.cql     write FILE.expected: the results of the server at $CASS_HOSTS (Apache Cassandra is the reference)
-    cql_txn_condition.py differs FILE.cql    write FILE.differs: Ringlet's results where they differ from the reference. Review them, and
+    cql_test.py record FILE.cql     write FILE.expected: the results of the server at $CASS_HOSTS (Apache Cassandra is the reference)
+    cql_test.py differs FILE.cql    write FILE.differs: Ringlet's results where they differ from the reference. Review them, and
                                     keep the intended ones with the reason in "-- …" lines before the statement
-    cql_txn_condition.py [FILE.cql …]        compare with FILE.expected, or with FILE.differs where Ringlet differs on purpose
+    cql_test.py [FILE.cql …]        compare with FILE.expected, or with FILE.differs where Ringlet differs on purpose
 
 After a line "-- fetch_size: N" in a .cql file, results are fetched in pages of N rows. After "-- eventually", a query that
 returns unexpected rows is retried for up to ten seconds, because materialized views lag behind their base table. Rows must

@@ -1,7 +1,7 @@
 # tests/unit/server: the native protocol server and the HTTP API
-check_PROGRAMS += tests/unit/server/http/cql_txn_condition
-TESTS += tests/unit/server/http/cql_txn_condition
-tests_unit_server_http_cql_test_SOURCES = tests/unit/server/http/cql_txn_condition.c tests/unit/node/node_fixture.c tests/unit/node/node_fixture.h
+check_PROGRAMS += tests/unit/server/http/cql_test
+TESTS += tests/unit/server/http/cql_test
+tests_unit_server_http_cql_test_SOURCES = tests/unit/server/http/cql_test.c tests/unit/node/node_fixture.c tests/unit/node/node_fixture.h
 tests_unit_server_http_cql_test_CFLAGS = $(AM_CFLAGS) $(CHECK_CFLAGS)
 tests_unit_server_http_cql_test_LDADD = $(SERVER_LIBS) $(CHECK_LIBS)
 
