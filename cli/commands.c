@@ -274,8 +274,8 @@ static const struct {
            "Read and write at this consistency level (default LOCAL_QUORUM)"},
           {"--rows N", "Show at most N rows of each result (default: all rows)"},
           {"--safe", "Confine the statements, because they are untrusted"}),
-      .examples = "ringlet sql -e \"SELECT sensor, avg(celsius) FROM lab.readings GROUP BY "
-                  "sensor\"\n"
+      .examples = "ringlet sql -e \"SELECT avg(celsius) FROM lab.readings WHERE "
+                  "allow_filtering = 1\"\n"
                   "ringlet --json sql -k lab -f report.sql app.db-ringlet"},
      cli_sql},
     {{.name = "copy",

@@ -308,7 +308,8 @@ static int set_batch_mode(struct vtabi_host *host, struct base_slice mode, struc
 {
     bool unlogged = base_slice_equal_nocase(mode, BASE_SLICE_LIT("unlogged"));
     if (!unlogged && !base_slice_equal_nocase(mode, BASE_SLICE_LIT("logged")))
-        return base_err_set(err, BASE_E_INVALID, "ringlet_batch: 'logged' or 'unlogged'");
+        return base_err_set(err, BASE_E_INVALID,
+                            "ringlet_batch: the mode must be 'logged' or 'unlogged'");
     for (struct vtabi_link *link = host->links; link; link = link->next) {
         int rc = link->session ? node_session_set_batch(link->session, unlogged, err) : BASE_OK;
         if (rc != BASE_OK)

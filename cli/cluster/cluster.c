@@ -578,7 +578,7 @@ static int run_status(const struct job *job)
     }
     printf("Cluster: %s, port %u, in %s\n", cluster->name, cluster->port, cluster->dir);
     printf("%-8s %-12s %8s  %-8s %-6s %-14s %s\n", "Node", "Address", "Process", "State", "Status",
-           "Data center", "Rack");
+           "Data centre", "Rack");
     for (size_t i = 0; i < cluster->node_count; i++) {
         const struct cli_cluster_node *node = &cluster->nodes[i];
         char process[24] = "-";

@@ -209,12 +209,13 @@ static void format_removal_message(const struct nodei_admin *call,
         if ((!loss.one && loss.share <= 0) || keyspace->grows ||
             base_keyspace_is_diagnostic(keyspace->name))
             continue;
-        rc = base_buf_printf(
-            text, "%s%.*s%s",
-            any ? ", "
-                : ". Writes that only the removed node had acknowledged (at ONE) are lost in ",
-            BASE_SLICE_ARG(keyspace->name),
-            loss.share > 0 ? " (also rows that had no other replica)" : "");
+        rc = base_buf_printf(text, "%s%.*s%s",
+                             any ? ", "
+                                 : ". Writes that only the removed node had acknowledged (at ONE) "
+                                   "are lost in these keyspaces: ",
+                             BASE_SLICE_ARG(keyspace->name),
+                             loss.share > 0 ? " (where rows without another replica are lost too)"
+                                            : "");
         any = true;
     }
     if (rc != BASE_OK || base_buf_put_u8(text, 0) != BASE_OK)

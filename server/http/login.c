@@ -182,9 +182,10 @@ int serveri_sender_check_rights(const struct serveri_sender *sender, enum nodei_
 {
     if (sender->has_secret || sender->principal)
         return nodei_principal_check(sender->principal, needed, err);
-    return base_err_set(err, BASE_E_UNAUTHORIZED,
-                        "authentication required: send the token from the data directory's private "
-                        "token file (Authorization: Bearer …)");
+    return base_err_set(
+        err, BASE_E_UNAUTHORIZED,
+        "authentication required: send the cluster secret or the token from the data directory's "
+        "private token file (Authorization: Bearer …); the request had neither, or a wrong one");
 }
 
 /* Responses. */
