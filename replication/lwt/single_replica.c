@@ -8,10 +8,13 @@
  *  2. The head of a queue is the request in progress. It has a store operation pending whenever
  *     run_queue() is not active.
  *  3. A request whose deadline passes before its read starts is dropped without being executed.
- *  4. A duplicate message gets the same answer as the original: its own write does not make the
- *     condition false, and a rejected request is not applied later. The last RESULTS_MAX results
- *     are remembered. Finding the mutation in the store is no proof of a duplicate, because two
- *     coordinators can send the same values with the same timestamp.
+ *  4. A message that arrives twice is executed at most once, and the two copies never get different
+ *     answers. Duplicates are recognized on arrival, before any check that could reject them. The
+ *     duplicate of an applied request is answered "applied". Any other duplicate is dropped, because
+ *     the original has been or will be answered. This holds while the original is in a queue or its
+ *     result is in `results`, which has RESULTS_MAX slots and does not survive a restart. Finding
+ *     the mutation in the store is no proof of a duplicate, because two coordinators can send the
+ *     same values with the same timestamp.
  *  5. Memory that the store may still read (the mutation, the read command) belongs to the `struct
  *     condition` or to the request that it answers.
  *  6. Like other reads, the read waits until earlier Paxos decisions have been written locally.
@@ -50,8 +53,9 @@ struct condition {
     struct condition *next;
     struct queue *queue;
     enum stage stage;
-    struct repl_inbound *in; /* a peer's request, or NULL */
-    struct client *client;   /* a local client's request, or NULL */
+    struct repl_inbound *in;      /* a peer's request, or NULL */
+    struct client *client;        /* a local client's request, or NULL */
+    struct base_hash_entry by_id; /* in repli_lwt.peer_requests, if `in` is set */
     struct base_slice conditions, mutation;
     /* `epoch` is the metadata epoch on arrival. If range ownership changes after it, the partition
      * may need Paxos, so the request fails with STALE. */
@@ -87,18 +91,19 @@ struct client {
      * freed its own. */
     uint8_t bytes[];
 };
-/* the result of a request that was applied or, if `refused` is set, not applied */
+/* The result of a finished request (invariant 4). */
 struct past_result {
     struct base_uuid sender; /* zero for a client of this node */
     uint32_t generation;
     uint64_t id;
-    bool refused;
+    bool applied;      /* false after a false condition, a rejection or a failure */
     uint64_t checksum; /* checksum of the mutation as it was written */
 };
 struct repli_lwt {
     struct past_result results[RESULTS_MAX]; /* recent results, hashed by sender and message id */
     struct queue queues[QUEUE_COUNT];
-    size_t count; /* requests in all queues */
+    struct base_hash_table peer_requests; /* the queued requests of peers, by message id */
+    size_t count;                         /* requests in all queues */
     struct client *clients;
 };
 
@@ -131,30 +136,47 @@ static struct past_result *get_result_slot(struct repl *repl, const struct base_
     return &repl->lwt->results[(base_get_le64(message->sender.b) ^ message->id) % RESULTS_MAX];
 }
 
-/* Records the request's result for duplicate detection (invariant 4). */
-static void record_result(struct repl *repl, const struct condition *c, bool refused)
+/* Records the result of a peer's request (invariant 4). `mutation` is what was written, if the
+ * request was applied. */
+static void record_peer_result(struct repl *repl, const struct base_message *message, bool applied,
+                               struct base_slice mutation)
 {
-    struct past_result result = {.refused = refused};
-    result.checksum = base_checksum(c->mutation.data, c->mutation.len);
-    if (!c->in) {
-        repl->lwt->results[result.checksum % RESULTS_MAX] = result;
-        return;
-    }
-    result.sender = c->in->message.sender;
-    result.generation = c->in->message.generation;
-    result.id = c->in->message.id;
-    *get_result_slot(repl, &c->in->message) = result;
+    *get_result_slot(repl, message) =
+        (struct past_result){.sender = message->sender,
+                             .generation = message->generation,
+                             .id = message->id,
+                             .applied = applied,
+                             .checksum = applied ? base_checksum(mutation.data, mutation.len) : 0};
 }
 
-/* Returns the recorded result if the message is a known duplicate, otherwise NULL. */
-static const struct past_result *find_past_result(struct repl *repl, const struct condition *c)
+/* Records that a local client has written `mutation`, for check_stored_by_other_request(). */
+static void record_local_write(struct repl *repl, struct base_slice mutation)
 {
-    const struct past_result *result = c->in ? get_result_slot(repl, &c->in->message) : NULL;
-    return result && result->id == c->in->message.id &&
-                   result->generation == c->in->message.generation &&
-                   base_uuid_equal(result->sender, c->in->message.sender)
+    const uint64_t checksum = base_checksum(mutation.data, mutation.len);
+    repl->lwt->results[checksum % RESULTS_MAX] =
+        (struct past_result){.applied = true, .checksum = checksum};
+}
+
+/* Returns the recorded result of an earlier copy of the message, or NULL. */
+static const struct past_result *find_past_result(struct repl *repl,
+                                                  const struct base_message *message)
+{
+    const struct past_result *result = get_result_slot(repl, message);
+    return result->id == message->id && result->generation == message->generation &&
+                   base_uuid_equal(result->sender, message->sender)
                ? result
                : NULL;
+}
+
+/* Returns true if an earlier copy of the message is queued or in progress. */
+static bool is_queued(const struct repl *repl, const struct base_message *message)
+{
+    BASE_HASH_FOREACH_MATCH (struct condition, c, &repl->lwt->peer_requests, message->id, by_id) {
+        if (c->in->message.generation == message->generation &&
+            base_uuid_equal(c->in->message.sender, message->sender))
+            return true;
+    }
+    return false;
 }
 
 /* Handles a peer's request whose conditions are false although its mutation is already stored
@@ -170,7 +192,7 @@ static int check_stored_by_other_request(struct repl *repl, struct condition *c)
     if (!c->in)
         return BASE_OK;
     for (size_t i = 0; i < RESULTS_MAX; i++)
-        if (all[i].checksum == checksum && !all[i].refused)
+        if (all[i].checksum == checksum && all[i].applied)
             return BASE_OK;
     return base_err_set(&c->store_op.err, BASE_E_INTERNAL,
                         "an identical write is stored, which may or may not be this one");
@@ -220,11 +242,15 @@ static void finish_condition(struct repl *repl, struct condition *c, int rc, boo
     if (!c->next)
         c->queue->end = &c->queue->head;
     repl->lwt->count--;
+    if (c->in) {
+        base_hash_remove(&repl->lwt->peer_requests, &c->by_id);
+        record_peer_result(repl, &c->in->message, applied, c->mutation);
+    } else if (applied && !c->is_read_only) {
+        record_local_write(repl, c->mutation);
+    }
     if (c->client) {
         handle_replica_result(repl, c->client, &lwt_result);
     } else if (rc == BASE_OK) {
-        if (!applied)
-            record_result(repl, c, true);
         reply(repl, c, applied);
     } else if (rc == BASE_E_TIMEOUT) {
         repl->stats.messages_expired++;
@@ -298,18 +324,12 @@ static void resume_after_wait(struct repl *repl, struct repli_paxos_waiter *wait
     run_queue(repl, BASE_CONTAINER(wait, struct condition, wait)->queue);
 }
 
-/* Starts the request at the head of its queue by reading the rows. A known duplicate is not
- * executed again: it gets the reply "applied" if the original was applied, and is otherwise
- * dropped. If the partition used Paxos until recently, a write that Paxos chose may not be in the
- * store yet, and the request first waits for it (invariant 6). */
+/* Starts the request at the head of its queue by reading the rows. If the partition used Paxos until
+ * recently, a write that Paxos chose may not be in the store yet, and the request first waits for
+ * it (invariant 6). */
 static enum repl_progress start_condition(struct repl *repl, struct condition *c)
 {
-    const struct past_result *before = find_past_result(repl, c);
-    if (before && !before->refused) {
-        finish_condition(repl, c, BASE_OK, true, false);
-        return REPL_DONE;
-    }
-    int rc = repli_now(repl) >= c->deadline_ns || before ? BASE_E_TIMEOUT : BASE_OK;
+    int rc = repli_now(repl) >= c->deadline_ns ? BASE_E_TIMEOUT : BASE_OK;
     if (repl->closing)
         rc = base_err_set(&c->store_op.err, BASE_E_CLOSED, "this node is shutting down");
     else if (c->wait.is_late)
@@ -365,7 +385,6 @@ static enum repl_progress advance_request(struct repl *repl, struct condition *c
     case STAGE_WRITING:
         break;
     }
-    record_result(repl, c, rc != BASE_OK);
     /* Only these store errors may leave the write applied (lsm/lsm.h). */
     finish_condition(repl, c, rc, rc == BASE_OK, rc == BASE_E_IO || rc == BASE_E_INTERNAL);
     return REPL_DONE;
@@ -445,6 +464,8 @@ static void enqueue(struct repl *repl, struct condition *c)
     *queue->end = c;
     queue->end = &c->next;
     repl->lwt->count++;
+    if (c->in)
+        base_hash_insert(&repl->lwt->peer_requests, &c->by_id, c->in->message.id);
     if (idle)
         run_queue(repl, queue);
 }
@@ -482,6 +503,20 @@ static struct condition *decode_request(struct repl *repl, struct repl_inbound *
     return c;
 }
 
+/* Answers or drops `in` and returns true if it is a duplicate (invariant 4). */
+static bool handle_duplicate(struct repl *repl, struct repl_inbound *in)
+{
+    static const uint8_t applied = 1;
+    const struct past_result *result = find_past_result(repl, &in->message);
+    if (!result && !is_queued(repl, &in->message))
+        return false;
+    if (result && result->applied)
+        repli_reply(repl, in, base_slice(&applied, 1));
+    else
+        repli_drop(repl, in);
+    return true;
+}
+
 static void handle_write_if(struct repl *repl, struct repl_inbound *in)
 {
     static const uint8_t nothing_written;
@@ -489,6 +524,8 @@ static void handle_write_if(struct repl *repl, struct repl_inbound *in)
     size_t cost = in->message.body.len + REQUEST_OVERHEAD_BYTES;
     struct condition *c = NULL;
     bool admitted = false;
+    if (handle_duplicate(repl, in))
+        return;
     int rc = repli_write_check_allowed(repl, false, &err);
     if (rc == BASE_OK) {
         admitted = repl->lwt->count < CONDITIONS_MAX && repli_admit(repl, cost);
@@ -509,6 +546,7 @@ static void handle_write_if(struct repl *repl, struct repl_inbound *in)
     free_condition(c);
     if (admitted)
         repli_release_admission(repl, cost);
+    record_peer_result(repl, &in->message, false, (struct base_slice){0});
     repli_reply_failure(repl, in, rc, base_slice(&nothing_written, 1), err.text);
 }
 
@@ -867,6 +905,7 @@ static void lwt_close(struct repl *repl)
         }
         client_free(repl, client);
     }
+    base_hash_fini(&lwt->peer_requests);
     free(lwt);
     repl->lwt = NULL;
 }

@@ -105,6 +105,39 @@ START_TEST(condition_that_comes_twice)
 }
 END_TEST
 
+/* Every message is duplicated, and the replica is overloaded for only one of the two copies: the
+ * first in even iterations, the second in odd ones. The reported outcome must match the store. */
+START_TEST(overload_rejects_one_of_two_copies)
+{
+    wt_init(&(struct wt_options){.nodes = 3, .rf = 1, .seed = (uint64_t)_i + 1});
+    w.options.repeat_permille = 1000;
+    wt_start_all();
+    w.quiet_net = false;
+    for (int k = 0; k < 20; k++) {
+        struct wt_write t;
+        size_t owner;
+        ck_assert_uint_eq(wt_owners(0, k, &owner), 1);
+        struct repl *replica = w.nodes[owner].repl;
+        const size_t limit = replica->config.requests_max_bytes;
+        const uint64_t received = wt_stats(owner)->messages_received;
+        replica->config.requests_max_bytes = _i % 2 ? limit : 0;
+        ck_assert(repli_admit(replica, 1)); /* an idle node admits any request */
+        begin_condition(&t, (owner + 1) % 3, k, "x");
+        while (wt_stats(owner)->messages_received == received)
+            ck_assert(cluster_step(&w));
+        replica->config.requests_max_bytes = _i % 2 ? 0 : limit;
+        const int rc = wt_finish(&t);
+        cluster_run(&w, 100 * CLUSTER_MS);
+        replica->config.requests_max_bytes = limit;
+        repli_release_admission(replica, 1);
+        ck_assert_msg(rc == BASE_OK || rc == BASE_E_OVERLOADED, "%s", wt_outcome.err.text);
+        ck_assert_str_eq(wt_get(owner, k, 1), rc == BASE_OK ? "x" : "");
+        wt_write_fini(&t);
+    }
+    wt_end();
+}
+END_TEST
+
 /* Starts UPDATE … IF v = 'expected'. A failed condition must return the current value through any
  * coordinator, and duplicated messages must have no effect. */
 static void begin_update(struct wt_write *t, size_t node, int k, const char *expected,
@@ -258,6 +291,7 @@ int main(void)
     tcase_add_loop_test(tcase, conditions_race, 0, 5);
     tcase_add_loop_test(tcase, identical_conditions_have_one_winner, 0, 9);
     tcase_add_loop_test(tcase, condition_that_comes_twice, 0, 5);
+    tcase_add_loop_test(tcase, overload_rejects_one_of_two_copies, 0, 4);
     tcase_add_loop_test(tcase, condition_on_a_column, 0, 6);
     tcase_add_loop_test(tcase, condition_behind_a_fast_clock, 0, 6);
     tcase_add_test(tcase, conditions_are_checked);
