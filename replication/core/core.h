@@ -210,7 +210,7 @@ struct repli_paxos_hooks {
     int (*decode_records)(const struct repl *repl, struct base_slice keyspace,
                           struct base_slice records, struct base_buf *group, size_t *count);
     /* Starts a client's lightweight transaction (LWT) that several replicas must decide. */
-    void (*start)(struct repl *repl, struct repl_write *write);
+    void (*start)(struct repl *repl, struct repl_write *write, uint64_t deadline_ns);
 };
 
 /* A measurement of another node's wall clock (replication/gossip/clock_skew.c). */

@@ -613,15 +613,25 @@ static int map_replica_error(int rc, bool maybe_written)
     }
 }
 
-/* Routes the write to Paxos or to its only replica, which may be this node, or fails it. */
+/* Routes the write to Paxos or to its only replica, which may be this node, or fails it.
+ * `deadline_ns` must be in the future. */
 static void route_write(struct repl *repl, struct repl_write *write, uint64_t deadline_ns);
 
-/* Restarts the request in the current epoch after an ownership change. Nothing has been written. */
+/* Restarts the request in the current epoch after an ownership change. Nothing has been written.
+ * The timer was due before the deadline, but it may have fired late. */
 static void replan_client(struct repl *repl, struct repli_timer *timer)
 {
     struct client *client = BASE_CONTAINER(timer, struct client, timer);
     struct repl_write *write = client->write;
     const uint64_t deadline_ns = client->deadline_ns;
+    if (repli_now(repl) >= deadline_ns) {
+        (void)base_err_set(&write->outcome.err, BASE_E_TIMEOUT,
+                           "conditional write timed out while range ownership was changing; "
+                           "nothing was written; retry it");
+        complete_client(repl, client, BASE_E_TIMEOUT);
+        client_free(repl, client);
+        return;
+    }
     client->write = NULL;
     BASE_ASSERT(repl->client_requests > 0);
     repl->client_requests--;
@@ -834,7 +844,7 @@ static void route_write(struct repl *repl, struct repl_write *write, uint64_t de
     if (rc == BASE_OK)
         replica = find_replica(repl, write, &rc, &needs_paxos);
     if (rc == BASE_OK && needs_paxos) {
-        repl->paxos_hooks->start(repl, write);
+        repl->paxos_hooks->start(repl, write, deadline_ns);
         return;
     }
     if (rc == BASE_OK) {

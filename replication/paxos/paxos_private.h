@@ -491,7 +491,7 @@ BASE_MUST int repli_round_raise_timestamps(const struct repli_round *round,
 /* The proposer. */
 
 /* Starts a lightweight transaction. Calls write->done once, possibly before returning. */
-void repli_proposal_start(struct repl *repl, struct repl_write *write);
+void repli_proposal_start(struct repl *repl, struct repl_write *write, uint64_t deadline_ns);
 /* Starts a recovery round that determines the outcome of the partition's last proposal and
  * completes it. Returns false if too many proposals are in progress or planning fails. */
 bool repli_paxos_recover_partition(struct repl *repl, const struct base_uuid *table_id,

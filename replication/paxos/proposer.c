@@ -704,7 +704,7 @@ static struct repli_proposal *proposal_new(struct repl *repl, size_t max)
     return p;
 }
 
-void repli_proposal_start(struct repl *repl, struct repl_write *write)
+void repli_proposal_start(struct repl *repl, struct repl_write *write, uint64_t deadline_ns)
 {
     struct base_err *err = &write->outcome.err;
     const size_t cost =
@@ -739,9 +739,7 @@ void repli_proposal_start(struct repl *repl, struct repl_write *write)
     }
     repl->client_requests++;
     repl->stats.conditional_writes++;
-    p->round.deadline_ns =
-        p->started_ns +
-        (write->timeout_ns ? write->timeout_ns : repl->config.conditional_timeout_ns);
+    p->round.deadline_ns = deadline_ns;
     repli_timer_arm(repl, &p->deadline, p->round.deadline_ns);
     begin_round(repl, p);
 }

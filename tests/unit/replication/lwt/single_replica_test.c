@@ -262,6 +262,37 @@ START_TEST(condition_on_a_full_disk)
 }
 END_TEST
 
+/* The replica keeps answering STALE, and the coordinator stalls until after the deadline, at various
+ * points of its retry cycle. It must not send the write again when it resumes. */
+START_TEST(no_retry_after_the_deadline)
+{
+    begin(3, 1, 3);
+    for (int k = 0; k < 10; k++) {
+        struct wt_write t;
+        size_t owner;
+        ck_assert_uint_eq(wt_owners(0, k, &owner), 1);
+        const size_t coordinator = (owner + 1) % 3;
+        struct ring_state *ring = w.nodes[owner].repl->ring;
+        const uint64_t fence = ring->fence;
+        ring->fence = UINT64_MAX;
+        wt_init_if_not_exists(&t, coordinator, k, "x");
+        t.write.timeout_ns = 100 * CLUSTER_MS;
+        wt_begin(&t, coordinator);
+        cluster_run(&w, (uint64_t)k * CLUSTER_MS);
+        cluster_node_pause(&w.nodes[coordinator]);
+        cluster_run(&w, 200 * CLUSTER_MS);
+        ring->fence = fence;
+        cluster_node_resume(&w.nodes[coordinator]);
+        const int rc = wt_finish(&t);
+        ck_assert_msg(rc == BASE_E_TIMEOUT || rc == BASE_E_STALE, "%s", base_err_describe(rc));
+        cluster_run(&w, 100 * CLUSTER_MS);
+        ck_assert_str_eq(wt_get(owner, k, 1), "");
+        wt_write_fini(&t);
+    }
+    wt_end();
+}
+END_TEST
+
 START_TEST(condition_without_its_replica)
 {
     struct wt_write t;
@@ -297,6 +328,7 @@ int main(void)
     tcase_add_test(tcase, conditions_are_checked);
     tcase_add_loop_test(tcase, condition_on_a_full_disk, 0, 2);
     tcase_add_test(tcase, condition_without_its_replica);
+    tcase_add_test(tcase, no_retry_after_the_deadline);
     suite_add_tcase(suite, tcase);
     return ck_main(suite);
 }
