@@ -4,7 +4,8 @@
  *
  * The node first probes all members. A member that does not respond in time counts as lost. One
  * that responds has by then applied this node's epoch, and any entries that it has beyond that are
- * fetched. RING_CHANGE_RECOVER is then proposed as the next entry. It needs all surviving voters
+ * fetched. If they change the membership, the members are probed again.
+ * RING_CHANGE_RECOVER is then proposed as the next entry. It needs all surviving voters
  * (proposer.c, invariant 6), or the first surviving members if no voter survives.
  *
  * Invariants:
@@ -283,6 +284,18 @@ static void validate_and_propose(struct repli_quorum_recovery *r)
 
 /* Probing the members. */
 
+/* Returns true if exactly the current members have been probed. Log entries that were applied after
+ * the probes began may have added or removed members. */
+static bool has_probed_current_members(const struct repli_quorum_recovery *r)
+{
+    const struct ring_state *ring = r->repl->ring;
+    for (size_t i = 0; i < r->count; i++)
+        if (ring_member_find(ring, r->probes[i].host_id) < 0)
+            return false;
+    const bool is_member = ring_member_find(ring, r->repl->config.host_id) >= 0;
+    return r->probes && r->count + is_member == ring->member_count;
+}
+
 /* Advances the recovery. Waits until this node has the highest reported epoch, and then evaluates
  * the probe results or probes again. */
 static void advance_recovery(struct repl *repl, struct repli_timer *timer)
@@ -298,7 +311,7 @@ static void advance_recovery(struct repl *repl, struct repli_timer *timer)
         fail(r, BASE_E_UNAVAILABLE,
              "another live member has newer metadata log entries, which could not be fetched; run "
              "the command again");
-    else if (r->probes)
+    else if (has_probed_current_members(r))
         validate_and_propose(r);
     else
         probe_all(r);

@@ -527,6 +527,41 @@ START_TEST(a_chosen_recovery_survives_a_failed_install)
 }
 END_TEST
 
+/* The node that runs the recovery has missed the removal of a member, and learns of it from the
+ * other survivor. The removed node must not count as a lost member. */
+START_TEST(recovery_follows_a_missed_membership_change)
+{
+    struct repl_quorum_recovery order = {.done = quorum_recovery_done};
+    struct base_buf bytes;
+    begin(7);
+    log_isolate(0, true);
+    cluster_node_kill(&lw.w.nodes[6], false);
+    cluster_run(&lw.w, 30 * CLUSTER_S);
+    const struct ring_change removal = {.kind = RING_CHANGE_REMOVE,
+                                        .host_id = lw.w.nodes[6].host_id};
+    base_buf_init(&bytes, 1 << 20);
+    ck_assert_int_eq(ring_change_encode(&removal, &bytes), BASE_OK);
+    struct log_change *c = log_change(1, &(struct base_change){.kind = BASE_CHANGE_TOPOLOGY,
+                                                               .expected_epoch = log_epoch(1),
+                                                               .topology = base_buf_view(&bytes)});
+    log_run_until_done(c);
+    expect(c, BASE_OK);
+    cluster_run(&lw.w, 10 * CLUSTER_S);
+    for (size_t i = 2; i < 6; i++)
+        cluster_node_kill(&lw.w.nodes[i], false);
+    ck_assert_uint_lt(log_epoch(0), log_epoch(1));
+    log_isolate(0, false);
+    cluster_node_sync_clock(&lw.w.nodes[0]);
+    repl_quorum_recovery_start(lw.w.nodes[0].repl, &order);
+    cluster_run(&lw.w, 60 * CLUSTER_S);
+    ck_assert_msg(order.outcome.rc == BASE_OK, "%s", order.outcome.err.text);
+    ck_assert_uint_eq(order.lost_count, 4);
+    ck_assert_uint_eq(ring_group(log_epoch(0)), 1);
+    base_buf_fini(&bytes);
+    log_world_end();
+}
+END_TEST
+
 /* A vote must be durable before it is sent, so this test cuts power at each point of a change. With
  * 2 of 3 voters, every vote is needed. */
 START_TEST(power_goes_at_every_moment)
@@ -573,6 +608,7 @@ int main(void)
     tcase_add_test(t, a_catalog_that_fails);
     tcase_add_test(t, a_checkpoint_that_cannot_be_made_durable);
     tcase_add_loop_test(t, a_chosen_recovery_survives_a_failed_install, 1, 3);
+    tcase_add_test(t, recovery_follows_a_missed_membership_change);
     tcase_add_test(t, power_goes_at_every_moment);
     suite_add_tcase(s, t);
     return ck_main(s);
