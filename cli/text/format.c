@@ -314,7 +314,8 @@ static int put_blob(struct base_slice value, struct cli_text *out)
     return rc;
 }
 
-/* Appends a scalar in its CQL text form, in single quotes if `quote` is true. */
+/* Appends a scalar in its CQL text form, in single quotes if `quote` is true. The format's
+ * separators apply only to numeric types. */
 static int put_literal(const struct cli_format *f, const struct base_type *type,
                        struct base_slice value, bool quote, struct cli_text *out)
 {
@@ -327,8 +328,10 @@ static int put_literal(const struct cli_format *f, const struct base_type *type,
         rc = base_buf_put_u8(&text, quote ? '\'' : 0);
     if (rc == BASE_OK && quote)
         rc = cli_format_put(out, CLI_GREEN, base_buf_view(&text));
-    else if (rc == BASE_OK)
+    else if (rc == BASE_OK && base_type_is_number(type))
         rc = put_number(f, (const char *)text.data, out);
+    else if (rc == BASE_OK)
+        rc = put_str(out, CLI_GREEN, (const char *)text.data);
     base_buf_fini(&text);
     return rc;
 }

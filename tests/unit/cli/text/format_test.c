@@ -199,13 +199,12 @@ START_TEST(separators_and_styles_are_read_and_written)
     format.date_time_format = "%d.%m.%Y %H:%M";
     static const struct {
         const char *type, *field;
-    } cases[] = {{"double", "1.234.567,5"},
-                 {"decimal", "-12.345,670"},
-                 {"int", "1.000"},
-                 {"int", "-999"},
-                 {"boolean", "ja"},
-                 {"boolean", "nein"},
-                 {"timestamp", "29.02.2024 12:34"}};
+    } cases[] = {{"double", "1.234.567,5"}, {"decimal", "-12.345,670"},
+                 {"int", "1.000"},          {"int", "-999"},
+                 {"counter", "1.000"},      {"date", "2024-01-01"},
+                 {"inet", "127.0.0.1"},     {"uuid", "12345678-1234-4234-8234-123456789012"},
+                 {"duration", "1000d"},     {"boolean", "ja"},
+                 {"boolean", "nein"},       {"timestamp", "29.02.2024 12:34"}};
     for (size_t i = 0; i < BASE_COUNT(cases); i++) {
         const struct base_type *type = type_of(cases[i].type);
         base_buf_reset(&bytes);
