@@ -222,6 +222,14 @@ static void civil_from_days(int64_t days, int64_t *year, unsigned *month, unsign
     *year = yoe + era * 400 + (*month <= 2);
 }
 
+/* Returns the number of days from 1 January to the date, as in `tm_yday`. */
+static int get_day_of_year(int64_t year, unsigned month, unsigned day)
+{
+    static const int days_before[] = {0, 31, 59, 90, 120, 151, 181, 212, 243, 273, 304, 334};
+    const bool is_leap_year = year % 4 == 0 && (year % 100 != 0 || year % 400 == 0);
+    return days_before[month - 1] + (is_leap_year && month > 2) + (int)day - 1;
+}
+
 /* Appends a UTC time in a strftime() format, enclosed in `q`. Expands %f (microseconds) and %z
  * (always +0000) itself, because strftime() does not supply them for UTC. */
 static int put_strftime(const char *format, const struct tm *tm, unsigned ms, const char *q,
@@ -275,6 +283,7 @@ static int put_timestamp(const struct cli_format *f, int64_t ms, bool quote, str
                         .tm_hour = (int)h,
                         .tm_min = (int)m,
                         .tm_sec = (int)s,
+                        .tm_yday = get_day_of_year(year, month, day),
                         .tm_wday = (int)(((days + 4) % 7 + 7) % 7)};
         return put_strftime(f->date_time_format, &tm, fraction, q, out);
     } else {

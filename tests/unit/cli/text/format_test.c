@@ -214,6 +214,17 @@ START_TEST(separators_and_styles_are_read_and_written)
 }
 END_TEST
 
+START_TEST(date_formats_know_the_day_of_the_year)
+{
+    struct cli_format format = cli_format_copy;
+    uint8_t ms[8];
+    format.date_time_format = "%F %j %U %V";
+    base_put_be64(ms, UINT64_C(1709251200000));
+    ck_assert_str_eq(show(&format, type_of("timestamp"), base_slice(ms, sizeof ms), NULL),
+                     "2024-03-01 061 08 09");
+}
+END_TEST
+
 START_TEST(widths_are_columns_of_the_screen)
 {
     static const struct {
@@ -359,6 +370,7 @@ int main(void)
     tcase_add_test(tc, values_look_as_in_cqlsh_and_come_back_from_csv);
     tcase_add_test(tc, fields_that_are_no_value_are_refused);
     tcase_add_test(tc, separators_and_styles_are_read_and_written);
+    tcase_add_test(tc, date_formats_know_the_day_of_the_year);
     tcase_add_test(tc, widths_are_columns_of_the_screen);
     tcase_add_test(tc, colours_have_no_width_and_bad_bytes_show_as_blob);
     tcase_add_test(tc, records_are_read_as_they_are_written_anywhere);
