@@ -50,6 +50,15 @@ static bool has_other_probe(const struct driver_probes *probes, uint16_t host)
     return false;
 }
 
+static void cancel_probes(struct driver_probes *probes, uint16_t host)
+{
+    for (size_t i = probes->count; i-- > 0;)
+        if (probes->items[i].host == host) {
+            close(probes->items[i].fd);
+            probes->items[i] = probes->items[--probes->count];
+        }
+}
+
 #define UNDECIDED (-1)
 
 /* Advances a probe according to its poll() events. Returns 0 if the host is reachable, an errno if
@@ -94,7 +103,11 @@ bool driver_probes_next(struct driver_probes *probes, uint64_t now_ms, int wait_
         *host = probe->host;
         close(probe->fd);
         *probe = probes->items[--probes->count];
-        return !*failed || !has_other_probe(probes, *host) ||
+        /* A host has one result: it is reachable as soon as one of its addresses responds, and
+         * unreachable when the last of them has failed. */
+        if (!*failed)
+            cancel_probes(probes, *host);
+        return !has_other_probe(probes, *host) ||
                driver_probes_next(probes, now_ms, 0, host, failed);
     }
     return false;

@@ -2,9 +2,12 @@
  * use a remote data center when a local replica is available, wait for nodes that are down, or
  * apply a write twice. */
 #include <stdio.h>
+#include <sys/socket.h>
+#include <unistd.h>
 
 #include "cql/wire/wire.h"
 #include "driver/cluster.h"
+#include "driver/probes.h"
 #include "driver/retry.h"
 #include "tests/lib/ck.h"
 
@@ -232,6 +235,29 @@ START_TEST(errors_are_retried_as_the_drivers_do)
 }
 END_TEST
 
+/* A host has two addresses, and only one responds. The other must not report the host as down when
+ * its deadline passes. */
+START_TEST(one_responding_address_makes_a_host_reachable)
+{
+    struct driver_probes probes = {.count = 2};
+    int servers[2], error;
+    uint16_t host;
+    for (size_t i = 0; i < 2; i++) {
+        int fds[2];
+        ck_assert_int_eq(socketpair(AF_UNIX, SOCK_STREAM, 0, fds), 0);
+        probes.items[i] = (struct driver_probe){
+            .fd = fds[0], .host = 7, .is_options_sent = true, .until_ms = 100};
+        servers[i] = fds[1];
+    }
+    ck_assert_int_eq(write(servers[_i], "x", 1), 1);
+    ck_assert(driver_probes_next(&probes, 0, 0, &host, &error));
+    ck_assert(host == 7 && error == 0);
+    ck_assert(!driver_probes_next(&probes, 200, 0, &host, &error));
+    close(servers[0]);
+    close(servers[1]);
+}
+END_TEST
+
 int main(void)
 {
     Suite *s = suite_create("cluster");
@@ -244,6 +270,7 @@ int main(void)
     tcase_add_test(tc, removed_host_keeps_its_index_and_is_unused);
     tcase_add_test(tc, a_data_centre_that_is_not_there_is_refused_with_those_that_are);
     tcase_add_test(tc, errors_are_retried_as_the_drivers_do);
+    tcase_add_loop_test(tc, one_responding_address_makes_a_host_reachable, 0, 2);
     suite_add_tcase(s, tc);
     return ck_main(s);
 }
