@@ -29,7 +29,8 @@ struct net_loop {
     atomic_bool stop;
     struct base_timer_heap timers;
     TAILQ_HEAD(hook_queue, net_hook) hooks;
-    pthread_mutex_t lock; /* protects the task list */
+    struct net_hook *round_last; /* the last queued hook of the running round, or NULL */
+    pthread_mutex_t lock;        /* protects the task list */
     struct net_task *tasks, **tasks_end;
     struct epoll_event events[EVENTS_PER_ITERATION];
     int event_count, event_at; /* number of `events`, and the next one to dispatch */
@@ -183,6 +184,8 @@ void net_loop_cancel_hook(struct net_loop *loop, struct net_hook *hook)
 {
     if (!hook->armed)
         return;
+    if (hook == loop->round_last)
+        loop->round_last = TAILQ_PREV(hook, hook_queue, link);
     TAILQ_REMOVE(&loop->hooks, hook, link);
     hook->armed = false;
 }
@@ -190,14 +193,12 @@ void net_loop_cancel_hook(struct net_loop *loop, struct net_hook *hook)
 static void run_hooks(struct net_loop *loop)
 {
     for (int round = 0; !TAILQ_EMPTY(&loop->hooks) && round < HOOK_ROUNDS_MAX; round++) {
-        struct net_hook *last = TAILQ_LAST(&loop->hooks, hook_queue), *hook;
-        do {
-            hook = TAILQ_FIRST(&loop->hooks);
-            if (!hook)
-                break;
+        loop->round_last = TAILQ_LAST(&loop->hooks, hook_queue);
+        while (loop->round_last) {
+            struct net_hook *hook = TAILQ_FIRST(&loop->hooks);
             net_loop_cancel_hook(loop, hook);
             hook->run(hook);
-        } while (hook != last);
+        }
     }
 }
 

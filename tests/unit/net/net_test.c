@@ -588,6 +588,31 @@ START_TEST(hooks_at_the_end)
 }
 END_TEST
 
+static void cancel_other_and_repeat(struct net_hook *hook)
+{
+    net_loop_cancel_hook(loop, &hooks[1]);
+    net_loop_stop(loop);
+    if (++hook_runs[0] < 1000)
+        net_loop_schedule_hook(loop, hook);
+}
+
+/* A round of hooks ends even if its last hook is cancelled, so the loop notices the stop. */
+START_TEST(cancelled_hook_does_not_extend_the_round)
+{
+    struct base_err err = {0};
+    ck_assert_int_eq(net_loop_new(&loop, &err), BASE_OK);
+    hook_runs[0] = 0;
+    for (int i = 0; i < 2; i++) {
+        hooks[i] = (struct net_hook){.run = cancel_other_and_repeat};
+        net_loop_schedule_hook(loop, &hooks[i]);
+    }
+    ck_assert_int_eq(net_loop_run(loop, &err), BASE_OK);
+    ck_assert_int_lt(hook_runs[0], 1000);
+    net_loop_cancel_hook(loop, &hooks[0]);
+    net_loop_free(loop);
+}
+END_TEST
+
 int main(void)
 {
     Suite *suite = suite_create("net");
@@ -606,6 +631,7 @@ int main(void)
     tcase_add_test(plain, timers_in_order);
     tcase_add_test(plain, many_timers);
     tcase_add_test(plain, hooks_at_the_end);
+    tcase_add_test(plain, cancelled_hook_does_not_extend_the_round);
     tcase_add_test(plain, wildcard_listener_checks_host_header);
     tcase_add_test(plain, partial_bodies_share_a_memory_limit);
     suite_add_tcase(suite, http);
