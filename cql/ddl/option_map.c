@@ -49,7 +49,7 @@ bool cqli_slice_to_double(struct base_slice text, double *out)
         return false;
     if (i < text.len) {
         struct base_slice rest = base_slice(text.data + i + 1, text.len - i - 1);
-        if (rest.len && rest.data[0] == '+')
+        if (rest.len > 1 && rest.data[0] == '+' && rest.data[1] != '-')
             rest = base_slice(rest.data + 1, rest.len - 1);
         if (!cqli_slice_to_i64(rest, &exponent) || exponent < -300 || exponent > 300)
             return false;

@@ -398,6 +398,7 @@ START_TEST(options_that_are_refused)
         {"bloom_filter_fp_chance = 0", BASE_E_CONFIG, "bloom_filter_fp_chance must be larger than"},
         {"bloom_filter_fp_chance = 1.1", BASE_E_CONFIG, "bloom_filter_fp_chance"},
         {"bloom_filter_fp_chance = 'nan'", BASE_E_SYNTAX, "Invalid double value"},
+        {"bloom_filter_fp_chance = '1e+-2'", BASE_E_SYNTAX, "Invalid double value"},
         {"crc_check_chance = 2", BASE_E_CONFIG, "crc_check_chance"},
         {"min_index_interval = 0", BASE_E_CONFIG,
          "min_index_interval must be greater than or equal to 1"},
