@@ -259,9 +259,9 @@ void serveri_limits_dequeue(struct serveri_native_conn *conn)
         unqueue_address(&conn->native->limits, a);
 }
 
-/* Serves one connection of each address round-robin, until a whole round finds no capacity. The
- * number of checks is bounded by the number of waiting connections, because the loop has other
- * work. */
+/* Serves one connection of each address round-robin, until a whole round finds no capacity. One call
+ * makes at most as many checks as there are waiting connections, so that it does not delay I/O for
+ * long. If that is not enough, the work continues in the next iteration of the event loop. */
 void serveri_limits_resume(struct serveri_native *native)
 {
     struct serveri_native_limits *limits = &native->limits;
@@ -273,7 +273,7 @@ void serveri_limits_resume(struct serveri_native *native)
         queue_address(limits, a); /* moves it to the back */
         enum serveri_capacity capacity = serveri_conn_check_capacity(conn);
         if (capacity == SERVERI_CAPACITY_SHARED_FULL && ++refused >= limits->waiting_addresses)
-            break;
+            return;
         if (capacity == SERVERI_CAPACITY_SHARED_FULL)
             continue;
         refused = 0;
@@ -283,4 +283,5 @@ void serveri_limits_resume(struct serveri_native *native)
         else
             conn->is_paused = true;
     }
+    serveri_limits_resume_soon(native);
 }
