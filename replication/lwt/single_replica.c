@@ -16,8 +16,9 @@
  *     the mutation in the store is no proof of a duplicate, because two coordinators can send the
  *     same values with the same timestamp.
  *  5. Memory that the store may still read (the mutation, the read command) belongs to the `struct
- *     condition` or to the request that it answers.
- *  6. Like other reads, the read waits until earlier Paxos decisions have been written locally.
+ *     request`, or to the peer's message or local client that it answers.
+ *  6. Like other reads, the read waits while Paxos may have chosen a value for the partition that is
+ *     not in the local store yet.
  *  7. The mutation's timestamps are raised above the data that it overwrites
  *     (base/row/overwrite/overwrite.h). That takes a second read if the first one found recent data
  *     or did not cover the mutation. */
@@ -39,18 +40,18 @@
 #include "ring/members.h"
 
 #define QUEUE_COUNT 256u
-#define CONDITIONS_MAX 4096u /* queued or in progress */
+#define REQUESTS_MAX 4096u /* queued or in progress */
 #define REQUEST_OVERHEAD_BYTES 2048u
 #define RESULTS_MAX 1024u
 #define RETRY_NS (UINT64_C(5) * 1000000u)
 
 enum stage { STAGE_WAITING, STAGE_READING, STAGE_RAISING_TIMESTAMPS, STAGE_WRITING };
 
-/* A conditional write at its replica. */
-struct condition {
+/* A conditional write at its replica: the conditions, and the mutation to apply if they hold. */
+struct request {
     struct repl_store_op store_op;
     struct repl *repl;
-    struct condition *next;
+    struct request *next;
     struct queue *queue;
     enum stage stage;
     struct repl_inbound *in;      /* a peer's request, or NULL */
@@ -60,7 +61,7 @@ struct condition {
     /* `epoch` is the metadata epoch on arrival. If range ownership changes after it, the partition
      * may need Paxos, so the request fails with STALE. */
     uint64_t deadline_ns, epoch;
-    struct repli_paxos_waiter wait; /* waits for earlier Paxos decisions */
+    struct repli_paxos_waiter wait; /* see invariant 6 */
     /* `is_read_only`: the mutation is empty, so the request only evaluates its conditions. */
     bool durable, is_read_only; /* `durable`: the keyspace's durable_writes */
     struct base_schema *schema; /* keeps the table definition alive */
@@ -72,7 +73,7 @@ struct condition {
     size_t admitted;              /* bytes charged to admission control */
 };
 struct queue {
-    struct condition *head, **end;
+    struct request *head, **end;
     bool running;
 };
 /* A client's conditional write at its coordinator. */
@@ -84,7 +85,7 @@ struct client {
     struct repli_timer timer; /* the deadline at a local replica, or the delay before a retry */
     struct base_uuid replica; /* host id of the partition's only replica */
     uint64_t started_ns, deadline_ns;
-    bool local;      /* a local `struct condition` points to this client */
+    bool local;      /* a local `struct request` points to this client */
     size_t admitted; /* bytes charged to admission control */
     size_t conditions_len;
     /* Copy of the conditions and the mutation. A local replica may use them after the caller has
@@ -127,8 +128,8 @@ static void handle_replica_result(struct repl *repl, struct client *client,
 static int evaluate_conditions(struct repl_store_op *op, struct base_source *source,
                                struct base_err *err)
 {
-    struct condition *c = BASE_CONTAINER(op, struct condition, store_op);
-    return repli_lwt_evaluate(&c->evaluation, source, err);
+    struct request *request = BASE_CONTAINER(op, struct request, store_op);
+    return repli_lwt_evaluate(&request->evaluation, source, err);
 }
 
 static struct past_result *get_result_slot(struct repl *repl, const struct base_message *message)
@@ -171,9 +172,10 @@ static const struct past_result *find_past_result(struct repl *repl,
 /* Returns true if an earlier copy of the message is queued or in progress. */
 static bool is_queued(const struct repl *repl, const struct base_message *message)
 {
-    BASE_HASH_FOREACH_MATCH (struct condition, c, &repl->lwt->peer_requests, message->id, by_id) {
-        if (c->in->message.generation == message->generation &&
-            base_uuid_equal(c->in->message.sender, message->sender))
+    BASE_HASH_FOREACH_MATCH (struct request, request, &repl->lwt->peer_requests, message->id,
+                             by_id) {
+        if (request->in->message.generation == message->generation &&
+            base_uuid_equal(request->in->message.sender, message->sender))
             return true;
     }
     return false;
@@ -185,95 +187,97 @@ static bool is_queued(const struct repl *repl, const struct base_message *messag
  * its own, so a recorded write with the same checksum must be another request's. In that case, and
  * for a local client, whose requests are never duplicated, returns OK: the answer is "not applied".
  * Otherwise returns INTERNAL, and the client is told that the outcome is unknown. */
-static int check_stored_by_other_request(struct repl *repl, struct condition *c)
+static int check_stored_by_other_request(struct repl *repl, struct request *request)
 {
     const struct past_result *all = repl->lwt->results;
-    const uint64_t checksum = base_checksum(c->mutation.data, c->mutation.len);
-    if (!c->in)
+    const uint64_t checksum = base_checksum(request->mutation.data, request->mutation.len);
+    if (!request->in)
         return BASE_OK;
     for (size_t i = 0; i < RESULTS_MAX; i++)
         if (all[i].checksum == checksum && all[i].applied)
             return BASE_OK;
-    return base_err_set(&c->store_op.err, BASE_E_INTERNAL,
+    return base_err_set(&request->store_op.err, BASE_E_INTERNAL,
                         "an identical write is stored, which may or may not be this one");
 }
 
-static void free_condition(struct condition *c)
+static void free_request(struct request *request)
 {
-    if (!c)
+    if (!request)
         return;
-    if (c->schema)
-        base_schema_release(c->schema);
-    base_buf_fini(&c->evaluation.current);
-    base_arena_fini(&c->evaluation.arena);
-    base_arena_fini(&c->arena);
-    free(c);
+    if (request->schema)
+        base_schema_release(request->schema);
+    base_buf_fini(&request->evaluation.current);
+    base_arena_fini(&request->evaluation.arena);
+    base_arena_fini(&request->arena);
+    free(request);
 }
 
 /* Sends the result: a u8 `applied` flag, followed by the rows found if it is 0. */
-static void reply(struct repl *repl, struct condition *c, bool applied)
+static void reply(struct repl *repl, struct request *request, bool applied)
 {
     struct base_buf body;
     base_buf_init(&body, SIZE_MAX / 2);
     int rc = base_buf_put_u8(&body, applied);
     if (rc == BASE_OK && !applied)
-        rc = base_buf_put_slice(&body, base_buf_view(&c->evaluation.current));
+        rc = base_buf_put_slice(&body, base_buf_view(&request->evaluation.current));
     if (rc == BASE_OK) {
-        repli_reply(repl, c->in, base_buf_view(&body));
+        repli_reply(repl, request->in, base_buf_view(&body));
     } else {
         uint8_t detail = applied;
-        repli_reply_failure(repl, c->in, BASE_E_NOMEM, base_slice(&detail, 1), "out of memory");
+        repli_reply_failure(repl, request->in, BASE_E_NOMEM, base_slice(&detail, 1),
+                            "out of memory");
     }
     base_buf_fini(&body);
 }
 
 /* Removes the request from the head of its queue, reports its result to the local client or the
  * peer, and frees it. A peer's request that has expired gets no reply. */
-static void finish_condition(struct repl *repl, struct condition *c, int rc, bool applied,
-                             bool maybe_written)
+static void finish_request(struct repl *repl, struct request *request, int rc, bool applied,
+                           bool maybe_written)
 {
     const struct lwt_result lwt_result = {.rc = rc,
                                           .applied = applied,
                                           .maybe_written = maybe_written,
-                                          .current = base_buf_view(&c->evaluation.current),
-                                          .text = base_slice_str(c->store_op.err.text)};
-    BASE_ASSERT(c->queue->head == c);
-    c->queue->head = c->next;
-    if (!c->next)
-        c->queue->end = &c->queue->head;
+                                          .current = base_buf_view(&request->evaluation.current),
+                                          .text = base_slice_str(request->store_op.err.text)};
+    BASE_ASSERT(request->queue->head == request);
+    request->queue->head = request->next;
+    if (!request->next)
+        request->queue->end = &request->queue->head;
     repl->lwt->count--;
-    if (c->in) {
-        base_hash_remove(&repl->lwt->peer_requests, &c->by_id);
-        record_peer_result(repl, &c->in->message, applied, c->mutation);
-    } else if (applied && !c->is_read_only) {
-        record_local_write(repl, c->mutation);
+    if (request->in) {
+        base_hash_remove(&repl->lwt->peer_requests, &request->by_id);
+        record_peer_result(repl, &request->in->message, applied, request->mutation);
+    } else if (applied && !request->is_read_only) {
+        record_local_write(repl, request->mutation);
     }
-    if (c->client) {
-        handle_replica_result(repl, c->client, &lwt_result);
+    if (request->client) {
+        handle_replica_result(repl, request->client, &lwt_result);
     } else if (rc == BASE_OK) {
-        reply(repl, c, applied);
+        reply(repl, request, applied);
     } else if (rc == BASE_E_TIMEOUT) {
         repl->stats.messages_expired++;
-        repli_drop(repl, c->in);
+        repli_drop(repl, request->in);
     } else {
         uint8_t detail = maybe_written;
-        repli_reply_failure(repl, c->in, rc, base_slice(&detail, 1), c->store_op.err.text);
+        repli_reply_failure(repl, request->in, rc, base_slice(&detail, 1),
+                            request->store_op.err.text);
     }
-    if (c->admitted)
-        repli_release_admission(repl, c->admitted);
-    free_condition(c);
+    if (request->admitted)
+        repli_release_admission(repl, request->admitted);
+    free_request(request);
 }
 
 static void store_op_done(struct repl_store_op *op);
 static void run_queue(struct repl *repl, struct queue *queue);
 
-static void store_op_init(struct condition *c, enum repl_store_kind kind)
+static void store_op_init(struct request *request, enum repl_store_kind kind)
 {
-    memset(&c->store_op, 0, offsetof(struct repl_store_op, err));
-    base_err_clear(&c->store_op.err);
-    c->store_op.next = NULL;
-    c->store_op.kind = kind;
-    c->store_op.done = store_op_done;
+    memset(&request->store_op, 0, offsetof(struct repl_store_op, err));
+    base_err_clear(&request->store_op.err);
+    request->store_op.next = NULL;
+    request->store_op.kind = kind;
+    request->store_op.done = store_op_done;
 }
 
 /* Raises the mutation's timestamps (invariant 7). May block; uses only the operation's own
@@ -281,112 +285,118 @@ static void store_op_init(struct condition *c, enum repl_store_kind kind)
 static int raise_timestamps(struct repl_store_op *op, struct base_source *source,
                             struct base_err *err)
 {
-    struct condition *c = BASE_CONTAINER(op, struct condition, store_op);
+    struct request *request = BASE_CONTAINER(op, struct request, store_op);
     struct base_slice summary;
     const struct base_overwrite rule = {
-        .table = c->evaluation.table, .summaries = &summary, .summary_count = 1};
-    const int rc = base_overwrite_summarize(rule.table, &c->decoded, source, c->since_us, &c->arena,
-                                            &summary, err);
-    return rc == BASE_OK
-               ? base_overwrite_apply(c->evaluation.mutation, &rule, &c->arena, &c->mutation, err)
-               : rc;
+        .table = request->evaluation.table, .summaries = &summary, .summary_count = 1};
+    const int rc = base_overwrite_summarize(rule.table, &request->decoded, source,
+                                            request->since_us, &request->arena, &summary, err);
+    return rc == BASE_OK ? base_overwrite_apply(request->evaluation.mutation, &rule,
+                                                &request->arena, &request->mutation, err)
+                         : rc;
 }
 
-static enum repl_progress submit_read(struct repl *repl, struct condition *c, enum stage stage)
+static enum repl_progress submit_read(struct repl *repl, struct request *request, enum stage stage)
 {
-    store_op_init(c, REPL_STORE_READ);
-    c->stage = stage;
-    c->cmd.now_s = c->evaluation.now_s = repli_now_s(repl);
+    store_op_init(request, REPL_STORE_READ);
+    request->stage = stage;
+    request->cmd.now_s = request->evaluation.now_s = repli_now_s(repl);
     /* The write is submitted under the epoch at which its conditions were read, so that the store
      * refuses it if the table is truncated in between. */
     if (stage == STAGE_READING)
-        c->cmd.epoch = repl_epoch(repl);
-    c->store_op.cmd = &c->cmd;
-    c->store_op.consume = stage == STAGE_READING ? evaluate_conditions : raise_timestamps;
-    return repli_store_submit(repl, &c->store_op);
+        request->cmd.epoch = repl_epoch(repl);
+    request->store_op.cmd = &request->cmd;
+    request->store_op.consume = stage == STAGE_READING ? evaluate_conditions : raise_timestamps;
+    return repli_store_submit(repl, &request->store_op);
 }
 
-static enum repl_progress submit_write(struct repl *repl, struct condition *c)
+static enum repl_progress submit_write(struct repl *repl, struct request *request)
 {
     uint64_t now = repli_now(repl);
-    store_op_init(c, REPL_STORE_WRITE);
-    c->stage = STAGE_WRITING;
-    c->store_op.group = c->mutation;
-    c->store_op.accepted_epoch = c->cmd.epoch; /* epoch of the read that evaluated the condition */
-    c->store_op.mutation_count = 1;
-    c->store_op.durability = c->durable ? REPL_DURABLE_LOG : REPL_DURABLE_MEMORY;
-    c->store_op.timeout_ns = now < c->deadline_ns ? c->deadline_ns - now : 0;
-    return repli_store_submit(repl, &c->store_op);
+    store_op_init(request, REPL_STORE_WRITE);
+    request->stage = STAGE_WRITING;
+    request->store_op.group = request->mutation;
+    request->store_op.accepted_epoch =
+        request->cmd.epoch; /* epoch of the read that evaluated the condition */
+    request->store_op.mutation_count = 1;
+    request->store_op.durability = request->durable ? REPL_DURABLE_LOG : REPL_DURABLE_MEMORY;
+    request->store_op.timeout_ns = now < request->deadline_ns ? request->deadline_ns - now : 0;
+    return repli_store_submit(repl, &request->store_op);
 }
 
 static void resume_after_wait(struct repl *repl, struct repli_paxos_waiter *wait)
 {
-    run_queue(repl, BASE_CONTAINER(wait, struct condition, wait)->queue);
+    run_queue(repl, BASE_CONTAINER(wait, struct request, wait)->queue);
 }
 
-/* Starts the request at the head of its queue by reading the rows. If the partition used Paxos until
- * recently, a write that Paxos chose may not be in the store yet, and the request first waits for
- * it (invariant 6). */
-static enum repl_progress start_condition(struct repl *repl, struct condition *c)
+/* Starts the request at the head of its queue by reading the rows.
+ *
+ * If the partition used Paxos until recently, this node may have accepted a value that is not in the
+ * store yet. That value may have been chosen, so the conditions must not be evaluated without it
+ * (invariant 6). `repl->undecided` counts the partitions in that state. The request then waits, and
+ * this function runs again when the wait ends. `wait.is_late` is set if Paxos could not resolve the
+ * value on this node. */
+static enum repl_progress start_request(struct repl *repl, struct request *request)
 {
-    int rc = repli_now(repl) >= c->deadline_ns ? BASE_E_TIMEOUT : BASE_OK;
+    int rc = repli_now(repl) >= request->deadline_ns ? BASE_E_TIMEOUT : BASE_OK;
     if (repl->closing)
-        rc = base_err_set(&c->store_op.err, BASE_E_CLOSED, "this node is shutting down");
-    else if (c->wait.is_late)
-        rc = base_err_set(&c->store_op.err, BASE_E_STALE,
+        rc = base_err_set(&request->store_op.err, BASE_E_CLOSED, "this node is shutting down");
+    else if (request->wait.is_late)
+        rc = base_err_set(&request->store_op.err, BASE_E_STALE,
                           "this replica is missing a decided Paxos write");
-    c->wait = (struct repli_paxos_waiter){.resume = resume_after_wait};
+    request->wait = (struct repli_paxos_waiter){.resume = resume_after_wait};
     if (rc == BASE_OK && BASE_UNLIKELY(repl->undecided) &&
-        repl->paxos_hooks->defer_read(repl, &c->cmd, &c->wait))
+        repl->paxos_hooks->defer_read(repl, &request->cmd, &request->wait))
         return REPL_PENDING;
     if (rc == BASE_OK)
-        return submit_read(repl, c, STAGE_READING);
-    finish_condition(repl, c, rc, false, false);
+        return submit_read(repl, request, STAGE_READING);
+    finish_request(repl, request, rc, false, false);
     return REPL_DONE;
 }
 
 /* Continues after the reads, whose result is `rc`. Submits the write if the conditions hold and
  * range ownership has not changed, and otherwise completes the request. */
-static enum repl_progress submit_write_or_finish(struct repl *repl, struct condition *c, int rc)
+static enum repl_progress submit_write_or_finish(struct repl *repl, struct request *request, int rc)
 {
-    if (rc == BASE_OK && c->epoch < repl->ring->fence)
-        rc = base_err_set(&c->store_op.err, BASE_E_STALE,
+    if (rc == BASE_OK && request->epoch < repl->ring->fence)
+        rc = base_err_set(&request->store_op.err, BASE_E_STALE,
                           "range ownership changed during the request");
-    if (rc == BASE_OK && c->evaluation.holds)
-        return submit_write(repl, c);
-    if (rc == BASE_OK && c->evaluation.is_stored)
-        rc = check_stored_by_other_request(repl, c);
-    finish_condition(repl, c, rc, false, rc != BASE_OK && c->evaluation.is_stored);
+    if (rc == BASE_OK && request->evaluation.holds)
+        return submit_write(repl, request);
+    if (rc == BASE_OK && request->evaluation.is_stored)
+        rc = check_stored_by_other_request(repl, request);
+    finish_request(repl, request, rc, false, rc != BASE_OK && request->evaluation.is_stored);
     return REPL_DONE;
 }
 
 /* Advances the request at the head of a queue by one stage. A completed request is removed from the
  * queue and freed. */
-static enum repl_progress advance_request(struct repl *repl, struct condition *c)
+static enum repl_progress advance_request(struct repl *repl, struct request *request)
 {
-    int rc = c->store_op.rc;
-    switch (c->stage) {
+    int rc = request->store_op.rc;
+    switch (request->stage) {
     case STAGE_WAITING:
-        return start_condition(repl, c);
+        return start_request(repl, request);
     case STAGE_READING:
-        if (rc == BASE_OK && c->is_read_only) {
-            finish_condition(repl, c, rc, c->evaluation.holds, false);
+        if (rc == BASE_OK && request->is_read_only) {
+            finish_request(repl, request, rc, request->evaluation.holds, false);
             return REPL_DONE;
         }
-        if (rc != BASE_OK || !c->evaluation.holds ||
-            !repli_lwt_may_conflict(c->evaluation.table, &c->decoded, c->evaluation.newest_us,
-                                    &c->since_us))
-            return submit_write_or_finish(repl, c, rc);
-        rc = base_overwrite_find_slices(&c->decoded, 1, &c->arena, &c->cmd.slices);
-        return rc == BASE_OK ? submit_read(repl, c, STAGE_RAISING_TIMESTAMPS)
-                             : submit_write_or_finish(repl, c, rc);
+        if (rc != BASE_OK || !request->evaluation.holds ||
+            !repli_lwt_may_conflict(request->evaluation.table, &request->decoded,
+                                    request->evaluation.newest_us, &request->since_us))
+            return submit_write_or_finish(repl, request, rc);
+        rc =
+            base_overwrite_find_slices(&request->decoded, 1, &request->arena, &request->cmd.slices);
+        return rc == BASE_OK ? submit_read(repl, request, STAGE_RAISING_TIMESTAMPS)
+                             : submit_write_or_finish(repl, request, rc);
     case STAGE_RAISING_TIMESTAMPS:
-        return submit_write_or_finish(repl, c, rc);
+        return submit_write_or_finish(repl, request, rc);
     case STAGE_WRITING:
         break;
     }
     /* Only these store errors may leave the write applied (lsm/lsm.h). */
-    finish_condition(repl, c, rc, rc == BASE_OK, rc == BASE_E_IO || rc == BASE_E_INTERNAL);
+    finish_request(repl, request, rc, rc == BASE_OK, rc == BASE_E_IO || rc == BASE_E_INTERNAL);
     return REPL_DONE;
 }
 
@@ -403,15 +413,16 @@ static void run_queue(struct repl *repl, struct queue *queue)
 
 static void store_op_done(struct repl_store_op *op)
 {
-    struct condition *c = BASE_CONTAINER(op, struct condition, store_op);
-    run_queue(c->repl, c->queue);
+    struct request *request = BASE_CONTAINER(op, struct request, store_op);
+    run_queue(request->repl, request->queue);
 }
 
 /* Validates the request and determines its table, partition, slices and queue. Returns false and
  * sets *rc if this node cannot execute it. */
-static bool prepare_condition(struct repl *repl, struct condition *c, int *rc, struct base_err *err)
+static bool prepare_request(struct repl *repl, struct request *request, int *rc,
+                            struct base_err *err)
 {
-    struct base_reader reader = base_reader(c->mutation);
+    struct base_reader reader = base_reader(request->mutation);
     struct base_mutation m;
     if (!base_mutation_decode(&reader, &m) || base_reader_left(&reader) > 0 ||
         !base_mutation_check(&m)) {
@@ -425,70 +436,70 @@ static bool prepare_condition(struct repl *repl, struct condition *c, int *rc, s
         return false;
     }
     const struct base_keyspace *keyspace = base_schema_keyspace(repl->schema, table->keyspace);
-    if (c->in && c->in->message.epoch < repl->ring->fence) {
+    if (request->in && request->in->message.epoch < repl->ring->fence) {
         *rc = base_err_set(err, BASE_E_STALE,
                            "range ownership changed after the request was planned");
         return false;
     }
-    if (c->in && c->in->message.epoch < repl_epoch(repl) &&
+    if (request->in && request->in->message.epoch < repl_epoch(repl) &&
         !repli_owns(repl, keyspace, base_token_get(m.pkey.data))) {
         *rc = base_err_set(err, BASE_E_STALE, "this node is no longer a replica of the partition");
         return false;
     }
-    *rc = base_conditions_check(c->conditions, table, err);
-    c->cmd = BASE_READ_INIT;
+    *rc = base_conditions_check(request->conditions, table, err);
+    request->cmd = BASE_READ_INIT;
     if (*rc == BASE_OK)
-        *rc = base_conditions_compute_slices(&c->arena, c->conditions, c->mutation, &c->cmd.slices,
-                                             err);
+        *rc = base_conditions_compute_slices(&request->arena, request->conditions,
+                                             request->mutation, &request->cmd.slices, err);
     if (*rc != BASE_OK)
         return false;
-    c->durable = keyspace->durable_writes;
-    c->is_read_only = base_mutation_is_empty(&m);
-    c->decoded = m;
-    c->epoch = repl_epoch(repl);
-    c->schema = base_schema_acquire(repl->schema);
-    c->cmd.table_id = m.table_id;
-    c->cmd.pkey = m.pkey;
-    c->evaluation.conditions = c->conditions;
-    c->evaluation.mutation = c->mutation;
-    c->evaluation.table = table;
-    c->queue = &repl->lwt->queues[base_checksum(m.pkey.data, m.pkey.len) % QUEUE_COUNT];
+    request->durable = keyspace->durable_writes;
+    request->is_read_only = base_mutation_is_empty(&m);
+    request->decoded = m;
+    request->epoch = repl_epoch(repl);
+    request->schema = base_schema_acquire(repl->schema);
+    request->cmd.table_id = m.table_id;
+    request->cmd.pkey = m.pkey;
+    request->evaluation.conditions = request->conditions;
+    request->evaluation.mutation = request->mutation;
+    request->evaluation.table = table;
+    request->queue = &repl->lwt->queues[base_checksum(m.pkey.data, m.pkey.len) % QUEUE_COUNT];
     return true;
 }
 
-/* Appends `c` to its queue and runs the queue if it is idle. Takes ownership of `c`. */
-static void enqueue(struct repl *repl, struct condition *c)
+/* Appends `request` to its queue and runs the queue if it is idle. Takes ownership of `request`. */
+static void enqueue(struct repl *repl, struct request *request)
 {
-    struct queue *queue = c->queue;
+    struct queue *queue = request->queue;
     bool idle = !queue->head && !queue->running;
-    *queue->end = c;
-    queue->end = &c->next;
+    *queue->end = request;
+    queue->end = &request->next;
     repl->lwt->count++;
-    if (c->in)
-        base_hash_insert(&repl->lwt->peer_requests, &c->by_id, c->in->message.id);
+    if (request->in)
+        base_hash_insert(&repl->lwt->peer_requests, &request->by_id, request->in->message.id);
     if (idle)
         run_queue(repl, queue);
 }
 
-static struct condition *new_condition(struct repl *repl, struct base_slice conditions,
-                                       struct base_slice mutation, uint64_t deadline_ns)
+static struct request *new_request(struct repl *repl, struct base_slice conditions,
+                                   struct base_slice mutation, uint64_t deadline_ns)
 {
-    struct condition *c = calloc(1, sizeof *c);
-    if (!c)
+    struct request *request = calloc(1, sizeof *request);
+    if (!request)
         return NULL;
-    c->repl = repl;
-    c->conditions = conditions;
-    c->mutation = mutation;
-    c->deadline_ns = deadline_ns;
-    base_arena_init(&c->arena);
-    base_arena_init(&c->evaluation.arena);
-    base_buf_init(&c->evaluation.current, SIZE_MAX / 2);
-    return c;
+    request->repl = repl;
+    request->conditions = conditions;
+    request->mutation = mutation;
+    request->deadline_ns = deadline_ns;
+    base_arena_init(&request->arena);
+    base_arena_init(&request->evaluation.arena);
+    base_buf_init(&request->evaluation.current, SIZE_MAX / 2);
+    return request;
 }
 
 /* Decodes a WRITE_IF message: the length-prefixed conditions, then the mutation up to the end. */
-static struct condition *decode_request(struct repl *repl, struct repl_inbound *in, int *rc,
-                                        struct base_err *err)
+static struct request *decode_request(struct repl *repl, struct repl_inbound *in, int *rc,
+                                      struct base_err *err)
 {
     struct base_reader reader = base_reader(in->message.body);
     struct base_slice conditions;
@@ -496,11 +507,11 @@ static struct condition *decode_request(struct repl *repl, struct repl_inbound *
         *rc = base_err_set(err, BASE_E_CORRUPT, "truncated conditions");
         return NULL;
     }
-    struct condition *c = new_condition(
+    struct request *request = new_request(
         repl, conditions, base_slice(reader.p, base_reader_left(&reader)), in->deadline_ns);
-    if (!c)
+    if (!request)
         *rc = base_err_no_memory(err, NULL);
-    return c;
+    return request;
 }
 
 /* Answers or drops `in` and returns true if it is a duplicate (invariant 4). */
@@ -522,28 +533,28 @@ static void handle_write_if(struct repl *repl, struct repl_inbound *in)
     static const uint8_t nothing_written;
     struct base_err err = {0};
     size_t cost = in->message.body.len + REQUEST_OVERHEAD_BYTES;
-    struct condition *c = NULL;
+    struct request *request = NULL;
     bool admitted = false;
     if (handle_duplicate(repl, in))
         return;
     int rc = repli_write_check_allowed(repl, false, &err);
     if (rc == BASE_OK) {
-        admitted = repl->lwt->count < CONDITIONS_MAX && repli_admit(repl, cost);
+        admitted = repl->lwt->count < REQUESTS_MAX && repli_admit(repl, cost);
         if (!admitted)
             rc = base_err_set(&err, BASE_E_OVERLOADED,
                               "too many conditional writes are queued on this node");
     }
     if (rc == BASE_OK)
-        c = decode_request(repl, in, &rc, &err);
-    if (c) {
-        c->in = in;
-        c->admitted = cost;
-        if (prepare_condition(repl, c, &rc, &err)) {
-            enqueue(repl, c);
+        request = decode_request(repl, in, &rc, &err);
+    if (request) {
+        request->in = in;
+        request->admitted = cost;
+        if (prepare_request(repl, request, &rc, &err)) {
+            enqueue(repl, request);
             return;
         }
     }
-    free_condition(c);
+    free_request(request);
     if (admitted)
         repli_release_admission(repl, cost);
     record_peer_result(repl, &in->message, false, (struct base_slice){0});
@@ -797,21 +808,21 @@ static void start_local(struct repl *repl, struct client *client, uint64_t timeo
 {
     struct base_err err = {0};
     struct lwt_result lwt_result = {.rc = BASE_E_NOMEM, .text = BASE_SLICE_LIT("out of memory")};
-    struct condition *c = new_condition(
+    struct request *request = new_request(
         repl, base_slice(client->bytes, client->conditions_len),
         base_slice(client->bytes + client->conditions_len, client->write->spec.mutations.len),
         repli_now(repl) + timeout_ns);
     client->local = true;
-    if (c) {
-        c->client = client;
-        if (prepare_condition(repl, c, &lwt_result.rc, &err)) {
+    if (request) {
+        request->client = client;
+        if (prepare_request(repl, request, &lwt_result.rc, &err)) {
             repli_timer_arm_after(repl, &client->timer, timeout_ns);
-            enqueue(repl, c);
+            enqueue(repl, request);
             return;
         }
         lwt_result.text = base_slice_str(err.text);
     }
-    free_condition(c);
+    free_request(request);
     handle_replica_result(repl, client, &lwt_result);
 }
 
@@ -848,7 +859,7 @@ static void route_write(struct repl *repl, struct repl_write *write, uint64_t de
         return;
     }
     if (rc == BASE_OK) {
-        admitted = repl->lwt->count < CONDITIONS_MAX && repli_admit(repl, cost);
+        admitted = repl->lwt->count < REQUESTS_MAX && repli_admit(repl, cost);
         if (!admitted)
             rc = base_err_set(err, BASE_E_OVERLOADED,
                               "write: too many requests are in flight on this node; nothing was "
