@@ -67,8 +67,8 @@ static int advance_probe(struct driver_probe *probe, short events, bool is_tls)
 {
     static const uint8_t options[CQL_WIRE_HEADER_LEN] = {CQL_WIRE_VERSION_MIN, 0, 0, 0,
                                                          CQL_OPCODE_OPTIONS};
-    int failed = 0;
-    socklen_t len = sizeof failed;
+    int error = 0;
+    socklen_t len = sizeof error;
     char byte;
     if (!events)
         return UNDECIDED;
@@ -76,17 +76,17 @@ static int advance_probe(struct driver_probe *probe, short events, bool is_tls)
         ssize_t n = recv(probe->fd, &byte, 1, 0);
         return n == 1 ? 0 : n == 0 ? ECONNRESET : errno;
     }
-    if (getsockopt(probe->fd, SOL_SOCKET, SO_ERROR, &failed, &len) != 0)
+    if (getsockopt(probe->fd, SOL_SOCKET, SO_ERROR, &error, &len) != 0)
         return errno;
-    if (failed || is_tls)
-        return failed;
+    if (error || is_tls)
+        return error;
     probe->is_options_sent = true;
     return send(probe->fd, options, sizeof options, MSG_NOSIGNAL) == sizeof options ? UNDECIDED
                                                                                     : EPIPE;
 }
 
 bool driver_probes_next(struct driver_probes *probes, uint64_t now_ms, int wait_ms, uint16_t *host,
-                        int *failed)
+                        int *error)
 {
     struct pollfd fds[DRIVER_PROBES_MAX];
     for (size_t i = 0; i < probes->count; i++)
@@ -96,19 +96,19 @@ bool driver_probes_next(struct driver_probes *probes, uint64_t now_ms, int wait_
         return false;
     for (size_t i = 0; i < probes->count; i++) {
         struct driver_probe *probe = &probes->items[i];
-        *failed = advance_probe(probe, fds[i].revents, probes->is_tls);
-        if (*failed == UNDECIDED && now_ms < probe->until_ms)
+        *error = advance_probe(probe, fds[i].revents, probes->is_tls);
+        if (*error == UNDECIDED && now_ms < probe->until_ms)
             continue;
-        *failed = *failed == UNDECIDED ? ETIMEDOUT : *failed;
+        *error = *error == UNDECIDED ? ETIMEDOUT : *error;
         *host = probe->host;
         close(probe->fd);
         *probe = probes->items[--probes->count];
         /* A host has one result: it is reachable as soon as one of its addresses responds, and
          * unreachable when the last of them has failed. */
-        if (!*failed)
+        if (!*error)
             cancel_probes(probes, *host);
         return !has_other_probe(probes, *host) ||
-               driver_probes_next(probes, now_ms, 0, host, failed);
+               driver_probes_next(probes, now_ms, 0, host, error);
     }
     return false;
 }

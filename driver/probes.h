@@ -26,9 +26,9 @@ struct driver_probes {
 bool driver_probes_begin(struct driver_probes *probes, uint16_t host, const char *name,
                          uint16_t port, uint64_t until_ms);
 /* Waits at most `wait_ms` for a probe result. Returns false if there is none yet. Otherwise sets
- * *host, and sets *failed to 0 if the host is reachable or to an errno if it is not. */
+ * *host, and sets *error to 0 if the host is reachable or to an errno if it is not. */
 bool driver_probes_next(struct driver_probes *probes, uint64_t now_ms, int wait_ms, uint16_t *host,
-                        int *failed);
+                        int *error);
 /* Cancels all probes in flight. */
 void driver_probes_end(struct driver_probes *probes);
 

@@ -1,10 +1,12 @@
 /* Connection quotas and idle eviction for the HTTP server (net/net_private.h).
  *
  * Invariants:
- *  1. A connection is in the list of its class unless one of its requests is being handled. The
- *     lists are in LRU order, so the connection that has been idle longest is evicted first.
- *  2. Each class has its own number of slots. A new connection always gets one. It evicts the first
- *     connection of its own class, never of another, as soon as that has been idle for GRACE_NS.
+ *  1. A connection is in the list of its class (`kind`) unless one of its requests is being
+ *     handled. The lists are in LRU order, so the connection that has been idle longest is evicted
+ *     first.
+ *  2. Each class has its own number of slots. A new connection always gets one. If its class
+ *     is then over quota, the first connection of that class, never of another, is evicted once it
+ *     has been idle for GRACE_NS.
  *  3. A connection is evicted by shutting down its socket, which libmicrohttpd then detects and
  *     closes. From then on it is in no list. */
 #include "net/net_private.h"

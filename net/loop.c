@@ -1,4 +1,5 @@
 /* The event loop: epoll for descriptors, a pairing heap for timers and an eventfd for wake-ups.
+ * A hook is a callback that runs once at the end of an iteration, typically to flush output.
  *
  * Invariants:
  * 1. Callbacks run only on the loop's thread, one at a time.
@@ -34,9 +35,8 @@ struct net_loop {
     struct net_task *tasks, **tasks_end;
     struct epoll_event events[EVENTS_PER_ITERATION];
     int event_count, event_at; /* number of `events`, and the next one to dispatch */
-    bool
-        /* epoll_pwait2 is unavailable, so timeouts have millisecond resolution */
-        has_ms_timeouts_only;
+    /* epoll_pwait2 is unavailable, so timeouts have millisecond resolution. */
+    bool has_ms_timeouts_only;
     uint64_t now_ns;  /* monotonic time at the start of this iteration */
     int accept_errno; /* the last failure of accept() for lack of resources, and its time */
     uint64_t accept_failed_ns;
@@ -258,7 +258,7 @@ static void run_event(struct net_loop *loop, const struct epoll_event *event)
     if (!event->data.ptr) {
         uint64_t count;
         if (event->events && read(loop->wake_fd, &count, sizeof count) < 0)
-            return; /* spurious wake-up, or a watch removed in this iteration */
+            return; /* spurious wake-up */
         return;
     }
     struct net_watch *watch = event->data.ptr;

@@ -257,9 +257,9 @@ static unsigned count_in_dc(const struct ring_state *state, const struct ring_se
 
 /* Returns true if a majority of `to` could consist of members of `from` that missed a QUORUM write
  * (invariant 1), either overall or within the data centre of `member`. Up to n / 2 of n replicas
- * may have missed the write, and a majority of m replicas is m / 2 + 1, so this is possible if m /
- * 2 < n / 2. For example, when three replicas shrink to one, that one may be the replica that
- * missed the write. */
+ * may have missed the write, and a majority of m replicas is m / 2 + 1, so this is possible
+ * if m / 2 < n / 2. For example, when three replicas shrink to one, that one may be the replica
+ * that missed the write. */
 static bool may_miss_quorum_write(const struct ring_state *state, const struct ring_set *from,
                                   const struct ring_set *to, uint16_t member)
 {

@@ -42,17 +42,22 @@ BASE_MUST int ringi_get_tokens(struct base_reader *in, struct base_arena *arena,
 BASE_MUST int ringi_put_tokens(struct base_buf *out, const int64_t *tokens, size_t count);
 
 /* Quorum recovery (recover.c). RING_CHANGE_RECOVER removes the permanently lost members listed in
- * `hosts` and starts a new group of epochs at `since`. */
+ * `hosts`, and the survivors continue the metadata log at the epoch `since`.
+ *
+ * The high bits of an epoch count the quorum recoveries that came before it. That count is the
+ * epoch's "group" (ring_group() in members.h), and is 0 in a cluster that has never been recovered.
+ * A recovery jumps to a higher group, so the survivors' epochs exceed any that the lost members
+ * could reach if they were still running. */
 
-/* Returns true if `hosts` is non-empty and strictly ascending, contains neither a zero id nor the
- * change's own host, and `since` is not in the initial group. */
+/* Checks the change in isolation. Returns true if `hosts` has 1 to RING_LOST_MAX strictly ascending
+ * ids, none of which is zero or the proposer's (`host_id`), and the group of `since` is not 0. */
 bool ringi_is_recovery_valid(const struct ring_change *change);
 /* Encode and decode `since` and `hosts`. Decoding returns CORRUPT or NOMEM on failure. */
 BASE_MUST int ringi_put_recovery(const struct ring_change *change, struct base_buf *out);
 BASE_MUST int ringi_get_recovery(struct base_reader *in, struct base_arena *arena,
                                  struct ring_change *change);
-/* Returns NOTFOUND if the change names a host that is not a member, or INVALID if its group is not
- * newer than the current one. */
+/* Returns NOTFOUND if the change names a host that is not a member, or INVALID unless the group
+ * of `since` is higher than that of state->epoch. */
 BASE_MUST int ringi_check_recovery(const struct ring_state *state, const struct ring_change *change,
                                    struct base_err *err);
 /* Sets *out to a new snapshot at epoch `since` without the lost members. The change must have
@@ -61,7 +66,12 @@ BASE_MUST int ringi_apply_recovery(const struct ring_state *state, const struct 
                                    const struct base_schema *schema, struct ring_state **out,
                                    struct base_err *err);
 
-/* Pending ranges (moves.c). */
+/* Pending ranges (moves.c).
+ *
+ * A tombstone is purged only after a repair has brought it to all replicas, so a member that stays
+ * down blocks purging. "Excluding it from repair" lets the other replicas purge without it. The
+ * member keeps its tokens, but its rows could now resurrect deleted data, so it must discard them
+ * and stream its ranges again. Until then those ranges are pending. */
 
 /* Returns a message for the user that explains why the member cannot be excluded from repair, or
  * NULL if it can. */
@@ -77,10 +87,12 @@ struct ringi_transition { /* the transition from one snapshot to the next */
     bool may_change_placement;
 };
 /* Computes the pending ranges of step->next, and its `fence`: the last epoch at which a read set or
- * write set changed. Returns NOMEM on failure. */
+ * write set changed. Replicas reject requests that were planned before that epoch. (It is unrelated
+ * to the fences of a store, which are quarantined key ranges.) Returns NOMEM on failure. */
 BASE_MUST int ringi_compute_moves(struct ringi_transition *step);
 
-/* Returns true for the kinds of change that exclude a member from repair. */
+/* Returns true for the kinds of change that exclude a member from repair: EXCLUDE is requested
+ * by an operator, and REBUILD by a member that finds its own data too old. */
 static inline bool ringi_is_exclusion(unsigned kind)
 {
     return kind == RING_CHANGE_EXCLUDE || kind == RING_CHANGE_REBUILD;

@@ -51,7 +51,7 @@ size_t toolsi_sstable_list_statistics(const struct lsm_sstable_info *info, char 
                                       struct toolsi_statistic out[TOOLSI_STATISTICS_MAX]);
 
 /* Resolves the symbolic links among the directories in a path from the command line, because the
- * file system port follows none. A path without any keeps its spelling. */
+ * file system layer does not follow links. A path that has no links is copied unchanged. */
 BASE_MUST int toolsi_resolve_argument(const char *path, char out[NODEI_PATH_LEN_MAX],
                                       struct base_err *err);
 /* These two return false for a symbolic link. */

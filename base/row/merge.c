@@ -471,8 +471,8 @@ static int merge_partition(struct base_source *src, struct base_partition *out,
                      out->static_row.len == 0;
         if (rc == BASE_OK && empty) { /* skip the partition unless it has an item */
             rc = merge_next(src, &m->first, err);
-            m->has_first = empty = rc == BASE_OK && m->first.kind != BASE_ITEM_END;
-            empty = !empty;
+            m->has_first = rc == BASE_OK && m->first.kind != BASE_ITEM_END;
+            empty = !m->has_first;
         }
         if (rc != BASE_OK) {
             m->failed = rc;

@@ -10,14 +10,14 @@
 const char *cli_find_extension(char path[4096])
 {
     /* Locations in a build tree and in an installation. */
-    static const char *const places[] = {"", "../lib/ringlet/"};
+    static const char *const directories[] = {"", "../lib/ringlet/"};
     char program[2048];
     ssize_t n = readlink("/proc/self/exe", program, sizeof program - 1);
     program[n > 0 ? n : 0] = 0;
     char *slash = strrchr(program, '/');
-    for (size_t i = 0; slash && i < BASE_COUNT(places); i++) {
+    for (size_t i = 0; slash && i < BASE_COUNT(directories); i++) {
         slash[1] = 0;
-        snprintf(path, 4096, "%s%sringlet.so", program, places[i]);
+        snprintf(path, 4096, "%s%sringlet.so", program, directories[i]);
         if (access(path, R_OK) == 0) {
             path[strlen(path) - 3] = 0; /* SQLite appends ".so" itself */
             return path;

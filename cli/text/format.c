@@ -128,28 +128,28 @@ static int put_str(struct cli_text *out, const char *colour, const char *text)
  * encloses it in single quotes and doubles those inside. */
 static int put_escaped(struct cli_text *out, const char *colour, struct base_slice text, bool quote)
 {
-    struct base_buf plain;
+    struct base_buf escaped;
     size_t len;
-    base_buf_init(&plain, SIZE_MAX / 4);
-    int rc = quote ? base_buf_put_u8(&plain, '\'') : BASE_OK;
+    base_buf_init(&escaped, SIZE_MAX / 4);
+    int rc = quote ? base_buf_put_u8(&escaped, '\'') : BASE_OK;
     for (size_t i = 0; rc == BASE_OK && i < text.len; i += len) {
         uint32_t c = decode_utf8(text.data + i, text.len - i, &len);
         if (c == '\\')
-            rc = base_buf_put(&plain, "\\\\", 2);
+            rc = base_buf_put(&escaped, "\\\\", 2);
         else if (c == '\'' && quote)
-            rc = base_buf_put(&plain, "''", 2);
+            rc = base_buf_put(&escaped, "''", 2);
         else if (c == '\n' || c == '\r' || c == '\t')
-            rc = base_buf_put(&plain, c == '\n' ? "\\n" : c == '\r' ? "\\r" : "\\t", 2);
+            rc = base_buf_put(&escaped, c == '\n' ? "\\n" : c == '\r' ? "\\r" : "\\t", 2);
         else if (c < 0x20 || (c >= 0x7F && c <= 0xA0) || (c == 0xFFFD && len == 1))
-            rc = base_buf_printf(&plain, "\\x%02x", c == 0xFFFD ? text.data[i] : (unsigned)c);
+            rc = base_buf_printf(&escaped, "\\x%02x", c == 0xFFFD ? text.data[i] : (unsigned)c);
         else
-            rc = base_buf_put(&plain, text.data + i, len);
+            rc = base_buf_put(&escaped, text.data + i, len);
     }
     if (rc == BASE_OK && quote)
-        rc = base_buf_put_u8(&plain, '\'');
+        rc = base_buf_put_u8(&escaped, '\'');
     if (rc == BASE_OK)
-        rc = cli_format_put(out, colour, base_buf_view(&plain));
-    base_buf_fini(&plain);
+        rc = cli_format_put(out, colour, base_buf_view(&escaped));
+    base_buf_fini(&escaped);
     return rc;
 }
 
@@ -230,30 +230,30 @@ static int get_day_of_year(int64_t year, unsigned month, unsigned day)
     return days_before[month - 1] + (is_leap_year && month > 2) + (int)day - 1;
 }
 
-/* Appends a UTC time in a strftime() format, enclosed in `q`. Expands %f (microseconds) and %z
- * (always +0000) itself, because strftime() does not supply them for UTC. */
-static int put_strftime(const char *format, const struct tm *tm, unsigned ms, const char *q,
-                        struct cli_text *out)
+/* Appends a UTC time in a strftime() format, enclosed in `quote_mark`. Expands %f (microseconds)
+ * and %z (always +0000) itself, because strftime() does not supply them for UTC. */
+static int put_strftime(const char *format, const struct tm *tm, unsigned ms,
+                        const char *quote_mark, struct cli_text *out)
 {
-    char plain[256], text[512];
+    char expanded[256], text[512];
     size_t n = 0;
-    for (const char *p = format; *p && n + 16 < sizeof plain; p++) {
+    for (const char *p = format; *p && n + 16 < sizeof expanded; p++) {
         if (p[0] == '%' && p[1] == 'f') {
-            n += (size_t)snprintf(plain + n, sizeof plain - n, "%03u000", ms);
+            n += (size_t)snprintf(expanded + n, sizeof expanded - n, "%03u000", ms);
             p++;
         } else if (p[0] == '%' && p[1] == 'z') {
-            n += (size_t)snprintf(plain + n, sizeof plain - n, "+0000");
+            n += (size_t)snprintf(expanded + n, sizeof expanded - n, "+0000");
             p++;
         } else {
-            plain[n++] = *p;
+            expanded[n++] = *p;
             if (*p == '%' && p[1])
-                plain[n++] = *++p;
+                expanded[n++] = *++p;
         }
     }
-    plain[n] = 0;
-    size_t len = (size_t)snprintf(text, 2, "%s", q);
-    len += strftime(text + len, sizeof text - 2, plain, tm);
-    len += (size_t)snprintf(text + len, 2, "%s", q);
+    expanded[n] = 0;
+    size_t len = (size_t)snprintf(text, 2, "%s", quote_mark);
+    len += strftime(text + len, sizeof text - 2, expanded, tm);
+    len += (size_t)snprintf(text + len, 2, "%s", quote_mark);
     return cli_format_put(out, CLI_GREEN, base_slice(text, len));
 }
 
@@ -262,20 +262,20 @@ static int put_strftime(const char *format, const struct tm *tm, unsigned ms, co
 static int put_timestamp(const struct cli_format *f, int64_t ms, bool quote, struct cli_text *out)
 {
     char text[80];
-    const char *q = quote ? "'" : "";
-    int64_t year = 0, left = 0, days = 0;
+    const char *quote_mark = quote ? "'" : "";
+    int64_t year = 0, ms_of_day = 0, days = 0;
     unsigned month = 1, day = 1;
     bool is_in_range = ms > -63000000000000 && ms < 254000000000000;
     if (is_in_range) {
         days = ms / 86400000 - (ms % 86400000 < 0);
-        left = ms - days * 86400000;
+        ms_of_day = ms - days * 86400000;
         civil_from_days(days, &year, &month, &day);
     }
-    unsigned h = (unsigned)(left / 3600000), m = (unsigned)(left / 60000 % 60),
-             s = (unsigned)(left / 1000 % 60);
-    unsigned fraction = (unsigned)(left % 1000);
+    unsigned h = (unsigned)(ms_of_day / 3600000), m = (unsigned)(ms_of_day / 60000 % 60),
+             s = (unsigned)(ms_of_day / 1000 % 60);
+    unsigned fraction = (unsigned)(ms_of_day % 1000);
     if (!is_in_range || year < 1 || year > 9999) { /* out of cqlsh's range: print milliseconds */
-        snprintf(text, sizeof text, "%s%lld%s", q, (long long)ms, q);
+        snprintf(text, sizeof text, "%s%lld%s", quote_mark, (long long)ms, quote_mark);
     } else if (f->date_time_format) {
         struct tm tm = {.tm_year = (int)year - 1900,
                         .tm_mon = (int)month - 1,
@@ -285,10 +285,11 @@ static int put_timestamp(const struct cli_format *f, int64_t ms, bool quote, str
                         .tm_sec = (int)s,
                         .tm_yday = get_day_of_year(year, month, day),
                         .tm_wday = (int)(((days + 4) % 7 + 7) % 7)};
-        return put_strftime(f->date_time_format, &tm, fraction, q, out);
+        return put_strftime(f->date_time_format, &tm, fraction, quote_mark, out);
     } else {
-        snprintf(text, sizeof text, "%s%04d-%02u-%02u %02u:%02u:%02u.%03u%s+0000%s", q, (int)year,
-                 month, day, h, m, s, fraction, f->milliseconds ? "" : "000", q);
+        snprintf(text, sizeof text, "%s%04d-%02u-%02u %02u:%02u:%02u.%03u%s+0000%s", quote_mark,
+                 (int)year, month, day, h, m, s, fraction, f->milliseconds ? "" : "000",
+                 quote_mark);
     }
     return put_str(out, CLI_GREEN, text);
 }

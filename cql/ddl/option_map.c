@@ -33,7 +33,7 @@ bool cqli_slice_to_double(struct base_slice text, double *out)
 {
     size_t i = text.len && (text.data[0] == '-' || text.data[0] == '+'), digits = 0;
     double mantissa = 0, scale = 1;
-    int64_t exponent = 0, fraction = 0;
+    int64_t exponent = 0, fraction_digits = 0;
     for (bool point = false; i < text.len && (text.data[i] | 0x20) != 'e'; i++) {
         unsigned digit = text.data[i] - (unsigned)'0';
         if (text.data[i] == '.' && !point) {
@@ -43,7 +43,7 @@ bool cqli_slice_to_double(struct base_slice text, double *out)
         if (digit > 9 || ++digits > 64)
             return false;
         mantissa = mantissa * 10 + digit;
-        fraction += point;
+        fraction_digits += point;
     }
     if (digits == 0)
         return false;
@@ -54,7 +54,7 @@ bool cqli_slice_to_double(struct base_slice text, double *out)
         if (!cqli_slice_to_i64(rest, &exponent) || exponent < -300 || exponent > 300)
             return false;
     }
-    exponent -= fraction;
+    exponent -= fraction_digits;
     for (int64_t k = exponent < 0 ? -exponent : exponent; k > 0; k--)
         scale *= 10;
     mantissa = exponent < 0 ? mantissa / scale : mantissa * scale;

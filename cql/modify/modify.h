@@ -21,9 +21,9 @@ enum cql_progress cqli_batch_start(struct cql_exec *exec, enum cql_batch_kind ki
                                    const struct cql_batch_item *items, size_t count);
 struct cqli_saved_keys;
 /* Runs the first pass over the modifications of a transaction, before any row has been read. Issues
- * the reads that cqli_modify_run_in_transaction() will issue, then one write that holds the
- * footprint: a mutation for each partition that may be written. Stores the evaluated keys in
- * *places, which is allocated in exec->arena. */
+ * the reads that cqli_modify_run_in_transaction() will issue, then a write request that is
+ * not applied but only declares the footprint: a mutation for each partition that may be written.
+ * Stores the evaluated keys in *saved_keys, which is allocated in exec->arena. */
 enum cql_progress cqli_modify_first_pass(struct cql_exec *exec, const struct cql_prepared *changes,
                                          size_t count, struct cqli_saved_keys **saved_keys);
 /* Executes the modifications of a transaction as a batch, using the `saved_keys` from

@@ -15,9 +15,9 @@
 #include "cql/parse/parse.h"
 
 /* Returns the token after the current one without consuming it. */
-static struct cqli_token peek(const struct cqli_token_stream *feed)
+static struct cqli_token peek(const struct cqli_token_stream *stream)
 {
-    struct cqli_lexer lexer = feed->lexer;
+    struct cqli_lexer lexer = stream->lexer;
     return cqli_lex(&lexer);
 }
 
@@ -44,33 +44,33 @@ static bool is_value(int kind)
 
 /* Returns true if the previous token ended an operand. For an unreserved keyword that can also
  * introduce an operand, the token before it decides. */
-static bool is_after_operand(const struct cqli_token_stream *feed)
+static bool is_after_operand(const struct cqli_token_stream *stream)
 {
-    switch (feed->previous) {
+    switch (stream->previous) {
     case CQLI_TK_RP:
     case CQLI_TK_RS:
     case CQLI_TK_RB:
         return true;
     case CQLI_TK_TTL:
     case CQLI_TK_TIMESTAMP:
-        return feed->before_previous != CQLI_TK_USING && feed->before_previous != CQLI_TK_AND;
+        return stream->before_previous != CQLI_TK_USING && stream->before_previous != CQLI_TK_AND;
     case CQLI_TK_KEY:
-        return feed->before_previous != CQLI_TK_CONTAINS;
+        return stream->before_previous != CQLI_TK_CONTAINS;
     case CQLI_TK_CONTAINS:
     case CQLI_TK_LIKE: /* These are operators if they follow an identifier. */
-        return !cqli_token_is_name(feed->before_previous);
+        return !cqli_token_is_name(stream->before_previous);
     case CQLI_TK_JSON:
     case CQLI_TK_DISTINCT: /* As identifiers, these have already become IDENT. */
         return false;
     default:
-        return is_value(feed->previous) || cqli_token_is_name(feed->previous);
+        return is_value(stream->previous) || cqli_token_is_name(stream->previous);
     }
 }
 
 /* Returns true if an operand can begin here. Only positions that allow a type hint are covered. */
-static bool is_operand_position(const struct cqli_token_stream *feed)
+static bool is_operand_position(const struct cqli_token_stream *stream)
 {
-    switch (feed->previous) {
+    switch (stream->previous) {
     case CQLI_TK_EQ:
     case CQLI_TK_NE:
     case CQLI_TK_LT:
@@ -100,7 +100,7 @@ static bool is_operand_position(const struct cqli_token_stream *feed)
     case CQLI_TK_BY:
         return true;
     case CQLI_TK_KEY:
-        return feed->before_previous == CQLI_TK_CONTAINS;
+        return stream->before_previous == CQLI_TK_CONTAINS;
     default:
         return false;
     }
@@ -127,66 +127,88 @@ static bool can_begin_operand(int kind)
     }
 }
 
-/* Returns true if the tokens after '(' form a type followed by ')'. In that case *end points past
- * the ')', *then is the kind of the next token, and *certain is set if the text can only be a
- * type. */
+/* Returns true if the tokens after '(' look like a type followed by ')'. The forms are a name
+ * ("int"), a qualified name ("ks.address"), and a name with parameters, which are types or a
+ * dimension ("map<text, vector<float, 3>>"). The check is approximate, because the type is parsed
+ * properly later.
+ *
+ * On success, *end points past the ')' and *next_kind is the kind of the token after it.
+ * *is_unambiguous is set if the type has parameters. Without them, "(name)" could also be a column
+ * in parentheses. */
 static bool type_follows(struct cqli_lexer lexer, const uint8_t **end, bool *is_unambiguous,
                          int *next_kind)
 {
-    int previous = CQLI_TK_LP;
-    size_t depth = 0;
-    for (*is_unambiguous = false;;) {
-        struct cqli_token t = cqli_lex(&lexer);
-        bool name = previous == CQLI_TK_IDENT;
-        bool is_name = cqli_token_is_name(t.kind) || t.kind == CQLI_TK_SET;
-        if (is_name && !name && previous != CQLI_TK_GT && previous != CQLI_TK_INTEGER) {
-            previous = CQLI_TK_IDENT;
-            continue;
-        }
-        if (t.kind == CQLI_TK_LT && name) {
-            depth++;
+    int previous = CQLI_TK_LP; /* the kind of the previous token; IDENT for any name */
+    size_t depth = 0;          /* the number of unclosed '<' */
+    *is_unambiguous = false;
+    for (;;) {
+        const struct cqli_token token = cqli_lex(&lexer);
+        const bool is_name = cqli_token_is_name(token.kind) || token.kind == CQLI_TK_SET;
+        const int kind = is_name ? CQLI_TK_IDENT : token.kind;
+        const bool is_after_name = previous == CQLI_TK_IDENT;
+        const bool is_after_type = is_after_name || previous == CQLI_TK_GT;
+        const bool is_after_parameter = is_after_type || previous == CQLI_TK_INTEGER;
+        bool is_allowed = false;
+        switch (kind) {
+        case CQLI_TK_IDENT:
+            is_allowed = !is_after_parameter;
+            break;
+        case CQLI_TK_DOT:
+            is_allowed = is_after_name;
+            break;
+        case CQLI_TK_LT:
+            is_allowed = is_after_name;
             *is_unambiguous = true;
-        } else if (t.kind == CQLI_TK_GT && depth &&
-                   (name || previous == CQLI_TK_GT || previous == CQLI_TK_INTEGER)) {
-            depth--;
-        } else if (t.kind == CQLI_TK_RP && !depth && (name || previous == CQLI_TK_GT)) {
-            *end = t.start + t.len;
+            depth++;
+            break;
+        case CQLI_TK_COMMA:
+            is_allowed = depth > 0 && previous != CQLI_TK_LT;
+            break;
+        case CQLI_TK_INTEGER: /* the dimension of a vector */
+            is_allowed = depth > 0 && previous == CQLI_TK_COMMA;
+            break;
+        case CQLI_TK_GT:
+            is_allowed = depth > 0 && is_after_parameter;
+            depth -= is_allowed;
+            break;
+        case CQLI_TK_RP:
+            *end = token.start + token.len;
             *next_kind = cqli_lex(&lexer).kind;
-            return true;
-        } else if (!(t.kind == CQLI_TK_DOT && name) &&
-                   !(t.kind == CQLI_TK_COMMA && depth && previous != CQLI_TK_LT) &&
-                   !(t.kind == CQLI_TK_INTEGER && previous == CQLI_TK_COMMA && depth)) {
-            return false;
+            return depth == 0 && is_after_type;
+        default:
+            break;
         }
-        previous = t.kind;
+        if (!is_allowed)
+            return false;
+        previous = kind;
     }
 }
 
 /* Turns the '(' `token` into a HINT token that spans "(type)" if it begins a type hint. */
-static struct cqli_token recognize_type_hint(struct cqli_token_stream *feed,
+static struct cqli_token recognize_type_hint(struct cqli_token_stream *stream,
                                              struct cqli_token token)
 {
     const uint8_t *end;
     bool is_unambiguous;
     int next_kind;
-    if (!is_operand_position(feed) ||
-        !type_follows(feed->lexer, &end, &is_unambiguous, &next_kind) ||
+    if (!is_operand_position(stream) ||
+        !type_follows(stream->lexer, &end, &is_unambiguous, &next_kind) ||
         !(is_unambiguous || can_begin_operand(next_kind)))
         return token;
-    feed->lexer.cursor = end;
+    stream->lexer.cursor = end;
     token.kind = CQLI_TK_HINT;
     token.len = (size_t)(end - token.start);
     return token;
 }
 
 /* Splits a negative number that follows an operand. Returns the MINUS and queues the number. */
-static struct cqli_token split_negative_number(struct cqli_token_stream *feed,
+static struct cqli_token split_negative_number(struct cqli_token_stream *stream,
                                                struct cqli_token token)
 {
-    if (token.start[0] != '-' || !is_after_operand(feed))
+    if (token.start[0] != '-' || !is_after_operand(stream))
         return token;
-    feed->has_pending = true;
-    feed->pending = (struct cqli_token){token.start + 1, token.len - 1, token.kind, NULL};
+    stream->has_pending = true;
+    stream->pending = (struct cqli_token){token.start + 1, token.len - 1, token.kind, NULL};
     return (struct cqli_token){token.start, 1, CQLI_TK_MINUS, NULL};
 }
 
@@ -205,13 +227,16 @@ static bool is_slice(struct cqli_lexer lexer)
 
 /* Returns true if the current JSON or DISTINCT token is a column name, as in SELECT json FROM,
  * SELECT json.a or SELECT a + json. */
-static bool is_column_in_select(const struct cqli_token_stream *feed)
+static bool is_column_in_select(const struct cqli_token_stream *stream)
 {
-    struct cqli_lexer lexer = feed->lexer;
+    struct cqli_lexer lexer = stream->lexer;
     int next = cqli_lex(&lexer).kind;
-    if (feed->previous != CQLI_TK_SELECT &&
-        feed->previous != CQLI_TK_JSON) /* INSERT INTO distinct JSON '{}' */
-        return is_operand_position(feed) && next != CQLI_TK_STRING && next != CQLI_TK_QMARK &&
+    /* Except at the start of a selection, the word is a column wherever an operand can begin. If a
+     * string or a bind marker follows, however, it is the JSON keyword of an INSERT. The position
+     * alone does not show that in INSERT INTO distinct JSON '{}', because the name of the table is
+     * a keyword that can precede an operand. */
+    if (stream->previous != CQLI_TK_SELECT && stream->previous != CQLI_TK_JSON)
+        return is_operand_position(stream) && next != CQLI_TK_STRING && next != CQLI_TK_QMARK &&
                next != CQLI_TK_COLON;
     switch (next) {
     case CQLI_TK_COMMA:
@@ -233,9 +258,9 @@ static bool is_column_in_select(const struct cqli_token_stream *feed)
 
 /* Returns true if the current EXISTS token is a column name, as in IF exists = … or IF exists IN
  * …. */
-static bool is_column_in_condition(const struct cqli_token_stream *feed)
+static bool is_column_in_condition(const struct cqli_token_stream *stream)
 {
-    switch (peek(feed).kind) {
+    switch (peek(stream).kind) {
     case CQLI_TK_EQ:
     case CQLI_TK_NE:
     case CQLI_TK_LT:
@@ -246,34 +271,35 @@ static bool is_column_in_condition(const struct cqli_token_stream *feed)
     case CQLI_TK_CONTAINS:
     case CQLI_TK_DOT:
     case CQLI_TK_LS:
-        return feed->previous == CQLI_TK_IF;
+        return stream->previous == CQLI_TK_IF;
     default:
         return false;
     }
 }
 
-static struct cqli_token disambiguate_token(struct cqli_token_stream *feed, struct cqli_token token)
+static struct cqli_token disambiguate_token(struct cqli_token_stream *stream,
+                                            struct cqli_token token)
 {
     switch (token.kind) {
     case CQLI_TK_LP:
-        return recognize_type_hint(feed, token);
+        return recognize_type_hint(stream, token);
     case CQLI_TK_INTEGER:
     case CQLI_TK_FLOAT:
     case CQLI_TK_DURATION:
     case CQLI_TK_NAN:
     case CQLI_TK_INFINITY:
-        return split_negative_number(feed, token);
+        return split_negative_number(stream, token);
     case CQLI_TK_JSON:
     case CQLI_TK_DISTINCT:
-        if (is_column_in_select(feed))
+        if (is_column_in_select(stream))
             token.kind = CQLI_TK_IDENT;
         return token;
     case CQLI_TK_EXISTS:
-        if (is_column_in_condition(feed))
+        if (is_column_in_condition(stream))
             token.kind = CQLI_TK_IDENT;
         return token;
     case CQLI_TK_COMPACT: /* ALTER TABLE t DROP compact */
-        if (feed->previous == CQLI_TK_DROP && peek(feed).kind != CQLI_TK_STORAGE)
+        if (stream->previous == CQLI_TK_DROP && peek(stream).kind != CQLI_TK_STORAGE)
             token.kind = CQLI_TK_IDENT;
         return token;
     default:
@@ -281,15 +307,15 @@ static struct cqli_token disambiguate_token(struct cqli_token_stream *feed, stru
     }
 }
 
-struct cqli_token cqli_token_stream_next(struct cqli_token_stream *feed)
+struct cqli_token cqli_token_stream_next(struct cqli_token_stream *stream)
 {
-    struct cqli_token token = feed->pending;
-    if (!feed->has_pending)
-        token = disambiguate_token(feed, cqli_lex(&feed->lexer));
+    struct cqli_token token = stream->pending;
+    if (!stream->has_pending)
+        token = disambiguate_token(stream, cqli_lex(&stream->lexer));
     else
-        feed->has_pending = false;
+        stream->has_pending = false;
     /* A number queued by disambiguate_token() is returned by the next call. */
-    feed->before_previous = feed->previous;
-    feed->previous = token.kind;
+    stream->before_previous = stream->previous;
+    stream->previous = token.kind;
     return token;
 }

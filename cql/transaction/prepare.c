@@ -220,7 +220,9 @@ static int prepare_condition(struct cqli_prepare *p, const struct cql_txn_condit
     *out = (struct cqli_transaction_condition){.op = parsed->op, .negated = parsed->negated};
     if (parsed->right) {
         bool left = cqli_find_referenced_let(t, parsed->left);
-        if (!left && !cqli_find_referenced_let(t, parsed->right)) /* report the unknown name */
+        /* If neither side refers to a LET variable, choose the side that looks like a reference, so
+         * that the error names it. */
+        if (!left && !cqli_find_referenced_let(t, parsed->right))
             left = parsed->left->kind == CQL_TERM_FIELD || parsed->right->kind != CQL_TERM_FIELD;
         return left ? prepare_comparison(p, parsed->left, parsed->right, out, false)
                     : prepare_comparison(p, parsed->right, parsed->left, out, true);

@@ -63,9 +63,9 @@ BASE_MUST int lsmi_log_remove_segments(struct lsmi_log *log, uint64_t end, struc
  * cancelled. */
 BASE_MUST int lsmi_log_catch_up(struct lsmi_log *log, const struct lsmi_log_sink *sink,
                                 struct base_err *err);
-/* Appends a group with a single write and sets *position to its start. Returns IO if the write
- * failed, which stops the log, NOSPACE if the disk is full and nothing was appended, STOPPED if the
- * log had already stopped, or LIMIT if the group is too large. */
+/* Appends a group of `count` mutations with a single write and sets *position to its start. Returns
+ * IO if the write failed, which stops the log, NOSPACE if the disk is full and nothing was
+ * appended, STOPPED if the log had already stopped, or LIMIT if the group is too large. */
 BASE_MUST int lsmi_log_append(struct lsmi_log *log, struct base_slice group, uint32_t count,
                               uint64_t *position, struct base_err *err);
 /* Returns true if a group of this size fits in the newest segment, the log has not stopped, and no

@@ -1,6 +1,11 @@
-/* Early checks of buffered writes against a native protocol server (node/session/write_checks.h):
- * a read that probes availability, the server's limits for one logged batch, and the reuse of
- * deleted counters. */
+/* Early checks of the writes that a transaction buffers for a remote CQL server, which is Apache
+ * Cassandra or Ringlet (node/session/write_checks.h). The writes are sent only at COMMIT. These
+ * checks predict the server's rejection, so that the statement that causes it fails instead:
+ *  - A read probes whether enough replicas are alive.
+ *  - The transaction must fit the server's limits for one logged batch.
+ *  - The transaction must not add to a counter that it has deleted, which Cassandra would ignore.
+ *
+ * The first two are best effort. What they miss, the server reports at COMMIT. */
 #include "base/checksum.h"
 #include "base/consistency.h"
 #include "base/row/counter_add.h"
@@ -12,7 +17,8 @@
 
 #define PROBE_TTL_MS 1000u
 #define LIMITS_TTL_MS 5000u
-/* Smaller batches are not worth a query for the limits: Cassandra counts them in whole KiB. */
+/* Cassandra's limits are whole numbers of KiB, so a batch of at most this size cannot exceed them
+ * and is accepted without querying them. */
 #define SMALL_BATCH_SIZE 1024u
 #define BATCH_REMEDY                                                                               \
     "commit more often, or SELECT ringlet_batch('unlogged'), which sends each partition "          \
@@ -50,7 +56,9 @@ static int probe_partition(struct node_session *session, const struct base_table
     nodei_put_text(&s, " LIMIT 1");
     if (rc == BASE_OK)
         rc = run_read(session, &s, consistency, &arena, &reply, err);
-    if (rc == BASE_E_CLOSED) /* the second attempt finds another node, or that there is none */
+    /* A broken connection says nothing about the replicas. A second attempt either reaches another
+     * node, or fails with UNAVAILABLE because no node is reachable. */
+    if (rc == BASE_E_CLOSED)
         rc = run_read(session, &s, consistency, &arena, &reply, err);
     base_arena_fini(&arena);
     nodei_statement_fini(&s);
@@ -107,10 +115,14 @@ int nodei_foreign_check_available(struct node_session *session, const struct bas
 {
     struct nodei_foreign *f = session->node->foreign;
     out->all_partitions = false;
+    /* The server's own limits are checked by nodei_foreign_check_batch(), so only this client's
+     * limit on the size of a transaction is reported here. */
     out->cluster_size_max = session->node->settings.transaction_size_max;
     if (consistency == BASE_CL_ANY)
         return BASE_OK;
-    /* The first write is probed in any case, so a program that writes one row needs no ring. */
+    /* needs_probe() uses the token ring to decide whether an earlier probe covers this partition.
+     * The first write has no earlier probe, so only later writes wait for the ring to be
+     * discovered. A program that writes a single row thus never waits. */
     if (atomic_load_explicit(&f->has_probed, memory_order_relaxed))
         nodei_foreign_await_ring(f, session);
     uint64_t key;
@@ -181,7 +193,8 @@ static void apply_setting(struct nodei_batch_limits *limits, struct base_slice n
     }
 }
 
-/* Reads system_views.settings. A limit that cannot be read is SIZE_MAX, and is left to COMMIT. */
+/* Reads system_views.settings. A limit that cannot be read is set to SIZE_MAX, so only the
+ * server enforces it, at COMMIT. */
 static struct nodei_batch_limits fetch_limits(struct node_session *session)
 {
     struct nodei_batch_limits limits = {.data_size_max = SIZE_MAX, .message_size_max = SIZE_MAX};
@@ -285,7 +298,8 @@ static bool conflicts_with_counter_deletion(const struct base_mutation *earlier,
                                later.static_row);
 }
 
-/* Returns true if the mutation adds to any counter: deleting its partition would override it. */
+/* Returns true if the mutation adds to any counter. A deletion of the whole partition conflicts
+ * with every addition, so this builds such a deletion and tests for a conflict with it. */
 static bool adds_to_counter(const struct base_mutation *m)
 {
     const struct base_mutation deletion = {
@@ -318,8 +332,10 @@ static int check_counter_reuse(const struct node_session *session, const struct 
 
 /* The batch. */
 
-/* batch_size_fail_threshold does not apply to one partition. Cassandra counts the same key in
- * several tables of a keyspace as one. A Ringlet server does not, which is left to COMMIT. */
+/* Returns true if the mutations have the same keyspace and partition key, even in different tables.
+ * That is how Cassandra recognizes a single-partition batch, which is exempt from
+ * batch_size_fail_threshold. A Ringlet server also requires the same table, so it may reject at
+ * COMMIT a batch that is treated as exempt here. */
 static bool is_same_partition(const struct base_schema *schema, const struct base_mutation *a,
                               const struct base_mutation *b)
 {
@@ -394,7 +410,8 @@ static int check_data_size(const struct node_session *session, const struct base
         return BASE_OK;
     int rc = measure_merged(session, schema, limits->is_ringlet, tally);
     if (rc != BASE_OK)
-        return base_err_set(err, rc, "measure the transaction: %s", base_err_describe(rc));
+        return base_err_set(err, rc, "cannot compute the size of the transaction: %s",
+                            base_err_describe(rc));
     if (tally->data_size <= limits->data_size_max)
         return BASE_OK;
     return base_err_set(err, BASE_E_LIMIT,

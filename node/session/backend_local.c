@@ -1,16 +1,20 @@
 /* The standalone backend of a session. Uses the node's own store on the caller's thread.
  *
+ * Two things are called a transaction. A session transaction (BEGIN ... COMMIT) only buffers writes
+ * until it commits. A serializable transaction (`struct base_transaction`) reads, decides and
+ * writes in one call of transact(). Below, "transaction" alone means the serializable kind.
+ *
  * Invariants:
  *  1. A conditional write (lightweight transaction) holds its partition's lock from the read to the
  *     write, so the second of two on one partition sees the result of the first. The lock is a
  *     leaf: its holder never waits for another partition lock.
- *  2. Inside an open transaction, a condition sees the session's own writes, and the write is
+ *  2. Inside a session transaction, a condition sees the session's own writes, and the write is
  *     buffered with them. The condition holds for the data that was committed when it was
  *     evaluated.
- *  3. A transaction holds the locks of all its partitions. So does every other read or write of a
- *     partition of a transactional table, which makes a transaction's writes visible atomically.
- *     Counter updates also lock their partitions. Multiple locks are taken in ascending order, and
- *     their holder takes no further ones.
+ *  3. A serializable transaction holds the locks of all its partitions. So does every other read or
+ *     write of a partition of a transactional table, which makes a transaction's writes visible
+ *     atomically. Counter updates also lock their partitions. Multiple locks are taken in ascending
+ *     order, and their holder takes no further ones.
  *  4. Timestamps of conditional writes and transactions are assigned under those locks.
  *  5. Schema changes are serialized. After an error from the metadata log, nothing has changed. */
 #include "base/checksum.h"
@@ -39,6 +43,7 @@ static int wait_ready(struct node *node, const struct node_session *session, str
     return BASE_OK;
 }
 
+/* Unlike plain nodei_enter_store(), this fails if another process has taken over the store. */
 int nodei_store_enter(struct node_session *session, struct base_err *err)
 {
     nodei_enter_store(session);
@@ -199,12 +204,12 @@ static int read_rows(struct node_session *session, const struct base_table *tabl
 {
     struct node_read *read = NULL;
     struct base_live_row row = {0};
-    bool statics = cmd->slices.count == 0;
+    bool is_static_only = cmd->slices.count == 0;
     int rc = node_read_open(session, table, cmd, consistency, &read, err);
     while (rc == BASE_OK && (rc = node_read_next(read, &row, err)) == BASE_OK && row.pkey.len) {
         if (rows->live.count == 0 && row.static_row.len)
             rc = add_row(rows, (struct base_slice){0}, row.static_row);
-        if (rc == BASE_OK && !statics && row.ckey.len)
+        if (rc == BASE_OK && !is_static_only && row.ckey.len)
             rc = add_row(rows, row.ckey, row.row);
         if (rc != BASE_OK)
             (void)base_err_set(err, rc, "cannot evaluate the condition: out of memory");
@@ -213,10 +218,10 @@ static int read_rows(struct node_session *session, const struct base_table *tabl
     return rc;
 }
 
-/* Reads the rows that the conditions refer to, evaluates the conditions and sets *hold. */
+/* Reads the rows that the conditions refer to, evaluates the conditions and sets *is_met. */
 static int evaluate_condition(struct node_session *session, const struct base_table *table,
                               struct base_slice pkey, const struct base_write *spec,
-                              struct base_buf *current, bool *hold, struct base_err *err)
+                              struct base_buf *current, bool *is_met, struct base_err *err)
 {
     struct rows rows = {0};
     struct base_read cmd = BASE_READ_INIT;
@@ -240,7 +245,7 @@ static int evaluate_condition(struct node_session *session, const struct base_ta
         rc = read_rows(session, table, &cmd, level, &rows, err);
     if (rc == BASE_OK)
         rc = base_conditions_evaluate(spec->condition, table, rows.live.items, rows.live.count,
-                                      hold, current ? current : &unused, err);
+                                      is_met, current ? current : &unused, err);
     base_buf_fini(&unused);
     base_arena_fini(&rows.arena);
     return rc;
@@ -252,16 +257,18 @@ int nodei_evaluate_and_write(struct node_session *session, const struct base_tab
 {
     struct base_reader in = base_reader(spec->mutations);
     struct base_mutation m;
-    bool hold = false;
+    bool is_met = false;
     if (!base_mutation_decode(&in, &m) || base_reader_left(&in))
         return base_err_set(err, BASE_E_INVALID,
                             "a conditional write must consist of one mutation of one partition");
     int rc = base_conditions_check(spec->condition, table, err);
     if (rc != BASE_OK)
         return rc;
-    rc = evaluate_condition(session, table, m.pkey, spec, current, &hold, err);
-    if (rc == BASE_OK && !hold)
+    rc = evaluate_condition(session, table, m.pkey, spec, current, &is_met, err);
+    if (rc == BASE_OK && !is_met)
         rc = base_err_set(err, BASE_E_CONDITION, "the condition was not met; nothing was written");
+    /* The write must replace the data that the condition saw, so its timestamps are raised above
+     * those of the stored data. */
     if (rc == BASE_OK && !base_mutation_is_empty(&m))
         rc = nodei_write_above_stored(session, table, spec, err);
     return rc;
@@ -271,7 +278,7 @@ int nodei_evaluate_and_write(struct node_session *session, const struct base_tab
  * one group. */
 
 /* The state of a counter write. Each update sees the results of the earlier ones in the group. */
-struct counter_id {
+struct counter_write {
     struct node_session *session;
     struct base_schema *schema;
     struct lsm_overlay *results; /* results so far; NULL if there is only one mutation */
@@ -281,7 +288,7 @@ struct counter_id {
 };
 
 /* Opens a read of the stored counters, merged with the earlier results of this write. */
-static int read_counters(struct counter_id *c, const struct base_table *table,
+static int read_counters(struct counter_write *c, const struct base_table *table,
                          const struct base_read *cmd, struct base_source **out)
 {
     struct base_source *results = NULL;
@@ -304,7 +311,7 @@ static int read_counters(struct counter_id *c, const struct base_table *table,
 
 /* Adds the increments of `m` to the current values, and appends the resulting mutation to
  * c->group. */
-static int apply_counter_update(struct counter_id *c, const struct base_mutation *m)
+static int apply_counter_update(struct counter_write *c, const struct base_mutation *m)
 {
     struct node *node = c->session->node;
     struct base_read cmd = BASE_READ_INIT;
@@ -325,6 +332,8 @@ static int apply_counter_update(struct counter_id *c, const struct base_mutation
     if (rc != BASE_OK)
         return rc;
     const size_t at = c->group.len;
+    /* The increments go to this node's shard of each counter, which node->counter_id identifies.
+     * `counts` records that the id has been used, so that a clean shutdown saves it for reuse. */
     atomic_store(&node->counter_id.counts, true);
     rc = base_counters_add(m, source, node->counter_id.host, node_timestamp(node), &c->arena,
                            &c->group, c->err);
@@ -353,7 +362,7 @@ static int write_counters(struct node_session *session, const struct base_write 
                           struct base_err *err)
 {
     struct node *node = session->node;
-    struct counter_id c = {.session = session, .err = err};
+    struct counter_write c = {.session = session, .err = err};
     struct base_reader in = base_reader(spec->mutations);
     struct base_mutation m;
     uint64_t locks;
@@ -487,7 +496,7 @@ static int ensure_view_built(struct node_session *session, const struct base_tab
     return rc;
 }
 
-/* Opens a read of the store, merged with `own`, the uncommitted writes of the session's
+/* Opens a read of the store, merged with `own`, the uncommitted writes of the session
  * transaction. Takes ownership of `own`, which may be NULL. Takes no partition lock: its callers,
  * open_read() and the reads of transact_once(), already hold those that are needed. */
 static int open_store_read(struct node_session *session, const struct base_table *table,
@@ -536,7 +545,7 @@ static void release_read(struct nodei_stream *stream)
     lsm_read_release_pins(stream->source);
 }
 
-/* Transactions. */
+/* Serializable transactions. */
 
 /* A read that is open only while its rows are being consumed. A multi-row INSERT OR IGNORE has one
  * read for each row, and an open read holds a buffer for each SSTable. */
@@ -673,7 +682,7 @@ static int change_schema(struct node *node, const struct base_change *change, st
 }
 
 const struct nodei_backend nodei_backend_local = {
-    .reads_ahead = 1,
+    .reads_ahead = 1, /* local reads are synchronous, so a join issues one at a time */
     .wait = wait_ready,
     .check_table = check_table,
     .write = write_with_retry,

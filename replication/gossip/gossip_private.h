@@ -45,7 +45,7 @@ struct repli_gossip_peer {
     bool suspect;
     /* After a start, this node waits briefly for every peer to mark it UP
      * (repl_is_seen_by_peers()). This flag ends the wait for this peer. It is set when this node
-     * answers a syn or ECHO from the peer, which marks this node UP on receiving the answer, or
+     * answers a SYN or ECHO from the peer, which marks this node UP on receiving the answer, or
      * when the peer proves unreachable. */
     bool is_startup_wait_over;
     bool by_id;            /* its member list differs, so messages to it name members by host ID */

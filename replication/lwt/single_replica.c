@@ -10,15 +10,15 @@
  *  3. A request whose deadline passes before its read starts is dropped without being executed.
  *  4. A message that arrives twice is executed at most once, and the two copies never get different
  *     answers. Duplicates are recognized on arrival, before any check that could reject them. The
- *     duplicate of an applied request is answered "applied". Any other duplicate is dropped, because
- *     the original has been or will be answered. This holds while the original is in a queue or its
- *     result is in `results`, which has RESULTS_MAX slots and does not survive a restart. Finding
- *     the mutation in the store is no proof of a duplicate, because two coordinators can send the
- *     same values with the same timestamp.
+ *     duplicate of an applied request is answered "applied". Any other duplicate is dropped,
+ *     because the original has been or will be answered. This holds while the original is in a
+ *     queue or its result is in `results`, which has RESULTS_MAX slots and does not survive a
+ *     restart. Finding the mutation in the store is no proof of a duplicate, because two
+ *     coordinators can send the same values with the same timestamp.
  *  5. Memory that the store may still read (the mutation, the read command) belongs to the `struct
  *     request`, or to the peer's message or local client that it answers.
- *  6. Like other reads, the read waits while Paxos may have chosen a value for the partition that is
- *     not in the local store yet.
+ *  6. Like other reads, the read waits while Paxos may have chosen a value for the partition that
+ *     is not in the local store yet.
  *  7. The mutation's timestamps are raised above the data that it overwrites
  *     (base/row/overwrite/overwrite.h). That takes a second read if the first one found recent data
  *     or did not cover the mutation. */
@@ -331,11 +331,11 @@ static void resume_after_wait(struct repl *repl, struct repli_paxos_waiter *wait
 
 /* Starts the request at the head of its queue by reading the rows.
  *
- * If the partition used Paxos until recently, this node may have accepted a value that is not in the
- * store yet. That value may have been chosen, so the conditions must not be evaluated without it
- * (invariant 6). `repl->undecided` counts the partitions in that state. The request then waits, and
- * this function runs again when the wait ends. `wait.is_late` is set if Paxos could not resolve the
- * value on this node. */
+ * If the partition used Paxos until recently, this node may have accepted a value that is not in
+ * the store yet. That value may have been chosen, so the conditions must not be evaluated without
+ * it (invariant 6). `repl->undecided` counts the partitions in that state. The request then waits,
+ * and this function runs again when the wait ends. `wait.is_late` is set if Paxos could not resolve
+ * the value on this node. */
 static enum repl_progress start_request(struct repl *repl, struct request *request)
 {
     int rc = repli_now(repl) >= request->deadline_ns ? BASE_E_TIMEOUT : BASE_OK;

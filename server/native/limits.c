@@ -89,7 +89,7 @@ void serveri_limits_release_address(struct serveri_native_limits *limits,
 
 /* Accounting. */
 
-/* The resumption is deferred because the loop has other work in this iteration. */
+/* Resumes the waiting connections in the next iteration of the event loop, after pending I/O. */
 void serveri_limits_resume_soon(struct serveri_native *native)
 {
     if (!TAILQ_EMPTY(&native->limits.waiting) && !native->resume_timer.armed)
@@ -136,7 +136,7 @@ void serveri_limits_count_admitted(struct serveri_native_conn *conn, int by)
                                            &conn->native->limits.use};
     for (size_t i = 0; i < BASE_COUNT(uses); i++) {
         BASE_ASSERT(by > 0 || uses[i]->admitted > 0);
-        uses[i]->admitted += by > 0 ? 1 : SIZE_MAX;
+        uses[i]->admitted = by > 0 ? uses[i]->admitted + 1 : uses[i]->admitted - 1;
     }
     if (by < 0)
         serveri_limits_recheck(conn);
@@ -184,18 +184,18 @@ bool serveri_conn_may_read(struct nodei_reader *reader, size_t bytes)
 {
     const struct serveri_native_conn *conn =
         BASE_CONTAINER(reader, struct serveri_native_conn, reader);
-    size_t most = conn->native->limits.share[SERVERI_POOL_RESPONSES] / 8;
-    return serveri_limits_can_respond(conn, bytes < most ? bytes : most);
+    size_t required_max = conn->native->limits.share[SERVERI_POOL_RESPONSES] / 8;
+    return serveri_limits_can_respond(conn, bytes < required_max ? bytes : required_max);
 }
 
 size_t serveri_limits_get_remaining(const struct serveri_native_conn *conn)
 {
     const struct serveri_native_limits *l = &conn->native->limits;
     const enum serveri_pool pool = SERVERI_POOL_REQUESTS;
-    size_t address_bytes = conn->address->use.held[pool], all = l->use.held[pool];
+    size_t address_bytes = conn->address->use.held[pool], node_bytes = l->use.held[pool];
     address_bytes = address_bytes < l->share[pool] ? l->share[pool] - address_bytes : 0;
-    all = all < l->max[pool] ? l->max[pool] - all : 0;
-    return address_bytes < all ? address_bytes : all;
+    node_bytes = node_bytes < l->max[pool] ? l->max[pool] - node_bytes : 0;
+    return address_bytes < node_bytes ? address_bytes : node_bytes;
 }
 
 enum serveri_capacity serveri_limits_check(const struct serveri_native_conn *conn, size_t bytes)
@@ -259,9 +259,9 @@ void serveri_limits_dequeue(struct serveri_native_conn *conn)
         unqueue_address(&conn->native->limits, a);
 }
 
-/* Serves one connection of each address round-robin, until a whole round finds no capacity. One call
- * makes at most as many checks as there are waiting connections, so that it does not delay I/O for
- * long. If that is not enough, the work continues in the next iteration of the event loop. */
+/* Serves one connection of each address round-robin, until a whole round finds no capacity. One
+ * call makes at most as many checks as there are waiting connections, so that it does not delay I/O
+ * for long. If that is not enough, the work continues in the next iteration of the event loop. */
 void serveri_limits_resume(struct serveri_native *native)
 {
     struct serveri_native_limits *limits = &native->limits;

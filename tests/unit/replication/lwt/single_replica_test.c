@@ -262,8 +262,8 @@ START_TEST(condition_on_a_full_disk)
 }
 END_TEST
 
-/* The replica keeps answering STALE, and the coordinator stalls until after the deadline, at various
- * points of its retry cycle. It must not send the write again when it resumes. */
+/* The replica keeps answering STALE, and the coordinator stalls until after the deadline, at
+ * various points of its retry cycle. It must not send the write again when it resumes. */
 START_TEST(no_retry_after_the_deadline)
 {
     begin(3, 1, 3);
