@@ -46,10 +46,9 @@ struct cursor {
     unsigned first_open, open_count;
     struct base_read cmd; /* the read command that all parts share */
     uint32_t *columns;    /* storage for cmd.columns, sized for all columns of the binding */
-    uint64_t *
-        /* By declared column: the number of the last row for which SQLite fetched it.
-         * result_row_image() uses this. */
-        fetched_row_numbers;
+    /* By declared column: the number of the last row for which SQLite fetched it.
+     * result_row_image() uses this. */
+    uint64_t *fetched_row_numbers;
     struct vtabi_plan plan;
     struct vtabi_request request;
     size_t next_part; /* index of the next part whose read is to be opened */

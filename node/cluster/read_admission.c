@@ -165,11 +165,9 @@ bool nodei_read_try_next_row(struct nodei_read_admission *admission,
     if (!reader || ++reader->row_count % ROWS_PER_CLOCK_CHECK != 0)
         return true;
     uint64_t iteration_ns = net_loop_now(admission->loop).ns;
-    bool is_new_iteration =
-        reader->iteration_ns !=
-        /* A client never yields at its first check in an iteration, so that it makes progress even
-         * if other work has used up the time slice. */
-        iteration_ns;
+    /* A client never yields at its first check in an iteration, so that it makes progress even
+     * if other work has used up the time slice. */
+    bool is_new_iteration = reader->iteration_ns != iteration_ns;
     reader->iteration_ns = iteration_ns;
     if (is_new_iteration || !is_time_slice_over(admission))
         return true;

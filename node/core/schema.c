@@ -177,10 +177,9 @@ static int open_table(struct node *node, const struct base_table *table, struct 
     if (lsm_table_find(node->store, table->id))
         return BASE_OK; /* left by an earlier attempt at the same change */
     nodei_fill_table_desc(table, name, &desc);
-    desc.keep_deletions =
-        /* a member keeps all tombstones until nodei_update_owned_ranges() sets a limit */
-        node->settings.is_cluster_member ||
-        base_tombstone_gc(&table->options) == BASE_TOMBSTONE_GC_DISABLED;
+    /* a member keeps all tombstones until nodei_update_owned_ranges() sets a limit */
+    desc.keep_deletions = node->settings.is_cluster_member ||
+                          base_tombstone_gc(&table->options) == BASE_TOMBSTONE_GC_DISABLED;
     int rc = base_indexer_new(table, &desc.indexer, err);
     if (rc == BASE_OK)
         rc = lsm_table_open(node->store, &desc, &stored, err);

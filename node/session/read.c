@@ -210,9 +210,8 @@ unsigned node_max_concurrent_reads(const struct node_session *session)
 unsigned node_max_keys_per_read(const struct node_session *session, const struct base_table *table)
 {
     const struct node *node = session->node;
-    unsigned ahead =
-        /* a member stores rows itself, so only a coordinator-only node prefetches by key */
-        node->coordinator_only ? node->backend->keys_ahead : 0;
+    /* a member stores rows itself, so only a coordinator-only node prefetches by key */
+    unsigned ahead = node->coordinator_only ? node->backend->keys_ahead : 0;
     return ahead && table->partition_key_count > 1 ? 1 : ahead;
 }
 

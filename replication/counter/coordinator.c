@@ -233,10 +233,9 @@ static void note_failure(struct counter_request *c, const struct repli_counter_r
     outcome->alive = result->alive;
     outcome->failures = result->failures;
     memset(outcome->failed, 0, sizeof outcome->failed);
-    if (result->rc ==
-        /* Record NOTFOUND as a replica failure too. set_final_error() may replace the error code by
-         * UNKNOWN, and the caller could then not tell that the table was dropped. */
-        BASE_E_NOTFOUND) {
+    /* Record NOTFOUND as a replica failure too. set_final_error() may replace the error code by
+     * UNKNOWN, and the caller could then not tell that the table was dropped. */
+    if (result->rc == BASE_E_NOTFOUND) {
         outcome->failures = 1;
         outcome->failed[0] = (struct repl_replica_failure){.rc = result->rc};
     }

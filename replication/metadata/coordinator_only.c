@@ -665,11 +665,10 @@ static void on_propose_response(struct repl *repl, struct repli_call *call, int 
         rc == BASE_E_CLOSED || (!reply && (rc == BASE_E_UNAVAILABLE || rc == BASE_E_OVERLOADED));
     if (nothing_done && forwarded->tries < 2 * contact_count(repl) &&
         repli_now(repl) < forwarded->deadline_ns) {
+        /* The contact has a generation other than the one in the request, and rejected it
+         * for that reason. Retry the same contact. */
         if (reply && reply->generation != repl->coordinator_only->contact_generation)
-            repl->coordinator_only->contact_generation =
-                /* The contact has a generation other than the one in the request, and rejected it
-                 * for that reason. Retry the same contact. */
-                reply->generation;
+            repl->coordinator_only->contact_generation = reply->generation;
         else
             next_contact(repl);
         send_change(forwarded);

@@ -566,12 +566,11 @@ static void on_fetch_response(struct repl *repl, struct repli_call *call, int rc
         if (l->attempts >= RECOVER_ATTEMPTS)
             start_recovery_round(repl);
     }
+    /* No peer has the target, so give up. Fetching resumes when a peer reports that epoch
+     * again. */
     if (count == 0 && reply->epoch <= last_contiguous_epoch(repl) &&
         l->target > last_contiguous_epoch(repl) && l->attempts >= 3)
-        l->target =
-            /* No peer has the target, so give up. Fetching resumes when a peer reports that epoch
-             * again. */
-            last_contiguous_epoch(repl);
+        l->target = last_contiguous_epoch(repl);
     apply_pending(repl);
 }
 

@@ -452,8 +452,7 @@ static void on_partition_fetched(struct repli_fetch *f)
     struct repl_read *read = s->read;
     s->index_choice = f->index_choice;
     read->outcome.received = f->received;
-    read->outcome.failures = f->failures;
-    memcpy(read->outcome.failed, f->failed, sizeof read->outcome.failed);
+    repli_outcome_set_failures(&read->outcome, f);
     read->outcome.data_present = f->data_present;
     if (f->rc != BASE_OK) {
         read->outcome.err = f->err;

@@ -319,6 +319,15 @@ static void finish(struct repli_fetch *f, int rc)
     f->done(f); /* may release or restart the fetch */
 }
 
+void repli_outcome_set_failures(struct repl_outcome *outcome, const struct repli_fetch *f)
+{
+    outcome->failures = f->failures;
+    memcpy(outcome->failed, f->failed, sizeof outcome->failed);
+    /* A replica that refused the connection is down, although gossip may not have noticed yet. */
+    if (f->rc == BASE_E_UNAVAILABLE && f->required && outcome->alive >= f->required)
+        outcome->alive = f->required - 1;
+}
+
 static void finish_with_failure(struct repli_fetch *f)
 {
     if (f->failure_rank == 0)
@@ -603,10 +612,9 @@ static void step_repair(struct repli_fetch *f)
     }
     if (f->failure_rank > 0 && f->failure_rc != BASE_E_STALE && send_repairs_to_substitutes(f))
         return;
-    if (f->failure_rank >
-        /* The repair may have been written. A retry is safe, but the consistency level was not
-         * reached. */
-        0) {
+    /* The repair may have been written. A retry is safe, but the consistency level was not
+     * reached. */
+    if (f->failure_rank > 0) {
         f->failure_rc = f->failure_rc == BASE_E_STALE ? BASE_E_STALE : BASE_E_TIMEOUT;
         f->err.code = f->failure_rc;
         (void)base_err_wrap(&f->err, f->failure_rc, "read repair");
@@ -625,11 +633,10 @@ static void contact_more_replicas(struct repli_fetch *f, struct tally *t)
         finish_with_timeout(f);
         return;
     }
-    if (f->by_row_keys && t->responded + t->pending <
-                              /* A replica has failed while the collected keys were being read. A
-                               * substitute did not contribute to the key list and may have further
-                               * matching rows, so all rows are read instead. */
-                              f->required) {
+    /* A replica has failed while the collected keys were being read. A
+     * substitute did not contribute to the key list and may have further
+     * matching rows, so all rows are read instead. */
+    if (f->by_row_keys && t->responded + t->pending < f->required) {
         begin_unfiltered(f);
         return;
     }

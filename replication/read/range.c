@@ -302,8 +302,7 @@ static void on_slot_fetched(struct repli_fetch *f)
     } else if (range->is_page_in_progress) {
         struct repl_outcome *outcome = &range->result.outcome;
         outcome->received = f->received;
-        outcome->failures = f->failures;
-        memcpy(outcome->failed, f->failed, sizeof outcome->failed);
+        repli_outcome_set_failures(outcome, f);
         outcome->required = f->required;
         outcome->data_present = f->data_present;
         outcome->repaired += f->repaired;

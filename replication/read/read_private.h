@@ -204,7 +204,10 @@ struct repli_contact *repli_contact_acquire(struct repl *repl);
 void repli_contact_cancel(struct repl *repl, struct repli_contact *c);
 /* Cancels all contacts of the fetch and returns them to the free list. */
 void repli_fetch_release_contacts(struct repli_fetch *fetch);
-void repli_fetch_stop(struct repli_fetch *fetch); /* ends the fetch; cancels calls and timers */
+void repli_fetch_stop(
+    struct repli_fetch *fetch); /* Copies the replica failures of a completed fetch to `outcome`. */
+void repli_outcome_set_failures(struct repl_outcome *outcome, const struct repli_fetch *f);
+/* ends the fetch; cancels calls and timers */
 /* Returns the fetch to the free list. If it is in progress, it is cancelled and `done` is not
  * called. */
 void repli_fetch_release(struct repli_fetch *fetch);

@@ -122,10 +122,9 @@ bool vtabi_is_single_row_insert(sqlite3 *db, const char *table)
 
 bool vtabi_is_insert_returning(sqlite3 *db, const char *table)
 {
-    const bool has_quote =
-        /* token_matches_name() does not unescape doubled quotes, so such a name is assumed to
-         * match */
-        strpbrk(table, "\"'`") != NULL;
+    /* token_matches_name() does not unescape doubled quotes, so such a name is assumed to
+     * match */
+    const bool has_quote = strpbrk(table, "\"'`") != NULL;
     for (sqlite3_stmt *s = next_running_statement(db, NULL); s; s = next_running_statement(db, s)) {
         /* A statement that has produced a row has finished writing. */
         if (sqlite3_stmt_readonly(s) || !sqlite3_column_count(s) || sqlite3_data_count(s))
