@@ -30,13 +30,18 @@ on_exit() {
     pids=$(jobs -pr; jobs -ps)
     # shellcheck disable=SC2086
     [ -z "$pids" ] || { kill $pids; kill -CONT $pids; wait $pids; } 2>/dev/null
+    [ ! -e "$tmp/command-not-found" ] || status=1
     rm -rf "$tmp"
     [ $status = 0 ] || [ $status = 77 ] || echo "RINGLET_TEST_SEED=$seed"
+    exit $status
 }
 trap on_exit EXIT
 trap 'exit 1' HUP INT TERM
 
 # Checks
+
+# Bash calls this in a subshell. It fails the test, because a misspelled check would otherwise be skipped silently.
+command_not_found_handle() { echo "FAILED: $1: command not found" >&2; : >"$tmp/command-not-found"; return 127; }
 
 # fail MESSAGE: records a failure and prints it with the output of the last `run`. The script continues.
 fail() {
