@@ -58,7 +58,7 @@ include examples/Makefile.inc
 include packaging/Makefile.inc
 
 if SLOW_TESTS
-TESTS += $(slow_tests)
+TESTS += $(slow_tests) $(extended_tests)
 endif
 
 # `./runtests` runs the scripts that start real processes beside the other tests.
