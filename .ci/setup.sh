@@ -1,5 +1,5 @@
 # Installs packages and builds the tree. Sourced by quickstart, runtests and the longer test scripts.
-# It needs only Debian with apt and a shell, and it is safe to run repeatedly.
+# It installs packages with apt, or lists them on a system without apt. It is safe to run repeatedly.
 
 build_packages="build-essential autoconf automake libtool pkg-config re2c lemon
 libsqlite3-dev sqlite3 liblmdb-dev libcurl4-gnutls-dev libmicrohttpd-dev libgnutls28-dev
@@ -11,8 +11,22 @@ packaging_packages="debhelper lintian mmdebstrap python3-yaml skopeo"
 
 say() { printf '%s\n' "$*" >&2; }
 
-# install PACKAGE…: installs the missing packages with apt, using sudo unless run as root.
+has_apt() { command -v apt-get >/dev/null && command -v dpkg-query >/dev/null; }
+
+# build_failed MESSAGE: reports a step of the build that failed.
+build_failed() {
+    say "$1"
+    has_apt || say "One of the packages listed above may be missing. docs/dependencies.md describes them."
+}
+
+# install PACKAGE…: installs the missing packages with apt, using sudo unless run as root. A system without
+# apt may have the software under other names, so there it lists the packages and lets the caller continue.
 install() {
+    if ! has_apt; then
+        say "This system has no apt. Install its equivalents of these Debian packages if you have not done so:"
+        say "$(echo "$*" | fold -s -w 100 | sed 's/^/    /')"
+        return 0
+    fi
     missing=""
     for package in "$@"; do
         status=$(dpkg-query -W -f '${Status}' "$package" 2>/dev/null || true)
@@ -34,11 +48,11 @@ install() {
 build() {
     dir=$1
     shift
-    [ -x configure ] && [ configure -nt configure.ac ] || ./bootstrap >/dev/null 2>&1 || { say "./bootstrap failed; run it to see why"; return 1; }
+    [ -x configure ] && [ configure -nt configure.ac ] || ./bootstrap >/dev/null 2>&1 || { build_failed "./bootstrap failed; run it to see why"; return 1; }
     mkdir -p "$dir"
     log=$(pwd)/$dir/build.log
     if [ ! -f "$dir/Makefile" ]; then
-        (cd "$dir" && ../configure "$@") >"$log" 2>&1 || { tail -20 "$log" >&2; return 1; }
+        (cd "$dir" && ../configure "$@") >"$log" 2>&1 || { tail -20 "$log" >&2; build_failed "configure failed; see $log"; return 1; }
     fi
-    make -C "$dir" -j"$(nproc)" >"$log" 2>&1 || { grep -n -m20 -E 'error|Error|undefined|warning:' "$log" >&2; say "the build failed; see $log"; return 1; }
+    make -C "$dir" -j"$(nproc)" >"$log" 2>&1 || { grep -n -m20 -E 'error|Error|undefined|warning:' "$log" >&2; build_failed "the build failed; see $log"; return 1; }
 }
