@@ -109,6 +109,8 @@ libcql_grammar_la_CFLAGS = $(AM_CFLAGS) -Wno-conversion -Wno-sign-conversion -Wn
 	-Wno-missing-prototypes -Wno-sign-compare
 nodist_libcql_grammar_la_SOURCES = cql/parse/grammar.c cql/parse/lexer.c
 BUILT_SOURCES += cql/parse/grammar.h
+# Automake applies BUILT_SOURCES only to the targets all, check and install. This rule covers the others.
+$(libcql_la_OBJECTS) $(libcql_grammar_la_OBJECTS): | cql/parse/grammar.h
 CLEANFILES += cql/parse/grammar.c cql/parse/grammar.h cql/parse/lexer.c
 AM_V_LEMON = $(am__v_LEMON_@AM_V@)
 am__v_LEMON_ = $(am__v_LEMON_@AM_DEFAULT_V@)

@@ -39,6 +39,7 @@ clean-local:
 
 EXTRA_DIST += \
 	packaging/README.md \
+	packaging/build-packages \
 	packaging/container/Dockerfile \
 	packaging/container/README.md \
 	packaging/container/base \

@@ -12,18 +12,78 @@ from ringlet.errors import ClusterError, ExtensionError, RingletError
 from ringlet.files import EXTENSION, PROGRAM
 from ringlet.sqlite import connect, dbapi, load
 
+# These names come from the module that `connect` uses. Those of sqlite3 do not work with a connection of pysqlite3.
+Binary = dbapi.Binary
+Connection = dbapi.Connection
+Cursor = dbapi.Cursor
+DataError = dbapi.DataError
+DatabaseError = dbapi.DatabaseError
+Date = dbapi.Date
+DateFromTicks = dbapi.DateFromTicks
+Error = dbapi.Error
+IntegrityError = dbapi.IntegrityError
+InterfaceError = dbapi.InterfaceError
+InternalError = dbapi.InternalError
+NotSupportedError = dbapi.NotSupportedError
+OperationalError = dbapi.OperationalError
+PARSE_COLNAMES = dbapi.PARSE_COLNAMES
+PARSE_DECLTYPES = dbapi.PARSE_DECLTYPES
+ProgrammingError = dbapi.ProgrammingError
+Row = dbapi.Row
+Time = dbapi.Time
+TimeFromTicks = dbapi.TimeFromTicks
+Timestamp = dbapi.Timestamp
+TimestampFromTicks = dbapi.TimestampFromTicks
+Warning = dbapi.Warning
+apilevel = dbapi.apilevel
+paramstyle = dbapi.paramstyle
+register_adapter = dbapi.register_adapter
+register_converter = dbapi.register_converter
+sqlite_version = dbapi.sqlite_version
+sqlite_version_info = dbapi.sqlite_version_info
+threadsafety = dbapi.threadsafety
+
+# Warning is omitted, because `from ringlet import *` would hide the built-in class.
 __all__ = [
     "EXTENSION",
+    "PARSE_COLNAMES",
+    "PARSE_DECLTYPES",
     "PROGRAM",
+    "Binary",
     "Cluster",
     "ClusterError",
+    "Connection",
+    "Cursor",
+    "DataError",
+    "DatabaseError",
+    "Date",
+    "DateFromTicks",
+    "Error",
     "ExtensionError",
+    "IntegrityError",
+    "InterfaceError",
+    "InternalError",
     "Node",
+    "NotSupportedError",
+    "OperationalError",
+    "ProgrammingError",
     "RingletError",
+    "Row",
+    "Time",
+    "TimeFromTicks",
+    "Timestamp",
+    "TimestampFromTicks",
     "__version__",
+    "apilevel",
     "connect",
     "dbapi",
     "load",
+    "paramstyle",
+    "register_adapter",
+    "register_converter",
+    "sqlite_version",
+    "sqlite_version_info",
+    "threadsafety",
 ]
 
 

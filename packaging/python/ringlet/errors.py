@@ -1,4 +1,4 @@
-"""This package's exceptions. SQLite errors are raised by the connection's own module."""
+"""This package's exceptions. SQL statements raise `ringlet.Error`, which belongs to the connection's own module."""
 
 
 class RingletError(Exception):

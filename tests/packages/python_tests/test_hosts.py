@@ -57,6 +57,22 @@ def test_a_sqlite_without_extensions_is_not_the_end():
     ).split() == ["pysqlite3.dbapi2", "True", "True"]
 
 
+@pytest.mark.parametrize("prelude, module", [
+    ("", ringlet.dbapi.__name__),
+    ("import sqlite3; sqlite3.Connection = type('Connection', (), {})", "pysqlite3"),
+])
+def test_exported_names_match_the_connection(prelude, module):
+    assert in_own_process(
+        f"{prelude}\n"
+        "import ringlet\n"
+        "db = ringlet.connect()\n"
+        "db.row_factory = ringlet.Row\n"
+        "print(ringlet.dbapi.__name__, isinstance(db, ringlet.Connection), db.execute('SELECT 7 AS n').fetchone()['n'])\n"
+        "try: db.execute('SELECT * FROM absent')\n"
+        "except ringlet.Error as error: print(type(error) is ringlet.OperationalError)"
+    ).split() == [module, "True", "7", "True"]
+
+
 def test_apsw():
     assert in_own_process(
         "import apsw, ringlet\n"
