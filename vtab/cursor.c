@@ -14,7 +14,9 @@
  * 4. In a cluster, the reads of the next parts (an IN over partitions) are in flight while the rows
  *    of the first are consumed. The same applies to a join's next keys (prefetch.h).
  * 5. LIMIT only sizes the first read. If SQLite requests more rows, the cursor repeats the read
- *    without a limit and skips the rows that it has already returned. */
+ *    without a limit and skips the rows that it has already returned.
+ * 6. A scan that only its LIMIT permits fails when it reaches a row beyond VTABI_SCAN_ROWS_MAX.
+ *    Rows that the filters reject count too, since the store and the cluster do not filter. */
 #include "vtab/sqlite/statement.h"
 #include "vtab/vtab_private.h"
 
@@ -59,6 +61,9 @@ struct cursor {
     int consistency;
     sqlite3_value *consistency_value; /* the level that the query specified, for xColumn */
     uint64_t expected_rows;     /* rows SQLite will probably still fetch; UINT64_MAX for all */
+    uint64_t visited_rows;      /* rows that the current read has yielded, before filtering */
+    uint64_t visited_rows_max;  /* the scan fails beyond this; UINT64_MAX if there is no bound */
+    const char *idx_str;        /* the plan's description, which the statement owns */
     struct base_buf resume_key; /* if not empty, skip rows up to and including this key */
     int64_t now_s;              /* 0 until the clock is first read */
     bool eof;
@@ -234,30 +239,48 @@ static int cursor_bind(struct cursor *c, struct base_err *err)
 
 /* Arguments. */
 
-/* Returns the error for a query that lacks the partition key. `missing` lists the columns that the
- * planner found missing; if it is NULL, the message names the whole key.
- *
- * VTABI_PLAN_RECOMPILE is a special case. If a DELETE or UPDATE with LIMIT is a connection's first
- * statement on the table, SQLite 3.40 compiles it before it knows that the table has no rowid. */
-static int fail_missing_key(const struct cursor *c, const char *missing, struct base_err *err)
+/* Returns the error for a scan that is not permitted, or that has visited too many rows. It names
+ * the columns that the planner found missing, or else the whole partition key. */
+static int fail_missing_key(const struct cursor *c, struct base_err *err)
 {
     const struct vtabi_table *table = get_table(c);
     const struct base_table *schema = c->binding->table;
+    const char *missing =
+        c->request.notes.is_guarded ? strstr(c->idx_str, VTABI_PLAN_MISSING) : NULL;
     char names[512] = "";
-    if (missing && strcmp(missing, VTABI_PLAN_RECOMPILE) == 0)
-        return base_err_set(err, BASE_E_STALE,
-                            "%s: SQLite first connected to the table during this statement and "
-                            "treated it as a rowid table; run the statement again",
-                            table->name);
+    if (missing) {
+        missing += strlen(VTABI_PLAN_MISSING);
+        snprintf(names, sizeof names, "%.*s", (int)strcspn(missing, ")"), missing);
+    }
     for (size_t i = 0, at = 0; !missing && i < schema->partition_key_count && at < sizeof names;
          i++)
         at += (size_t)snprintf(names + at, sizeof names - at, "%s%.*s", i ? ", " : "",
                                BASE_SLICE_ARG(schema->columns[i].name));
     return base_err_set(err, BASE_E_INVALID,
                         "%s: a query requires = or IN on the whole partition key; missing: %s. To "
-                        "scan the whole table instead, add: AND %.*s = 1",
-                        table->name, missing ? missing : names,
-                        BASE_SLICE_ARG(table->allow_filtering_name));
+                        "scan the whole table instead, add: AND %.*s = 1, or run SELECT "
+                        "ringlet_allow_filtering(1). A simple query with a LIMIT may scan %u rows",
+                        table->name, names, BASE_SLICE_ARG(table->allow_filtering_name),
+                        VTABI_SCAN_ROWS_MAX);
+}
+
+/* Returns an error if the plan may not run. Otherwise sets the number of rows that it may visit. */
+static int check_plan_permitted(struct cursor *c, struct base_err *err)
+{
+    const struct vtabi_table *table = get_table(c);
+    const struct vtabi_plan_notes *notes = &c->request.notes;
+    if (c->plan.kind == VTABI_PLAN_REFUSED) {
+        /* A plan that was made while the table was unavailable has been rejected as stale. */
+        BASE_ASSERT(strcmp(c->idx_str, VTABI_PLAN_RECOMPILE) == 0);
+        return base_err_set(err, BASE_E_STALE,
+                            "%s: SQLite first connected to the table during this statement and "
+                            "treated it as a rowid table; run the statement again",
+                            table->name);
+    }
+    const bool is_bounded = notes->is_guarded && !table->host->allows_filtering;
+    c->visited_rows = 0;
+    c->visited_rows_max = is_bounded ? VTABI_SCAN_ROWS_MAX : UINT64_MAX;
+    return is_bounded && !notes->has_limit ? fail_missing_key(c, err) : BASE_OK;
 }
 
 /* Returns STALE for a plan that was made while the table had another primary key or its schema was
@@ -378,7 +401,7 @@ static int parse_filter_arguments(struct cursor *c, const char *idx_str, int arg
     if (rc == BASE_OK && c->plan.has_allow_filtering) {
         bool allowed = sqlite3_value_int(argv[at++]) != 0;
         if (!allowed && c->plan.kind == VTABI_PLAN_SCAN)
-            rc = fail_missing_key(c, NULL, err);
+            rc = fail_missing_key(c, err);
     }
     if (rc == BASE_OK && c->plan.filter_count)
         rc = read_filters(c, idx_str, argv, (size_t)at, err);
@@ -523,6 +546,7 @@ static int remove_limit(struct cursor *c, struct base_err *err)
         return BASE_OK;
     int rc = vtabi_row_put_key(&c->row, &c->resume_key, err);
     c->next_part -= c->open_count;
+    c->visited_rows = 0;
     close_reads(c);
     return rc;
 }
@@ -555,6 +579,8 @@ static int advance(struct cursor *c, struct base_err *err)
             c->eof = true;
             return rc;
         }
+        if (BASE_UNLIKELY(++c->visited_rows > c->visited_rows_max))
+            return fail_missing_key(c, err);
         match = true;
         if (c->plan.filter_count)
             rc = vtabi_filters_match(get_table(c), c->filters, c->plan.filter_count, &c->row,
@@ -625,9 +651,9 @@ int vtabi_cursor_filter(sqlite3_vtab_cursor *cursor, int idx_num, const char *id
     if (rc == BASE_OK && c->request.notes.key_layout != c->binding->key_layout &&
         (c->request.notes.key_layout || !c->request.notes.is_unconstrained))
         rc = fail_stale_plan(c, &err);
-    if (rc == BASE_OK && c->plan.kind == VTABI_PLAN_REFUSED)
-        rc = fail_missing_key(c, idx_str && strchr(idx_str, ':') ? strchr(idx_str, ':') + 2 : NULL,
-                              &err);
+    c->idx_str = idx_str;
+    if (rc == BASE_OK)
+        rc = check_plan_permitted(c, &err);
     c->consistency = table->host->consistency;
     c->next_part = 0;
     c->cmd = BASE_READ_INIT;

@@ -73,6 +73,12 @@ static bool parse_option(struct base_slice item, struct base_slice *name, struct
 static int set_option(struct base_arena *arena, struct base_slice name, struct base_slice value,
                       struct vtabi_definition *out, struct base_err *err)
 {
+    if (vtabi_token_is(name, "allow_filtering")) {
+        out->allows_filtering = vtabi_token_is(value, "1");
+        if (out->allows_filtering || vtabi_token_is(value, "0"))
+            return BASE_OK;
+        return base_err_set(err, BASE_E_INVALID, "option allow_filtering must be 0 or 1");
+    }
     if (value.data[0] != '\'' && value.data[0] != '"')
         return base_err_set(err, BASE_E_INVALID, "option %.*s requires a quoted value",
                             BASE_SLICE_ARG(name));

@@ -332,17 +332,33 @@ static void batch_function(sqlite3_context *context, int argc, sqlite3_value **a
         sqlite3_result_text(context, host->unlogged ? "unlogged" : "logged", -1, SQLITE_STATIC);
 }
 
-static void join_prefetch_function(sqlite3_context *context, int argc, sqlite3_value **argv)
+/* Implements the function `name`, which sets a Boolean setting of the connection if it has an
+ * argument, and returns the setting. */
+static void access_flag(sqlite3_context *context, int argc, sqlite3_value **argv, const char *name,
+                        bool *flag)
 {
-    struct vtabi_host *host = vtabi_function_host(context);
     if (argc > 1 || (argc == 1 && sqlite3_value_numeric_type(argv[0]) != SQLITE_INTEGER)) {
-        sqlite3_result_error(context,
-                             "ringlet_join_prefetch: pass 1 to enable it or 0 to disable it", -1);
+        char message[96];
+        sqlite3_snprintf(sizeof message, message, "%s: pass 1 to enable it or 0 to disable it",
+                         name);
+        sqlite3_result_error(context, message, -1);
         return;
     }
     if (argc == 1)
-        host->prefetches_joins = sqlite3_value_int64(argv[0]) != 0;
-    sqlite3_result_int(context, host->prefetches_joins);
+        *flag = sqlite3_value_int64(argv[0]) != 0;
+    sqlite3_result_int(context, *flag);
+}
+
+static void allow_filtering_function(sqlite3_context *context, int argc, sqlite3_value **argv)
+{
+    access_flag(context, argc, argv, "ringlet_allow_filtering",
+                &vtabi_function_host(context)->allows_filtering);
+}
+
+static void join_prefetch_function(sqlite3_context *context, int argc, sqlite3_value **argv)
+{
+    access_flag(context, argc, argv, "ringlet_join_prefetch",
+                &vtabi_function_host(context)->prefetches_joins);
 }
 
 /* Identifiers and tokens. */
@@ -536,6 +552,7 @@ static const struct function {
     {"ringlet_consistency", -1, SQLITE_DIRECTONLY, consistency_function, ANY_SQL},
     {"ringlet_serial_consistency", -1, SQLITE_DIRECTONLY, serial_consistency_function, ANY_SQL},
     {"ringlet_batch", -1, SQLITE_DIRECTONLY, batch_function, ANY_SQL},
+    {"ringlet_allow_filtering", -1, SQLITE_DIRECTONLY, allow_filtering_function, ANY_SQL},
     {"ringlet_join_prefetch", -1, SQLITE_DIRECTONLY, join_prefetch_function, ANY_SQL},
     {"ringlet_uuid", 0, SQLITE_INNOCUOUS, uuid_function, ANY_SQL},
     {"ringlet_timeuuid", -1, SQLITE_INNOCUOUS, timeuuid_function, ANY_SQL},

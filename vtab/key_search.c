@@ -15,8 +15,6 @@
 
 #include "base/schema/schema.h"
 
-/* The most partitions that a search reads without allow_filtering. */
-#define PARTITIONS_MAX 10000u
 #define VALUES_BYTES_MAX ((size_t)256 << 20)
 /* SQLite's conversion from text to REAL may differ from ours in the last digits. */
 #define RELATIVE_TOLERANCE 1e-14
@@ -106,7 +104,7 @@ static int fail_too_many_partitions(const struct vtabi_request *request, bool nu
         "%s, so the key cannot be looked up, and the table has more than %u "
         "partitions to search: %s, or add AND %.*s = 1",
         numbers_only ? "a number equals many texts (5 = '05')" : "the IN has a COLLATE clause",
-        PARTITIONS_MAX, numbers_only ? "compare with CAST(... AS TEXT)" : "remove the clause",
+        VTABI_SCAN_ROWS_MAX, numbers_only ? "compare with CAST(... AS TEXT)" : "remove the clause",
         BASE_SLICE_ARG(request->table->allow_filtering_name));
 }
 
@@ -116,6 +114,8 @@ static int read_candidates(const struct vtabi_request *request, struct base_slic
 {
     const struct vtabi_binding *binding = request->table->binding;
     struct vtabi_key_search *search = request->search;
+    const bool is_bounded =
+        !pkey.len && !request->notes.allows_filtering && !request->table->host->allows_filtering;
     struct base_read cmd = BASE_READ_INIT;
     struct node_read *read = NULL;
     struct vtabi_row row;
@@ -137,7 +137,7 @@ static int read_candidates(const struct vtabi_request *request, struct base_slic
         rc = node_read_next(read, &row.live, err);
         if (rc != BASE_OK || row.live.pkey.len == 0)
             break;
-        rc = count == PARTITIONS_MAX && !pkey.len && !request->notes.allows_filtering
+        rc = count == VTABI_SCAN_ROWS_MAX && is_bounded
                  ? fail_too_many_partitions(request, search->numbers_only, err)
                  : add_candidate(search, &row, err);
     }

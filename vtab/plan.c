@@ -1,12 +1,14 @@
 /* The planner (xBestIndex). A plan may change how fast a query runs, never what it returns.
  *
  * A binding maps a virtual table's columns to one snapshot of the CQL schema. ringlet_key is the
- * hidden column that holds a row's encoded partition key and clustering key. A plan is REFUSED if
- * the query has neither a usable key, an indexed equality nor allow_filtering.
+ * hidden column that holds a row's encoded partition key and clustering key. A plan is a guarded
+ * scan if the query has neither a usable key, an indexed equality nor allow_filtering.
  *
  * 1. Planning rejects no query. SQLite also calls xBestIndex with subsets of the terms, such as
  *    each arm of an OR, so a call that lacks the key does not mean that the final plan will. Such a
- *    call gets a plan that costs 1e50, and fails in xFilter if SQLite chooses it nevertheless.
+ *    call gets a guarded scan that costs 1e50. If SQLite chooses it nevertheless, xFilter decides
+ *    whether it may run. No plan depends on ringlet_allow_filtering(), so that setting also applies
+ *    to statements that are already prepared.
  * 2. A term is used only if SQLite would compare as the column's type does. A <> term is normally
  *    left to SQLite, which does not report its collation and, in version 3.40, offers it even from
  *    the ON clause of an outer join. The cursor evaluates it only for operands that SQLite would
@@ -77,7 +79,7 @@ void vtabi_plan_set_notes(const char *idx_str, const struct vtabi_plan_notes *no
 struct planner {
     struct vtabi_table *table;
     const struct vtabi_binding
-        *binding;  /* NULL if the table is unavailable; the plan is then REFUSED */
+        *binding;  /* NULL if the table is unavailable or has not been opened */
     bool by_index; /* the scan uses a secondary index */
     sqlite3_index_info *info;
     struct vtabi_plan plan;
@@ -591,6 +593,9 @@ static void plan_query_options(struct planner *p)
     }
     for (i = 0; i < p->info->nConstraint; i++) {
         const struct sqlite3_index_constraint *c = &p->info->aConstraint[i];
+        /* An unusable LIMIT counts too. SQLite may discard a plan that takes the LIMIT, for example
+         * if a term is left for it to test, and ask again with the LIMIT marked unusable. */
+        p->notes.has_limit |= c->op == SQLITE_INDEX_CONSTRAINT_LIMIT;
         if (c->usable && c->op == SQLITE_INDEX_CONSTRAINT_LIMIT)
             limit = i;
         if (c->usable && c->op == SQLITE_INDEX_CONSTRAINT_OFFSET)
@@ -608,29 +613,46 @@ static void plan_query_options(struct planner *p)
     }
 }
 
-/* Describes a REFUSED plan by its missing key columns, as in "refused: sensor, day". xFilter puts
- * the list into its error message. */
+/* Returns true if there is an equality on the rowid, which this table lacks. SQLite 3.40 produces
+ * one for a DELETE or UPDATE with LIMIT that it compiled before it connected the table. A scan must
+ * not serve such a statement, because all rows would appear to have the same rowid. */
+static bool has_rowid_equality(const struct planner *p)
+{
+    for (int i = 0; i < p->info->nConstraint; i++)
+        if (p->info->aConstraint[i].iColumn < 0 && is_equality(p->info->aConstraint[i].op))
+            return true;
+    return false;
+}
+
+/* Lists the partition key columns that have no equality, as in " (missing: sensor, day)". xFilter
+ * puts the list into its error message. */
 static void append_missing_columns(struct planner *p)
 {
-    const char *separator = "refused: ";
-    for (int i = 0; i < p->info->nConstraint; i++) {
-        const struct sqlite3_index_constraint *c = &p->info->aConstraint[i];
-        /* An equality on the rowid, which this table lacks. SQLite 3.40 produces one for a DELETE
-         * or UPDATE with LIMIT that it compiled before it connected the table. */
-        if (c->iColumn < 0 && is_equality(c->op)) {
-            append_text(p, "refused: " VTABI_PLAN_RECOMPILE);
-            return;
-        }
-    }
-    for (size_t i = 0; p->binding && i < p->binding->table->partition_key_count; i++) {
+    const char *separator = " " VTABI_PLAN_MISSING;
+    for (size_t i = 0; i < p->binding->table->partition_key_count; i++) {
         if (find_equality(p, p->binding->partition[i]) >= 0)
             continue;
         append_text(p, separator);
         append_column(p, p->binding->partition[i], "");
         separator = ", ";
     }
-    if (!p->binding)
-        append_text(p, p->notes.is_unconstrained ? "refused" : "refused: not open");
+    append_text(p, ")");
+}
+
+/* Chooses a key lookup, an index lookup or a full scan. Without a binding the query must have no
+ * terms. */
+static void choose_access_path(struct planner *p)
+{
+    const bool keyed = p->binding && (try_row_key_plan(p) || try_partition_plan(p));
+    p->notes.allows_filtering = allows_filtering(p) || p->table->allows_filtering;
+    if (keyed)
+        return;
+    p->plan.kind = VTABI_PLAN_SCAN;
+    p->by_index = p->binding && has_indexed_equality(p);
+    p->notes.is_guarded = !p->by_index && !p->notes.allows_filtering;
+    append_text(p, p->by_index ? "index" : p->notes.is_guarded ? "guarded scan" : "scan");
+    if (p->notes.is_guarded && p->binding)
+        append_missing_columns(p);
 }
 
 /* Replicas and costs. */
@@ -678,20 +700,15 @@ static void append_replicas(struct planner *p)
 static void estimate_cost(struct planner *p)
 {
     sqlite3_index_info *info = p->info;
-    switch (p->plan.kind) {
-    case VTABI_PLAN_REFUSED:
+    if (p->plan.kind == VTABI_PLAN_REFUSED || p->notes.is_guarded) {
         info->estimatedCost = 1e50;
         info->estimatedRows = 1000000;
-        return;
-    case VTABI_PLAN_SCAN:
+    } else if (p->plan.kind == VTABI_PLAN_SCAN) {
         info->estimatedCost = p->by_index ? 3e4 : 3e6;
         info->estimatedRows = p->by_index ? 4000 : 1000000;
-        break;
-    case VTABI_PLAN_PARTITION:
-    case VTABI_PLAN_KEY:
+    } else {
         info->estimatedCost = 4 + 1.5 * p->row_count;
         info->estimatedRows = (sqlite3_int64)p->row_count;
-        break;
     }
     if (p->plan.filter_count)
         info->estimatedRows = info->estimatedRows / 4 + 1;
@@ -724,26 +741,18 @@ int vtabi_best_index(sqlite3_vtab *vtab, sqlite3_index_info *info)
     if (rc != SQLITE_OK)
         return rc;
     base_buf_init(&p.text, VTABI_BUF_MAX);
-    if (p.binding) {
-        p.notes.key_layout = p.binding->key_layout;
-        bool keyed = try_row_key_plan(&p) || try_partition_plan(&p);
-        p.notes.allows_filtering = allows_filtering(&p);
-        p.by_index = !keyed && has_indexed_equality(&p);
-        if (!keyed && (p.notes.allows_filtering || p.by_index)) {
-            p.plan.kind = VTABI_PLAN_SCAN;
-            append_text(&p, p.by_index ? "index" : "scan");
-        }
-    }
-    if (p.plan.kind == VTABI_PLAN_REFUSED) {
-        for (int i = 0; i < info->nConstraint; i++)
-            info->aConstraintUsage[i] = (struct sqlite3_index_constraint_usage){0};
-        p.plan = (struct vtabi_plan){0};
-        append_missing_columns(&p);
+    p.notes.key_layout = p.binding ? p.binding->key_layout : 0;
+    if (has_rowid_equality(&p)) {
+        append_text(&p, VTABI_PLAN_RECOMPILE);
+    } else if (!p.binding && !p.notes.is_unconstrained) {
+        append_text(&p, "refused: not open");
     } else {
+        choose_access_path(&p);
         use_filters(&p);
         consume_order_by(&p);
         plan_query_options(&p);
-        append_replicas(&p);
+        if (p.binding)
+            append_replicas(&p);
     }
     estimate_cost(&p);
     info->idxNum = vtabi_plan_encode(&p.plan);

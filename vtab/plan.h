@@ -15,9 +15,8 @@
 #include <stdint.h>
 
 enum vtabi_plan_kind {
-    /* the query lacks the partition key; xFilter fails with an error that names the remedy */
-    VTABI_PLAN_REFUSED,
-    VTABI_PLAN_SCAN,      /* full scan (needs allow_filtering), or a secondary index lookup */
+    VTABI_PLAN_REFUSED,   /* the statement cannot run; xFilter reports why */
+    VTABI_PLAN_SCAN,      /* full scan, or a secondary index lookup */
     VTABI_PLAN_PARTITION, /* partitions by key, and slices of their rows */
     /* single rows by ringlet_key, the hidden column that holds the encoded primary key */
     VTABI_PLAN_KEY,
@@ -41,11 +40,13 @@ struct vtabi_plan {
 #define VTABI_PLAN_PREFIX_MAX 2047u
 #define VTABI_PLAN_FILTERS_MAX 63u
 
-/* Replaces the list of missing key columns in the idxStr of a REFUSED plan if SQLite has compiled
- * the statement as if the table had a rowid. SQLite 3.40 does that for a DELETE or UPDATE with
- * LIMIT that is the connection's first statement on the table. xFilter then tells the user to run
- * the statement again. */
-#define VTABI_PLAN_RECOMPILE "rowid"
+/* The idxStr of a REFUSED plan if SQLite has compiled the statement as if the table had a rowid.
+ * SQLite 3.40 does that for a DELETE or UPDATE with LIMIT that is the connection's first statement
+ * on the table. xFilter then tells the user to run the statement again. */
+#define VTABI_PLAN_RECOMPILE "refused: rowid"
+/* In the idxStr of a guarded scan, this text precedes the partition key columns that the query does
+ * not restrict. A closing parenthesis ends the list. */
+#define VTABI_PLAN_MISSING "(missing: "
 
 /* The rest of the plan, which is stored after idxStr's terminating NUL. */
 struct vtabi_plan_notes {
@@ -59,9 +60,13 @@ struct vtabi_plan_notes {
      * type has its own collation. The plan compares by type, which is wrong if the statement says
      * COLLATE BINARY explicitly, so xFilter checks the statement's text for that. */
     uint64_t binary_arguments;
-    bool is_unconstrained; /* there are no terms, so the plan is REFUSED whatever the key is */
-    bool allows_filtering; /* the statement enables allow_filtering */
-    bool ordered, unique;  /* the plan guarantees a row order, or at most one row */
+    bool is_unconstrained; /* there are no terms, so the plan is a scan whatever the key is */
+    bool allows_filtering; /* the statement or the table's definition enables allow_filtering */
+    /* The plan is a full scan that neither the statement nor the table's definition permits.
+     * xFilter decides whether it may run. */
+    bool is_guarded;
+    bool has_limit;       /* SQLite offered a LIMIT, whether or not xFilter receives its value */
+    bool ordered, unique; /* the plan guarantees a row order, or at most one row */
     /* The plan uses a term for which SQLite reported the collation of another type. For every
      * column of a row-value IN, (a, b) IN (SELECT ...), SQLite reports the collation of the first,
      * so the planner assumed that this is the cause. xFilter verifies that the statement has such
@@ -79,7 +84,7 @@ void vtabi_plan_set_notes(const char *idx_str, const struct vtabi_plan_notes *no
 int vtabi_plan_encode(const struct vtabi_plan *plan);
 void vtabi_plan_decode(int idx_num, struct vtabi_plan *plan);
 /* Implements xBestIndex. It rejects no valid query: if key columns are missing, it returns a
- * REFUSED plan with a very high cost. */
+ * guarded scan with a very high cost. */
 int vtabi_best_index(sqlite3_vtab *vtab, sqlite3_index_info *info);
 
 #endif

@@ -531,6 +531,7 @@ static int table_setup(struct vtabi_table *table, int argc, const char *const *a
     table->is_renamable = definition.names_table;
     table->attached = definition.attach;
     table->long_names_only = definition.long_names_only;
+    table->allows_filtering = definition.allows_filtering;
     rc = find_columns(table, &definition, create, &columns, &count, err);
     if (rc == BASE_OK)
         rc = store_declared_columns(table, columns, count);

@@ -42,6 +42,10 @@ struct vtabi_key_search;
 
 SQLITE_EXTENSION_INIT3
 
+/* The most rows that a scan of a whole table may visit without allow_filtering. It bounds a scan
+ * that has a LIMIT, and a key search, which visits one row of each partition. */
+#define VTABI_SCAN_ROWS_MAX 10000u
+
 /* The options of ringlet_connect: secret_file=, cacert=, cert= and key=. */
 enum {
     VTABI_CONNECT_SECRET,
@@ -109,6 +113,7 @@ struct vtabi_host {
     struct vtabi_txn_marker marker;
     /* the link that a write to the internal table ringlet_enlist is adding to the transaction */
     struct vtabi_link *enlisting_link;
+    bool allows_filtering;           /* set by ringlet_allow_filtering() */
     bool prefetches_joins;           /* set by ringlet_join_prefetch() */
     int encoding;                    /* SQLITE_UTF8 or SQLITE_UTF16; 0 until it is needed */
     uint64_t uuid_ticks;             /* timestamp of the last timeuuid, in 100 ns units */
@@ -180,6 +185,7 @@ struct vtabi_table {
     bool is_renamable;          /* the definition names the CQL table, so RENAME is allowed */
     bool attached;              /* attach form; a shadow table records the columns */
     bool long_names_only;       /* short_names='no' */
+    bool allows_filtering;      /* allow_filtering=1 */
     struct base_slice *columns; /* names of the declared user columns */
     const struct vtabi_declared_column
         *declared;         /* the same columns with their types and collations */
@@ -292,6 +298,7 @@ struct vtabi_definition {
     bool attach;          /* attach form, as in ringlet(lab.readings) */
     bool names_table;     /* `table` was specified instead of taken from the virtual table's name */
     bool long_names_only; /* hidden columns have only their long names */
+    bool allows_filtering; /* every statement may scan the whole table */
 };
 /* Parses the arguments of CREATE VIRTUAL TABLE. The slices in *out are allocated in `arena`. */
 BASE_MUST int vtabi_definition_parse(struct base_arena *arena, int argc, const char *const *argv,

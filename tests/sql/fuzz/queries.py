@@ -134,6 +134,8 @@ class QueryBuilder:
 
     def allow_scan(self, source):
         self.needs_autocommit |= source.table.kind == TRANSACTIONAL
+        if self.schema.allows_filtering and self.random() < 0.8:
+            return "1"  # The connection permits the scan.
         return f"{source.prefix}allow_filtering = 1"
 
     def restrict(self, source, outer=()):
@@ -307,6 +309,19 @@ class QueryBuilder:
         columns = source.list_columns(self.pick_some(source.table.columns, 4))
         return self.finish(f"SELECT {columns} {self.from_where(source)}", self.total_order(source))
 
+    def select_sample(self):
+        """A scan that only its LIMIT permits."""
+        source = self.add_source()
+        table = source.table
+        self.needs_autocommit |= table.kind == TRANSACTIONAL
+        terms = [self.compare(source.prefix + column.name, self.operand(column))
+                 for column in self.pick_some(table.columns, 2) if self.random() < 0.4]
+        query = f"SELECT {source.list_columns(table.columns)} FROM {source.clause}"
+        query += " WHERE " * bool(terms) + " AND ".join(terms)
+        if self.random() < 0.5:
+            return SUBSET, query + self.limit() + reference_only(NEXT + split_template(query)[1])
+        return ORDERED, f"{query} ORDER BY {self.total_order(source)}{self.limit()}"
+
     def select_page(self):
         """Keyset pagination."""
         source = self.add_source()
@@ -452,7 +467,7 @@ class QueryBuilder:
         return ROWS, "WITH RECURSIVE " + self.pick(forms)
 
     QUERY_FORMS = ([select_rows] * 10 + [select_page] * 2 + [select_join] * 5 + [select_compound] * 2
-                   + [select_groups] * 4 + [select_from_subquery] * 2
+                   + [select_groups] * 4 + [select_from_subquery] * 2 + [select_sample] * 2
                    + [select_by_alias, select_window, select_scalar_subquery, select_recursive])
 
     def query(self):

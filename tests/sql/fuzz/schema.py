@@ -142,6 +142,10 @@ class Schema:
         if self.prefetches:
             self.steps.append(Step(SESSION, ringlet_only("SELECT ringlet_join_prefetch(1)")))
 
+        self.allows_filtering = rng.random() < 0.25
+        if self.allows_filtering:
+            self.steps.append(Step(SESSION, ringlet_only("SELECT ringlet_allow_filtering(1)")))
+
         # If every table names its node, connections need no ringlet_connect and read the columns from shadow tables.
         self.disconnects = features.is_remote and rng.random() < 0.3
 

@@ -1,0 +1,71 @@
+"""Tests that old and new versions of SQLite permit the same scans. Usage: scans_host.py EXTENSION sqlite3|apsw"""
+import importlib
+import sys
+import unittest
+
+EXTENSION = sys.argv.pop(1)
+driver = importlib.import_module(sys.argv.pop(1))
+KEYSPACE = "CREATE KEYSPACE lab WITH replication = {'class': 'SimpleStrategy', 'replication_factor': 1}"
+# Each query has a LIMIT, and must nevertheless visit every row to produce its result.
+QUERIES = [
+    ("SELECT v FROM {} ORDER BY v DESC LIMIT 2", (), [5, 4]),
+    ("SELECT v FROM {} ORDER BY v LIMIT ? OFFSET ?", (2, 1), [2, 3]),
+    ("SELECT v FROM {} ORDER BY v LIMIT -1 OFFSET 3", (), [4, 5]),
+    ("SELECT v FROM {} WHERE v = ? LIMIT ?", (3, -1), [3]),
+    ("SELECT v FROM {} WHERE v IN (2, 9000000) LIMIT 2", (), [2]),
+    ("SELECT v FROM {} WHERE k > '4' AND v >= 0 LIMIT 50000", (), [5]),
+    ("SELECT v FROM {} LIMIT 1 OFFSET 20000", (), []),
+    ("SELECT sum(v) FROM (SELECT v FROM {} LIMIT 20000)", (), [15]),
+    ("SELECT 1 WHERE 5 IN (SELECT v FROM {} ORDER BY v DESC LIMIT 1)", (), [1]),
+    ("SELECT (SELECT v FROM {} ORDER BY v LIMIT 1)", (), [1]),
+    ("WITH s AS (SELECT v FROM {} ORDER BY v LIMIT 2) SELECT max(v) FROM s", (), [2]),
+]
+
+
+class Scans(unittest.TestCase):
+    @classmethod
+    def setUpClass(cls):
+        cls.db = driver.Connection(":memory:")
+        cls.addClassCleanup(cls.db.close)
+        cls.db.enable_load_extension(True)
+        cls.db.load_extension(EXTENSION)
+        cls.db.execute("SELECT ringlet_cql(?)", (KEYSPACE,)).fetchall()
+        for table, count in ("small", 5), ("large", 10001):
+            cls.db.execute(f"CREATE VIRTUAL TABLE {table} USING ringlet(keyspace='lab', k TEXT PRIMARY KEY, v INT)")
+            cls.db.execute(f"WITH RECURSIVE n(i) AS (VALUES (1) UNION ALL SELECT i + 1 FROM n WHERE i < {count})"
+                           f" INSERT INTO {table} SELECT i, i FROM n")
+
+    def values(self, sql, parameters=()):
+        return [row[0] for row in self.db.execute(sql, parameters)]
+
+    def assert_refused(self, sql, parameters=()):
+        with self.assertRaisesRegex(driver.Error, "allow_filtering = 1"):
+            self.values(sql, parameters)
+
+    def test_limit_permits_a_bounded_scan(self):
+        for sql, parameters, expected in QUERIES:
+            with self.subTest(sql):
+                self.assertEqual(self.values(sql.format("small"), parameters), expected)
+                self.assert_refused(sql.format("large"), parameters)
+        self.assertEqual(len(self.values("SELECT v FROM large LIMIT ? OFFSET 9995", (5,))), 5)
+
+    def test_limit_of_an_aggregate_or_a_join_permits_nothing(self):
+        self.assert_refused("SELECT count(*) FROM small LIMIT 1")
+        self.assert_refused("SELECT 1 FROM small a, small b LIMIT 1")
+
+    def test_setting_applies_to_prepared_statements(self):
+        """Both drivers cache their statements. The last query searches the keys, because it compares them with a number."""
+        self.addCleanup(self.values, "SELECT ringlet_allow_filtering(0)")
+        self.db.execute("CREATE TABLE numbers AS SELECT CAST(7 AS INTEGER) AS n")
+        queries = {"SELECT count(*) FROM large": 10001, "SELECT v FROM large ORDER BY v LIMIT 1": 1,
+                   "SELECT v FROM numbers CROSS JOIN large ON k = n": 7}
+        for allowed in 1, 0, 1:
+            self.values("SELECT ringlet_allow_filtering(?)", (allowed,))
+            for sql, expected in queries.items():
+                if allowed:
+                    self.assertEqual(self.values(sql), [expected])
+                else:
+                    self.assert_refused(sql)
+
+
+unittest.main()
