@@ -27,6 +27,8 @@ ringlet_SOURCES = \
 	cli/core/password.h \
 	cli/core/diagnostics.c \
 	cli/core/state.c \
+	cli/core/wait.c \
+	cli/core/wait.h \
 	cli/help.c \
 	cli/log.c \
 	cli/log.h \
@@ -34,6 +36,7 @@ ringlet_SOURCES = \
 	cli/node.c \
 	cli/aliases.c \
 	cli/nodetool.c \
+	cli/nodetool_arguments.c \
 	cli/recover.c \
 	cli/shell/command.c \
 	cli/shell/complete.c \

@@ -8,8 +8,9 @@
 
 struct base_buf;
 struct base_err;
+struct node_command_flag;
 
-enum { CLI_COMMANDS_MAX = 100 };
+enum { CLI_COMMANDS_MAX = 128 };
 /* Fills `out` with all commands and subcommands, the program's own before nodetool's, and returns
  * their number. */
 size_t cli_list_commands(struct cli_command out[CLI_COMMANDS_MAX]);
@@ -21,6 +22,10 @@ bool cli_find_nodetool_command(const char *name, struct cli_command *out);
 /* Returns the second word of the name of `command`, or NULL if it is not a subcommand of
  * `parent`. */
 const char *cli_subcommand_name(const struct cli_command *command, const char *parent);
+/* Returns the flag in the help of `command` that `word` names, ignoring any "=VALUE", or NULL if
+ * there is none. Sets *takes_value if the flag has a value. */
+const struct node_command_flag *cli_find_flag(const struct cli_command *command, const char *word,
+                                              bool *takes_value);
 
 /* Prints the usage, description, subcommands, flags and examples of `command` on stdout. */
 void cli_print_help(const struct cli_command *command);
@@ -42,17 +47,33 @@ int cli_parse_nodetool_options(struct cli_options *options, int *argc, char ***a
 /* Parses a port from 1 to 65535. Returns CLI_OK, or prints an error and returns CLI_USAGE. */
 int cli_parse_port(const char *text, unsigned short *port);
 
+enum { CLI_NODETOOL_WORDS_MAX = 256 };
+/* The arguments of a nodetool command, divided between this program and the node. The strings point
+ * into the command line. */
+struct cli_nodetool_arguments {
+    char *words[CLI_NODETOOL_WORDS_MAX]; /* for the node: the options, then the operands */
+    int word_count;
+    const char *dir; /* --data, or NULL */
+    bool json;       /* -F json */
+    bool uses_units; /* -H */
+};
+/* Parses the arguments of a nodetool command, which it may modify. Returns CLI_OK, or prints an
+ * error and returns CLI_USAGE. */
+int cli_parse_nodetool_arguments(const struct cli_command *command, int argc, char **argv,
+                                 struct cli_nodetool_arguments *out);
+
 /* Runs a nodetool command and prints its result. */
 int cli_nodetool(const struct cli_options *options, const struct cli_command *command, int argc,
                  char **argv);
 /* Sends the nodetool command `name` to the node over HTTP and stores the response in `json`. The
- * function initializes `json`, and the caller must free it even on failure. */
+ * function initializes `json`, and the caller must free it even on failure. Returns SYNTAX if the
+ * node finds the arguments malformed. The wait is subject to cli/core/wait.h. */
 BASE_MUST int cli_nodetool_fetch(const struct cli_options *options, const char *name, int argc,
                                  char **argv, struct base_buf *json, struct base_err *err);
 /* Prints the response to the nodetool command `name` on stdout, as text or, with --json,
- * unchanged. */
+ * unchanged. For `uses_units`, see node_admin_render(). */
 BASE_MUST int cli_nodetool_show(const struct cli_options *options, const char *name,
-                                struct base_slice json, struct base_err *err);
+                                struct base_slice json, bool uses_units, struct base_err *err);
 /* Runs `ringlet cluster`. The subcommand recover applies to any cluster, and the others to a
  * development cluster. */
 int cli_dispatch_cluster(const struct cli_options *options, const struct cli_command *command,

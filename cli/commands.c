@@ -1,5 +1,5 @@
 /* The command table: the help and the function of each of the program's own commands and
- * subcommands. The nodetool commands come from the table in node/admin/admin.c. */
+ * subcommands. The nodetool commands come from the table in node/admin/commands.c. */
 #include <string.h>
 
 #include "cli/command_table.h"
@@ -317,7 +317,7 @@ static const struct {
           "Runs a load test with the arguments and the default table of cassandra-stress. It "
           "uses the native protocol, so it also works with Apache Cassandra and ScyllaDB. From "
           "protocol version 4, each request is routed to a replica of its partition. For TLS, "
-          "put --ssl or --cacert FILE before \"stress\".\n"
+          "use --ssl or --cacert FILE.\n"
           "Several settings can follow one group, as in \"-rate threads=100 fixed=5000/s\". "
           "Numbers accept the suffixes k, m and b, and times the suffixes s, m and h.\n"
           "A connection that is lost or unresponsive for 12 seconds is reopened, and its "
@@ -528,6 +528,28 @@ const char *cli_subcommand_name(const struct cli_command *command, const char *p
     return strncmp(command->name, parent, len) == 0 && command->name[len] == ' '
                ? command->name + len + 1
                : NULL;
+}
+
+const struct node_command_flag *cli_find_flag(const struct cli_command *command, const char *word,
+                                              bool *takes_value)
+{
+    const struct base_slice name = base_slice(word, strcspn(word, "="));
+    /* The syntax of a flag is a list of names and an optional value, as in "-f, --file FILE". */
+    for (const struct node_command_flag *flag = command->help->flags; flag && flag->syntax;
+         flag++) {
+        bool matches = false;
+        const char *at = flag->syntax;
+        while (*at == '-') {
+            const size_t len = strcspn(at, ", ");
+            matches |= base_slice_equal(name, base_slice(at, len));
+            at += len + strspn(at + len, ", ");
+        }
+        if (matches) {
+            *takes_value = *at != 0;
+            return flag;
+        }
+    }
+    return NULL;
 }
 
 bool cli_find_command(const char *parent, const char *name, struct cli_command *out)

@@ -22,11 +22,12 @@ static const char *const group_titles[NODE_GROUP_COUNT] = {
     [NODE_GROUP_OFFLINE] = "Read files offline",
 };
 
-/* The options that precede the command. main.c parses them. */
+/* The options that may precede or follow any command. main.c parses them. */
 static const struct node_command_flag global_flags[] = {
     {"-h, --host HOST", "Contact the node at this address (default 127.0.0.1)"},
     {"-p, --port PORT", "Contact the node on this HTTP port (default 7000)"},
     {"--json", "Print results as JSON instead of tables"},
+    {"--timeout SECONDS", "Stop waiting for a node or a development cluster after this long"},
     {"--secret-file FILE", "Read the cluster secret or the node's token from FILE"},
     {"--ssl", "Use TLS and trust the system's certificate authorities"},
     {"--cacert FILE", "Use TLS and trust the certificate authorities in FILE (PEM)"},
@@ -124,7 +125,8 @@ void cli_print_help(const struct cli_command *command)
         line += len + (line[len] != 0);
     }
     if (command->run == cli_nodetool)
-        puts("\nTo choose the node, put --host HOST and --port PORT before the command.");
+        puts("\nUse --host HOST and --port PORT to choose the node, and --timeout SECONDS to limit "
+             "the wait.");
 }
 
 static void print_overview(void)
@@ -216,7 +218,9 @@ int cli_help(const struct cli_options *options, const struct cli_command *comman
              char **argv)
 {
     struct cli_command found;
-    (void)options, (void)command;
+    (void)options;
+    if (argc > 2)
+        return cli_usage(command, "unexpected argument \"%s\"", argv[2]);
     if (argc == 0)
         print_overview();
     else if (strcmp(argv[0], "--man") == 0)
@@ -233,7 +237,8 @@ int cli_help(const struct cli_options *options, const struct cli_command *comman
 int cli_version(const struct cli_options *options, const struct cli_command *command, int argc,
                 char **argv)
 {
-    (void)command, (void)argc, (void)argv;
+    if (argc > 0)
+        return cli_usage(command, "unexpected argument \"%s\"", argv[0]);
     if (options->json)
         printf("{\"version\": \"%s\"}\n", PACKAGE_VERSION);
     else

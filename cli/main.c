@@ -13,12 +13,28 @@
 #include "cli/shell/shell.h"
 #include "node/client.h"
 
+enum { TIMEOUT_S_MAX = 2000000 };
+
+static const struct option global_options[] = {
+    {"host", required_argument, NULL, 'h'},
+    {"port", required_argument, NULL, 'p'},
+    {"json", no_argument, NULL, 'j'},
+    {"timeout", required_argument, NULL, 't'},
+    {"secret-file", required_argument, NULL, 's'},
+    {"help", no_argument, NULL, 'H'},
+    {"version", no_argument, NULL, 'V'},
+    {"ssl", no_argument, NULL, 'S'},
+    {"cacert", required_argument, NULL, 'A'},
+    {"cert", required_argument, NULL, 'C'},
+    {"key", required_argument, NULL, 'K'},
+    {NULL, 0, NULL, 0},
+};
+
 int cli_parse_port(const char *text, unsigned short *port)
 {
-    char *end;
-    unsigned long value = strtoul(text, &end, 10);
-    if (!*text || *end || value == 0 || value > 65535 || *text == '-')
-        return cli_usage(NULL, "--port must be a number from 1 to 65535, not \"%s\"", text);
+    unsigned value;
+    if (cli_parse_number(NULL, "--port", text, 65535, &value) != CLI_OK)
+        return CLI_USAGE;
     *port = (unsigned short)value;
     return CLI_OK;
 }
@@ -69,6 +85,114 @@ static int report_unknown_command(const char *name)
                      nearest.found.len ? "?" : "");
 }
 
+/* Applies the entry of global_options with this `code`, other than --help and --version. Returns
+ * CLI_OK or CLI_USAGE. */
+static int apply_global_option(struct cli_options *options, int code, const char *value)
+{
+    switch (code) {
+    case 'h':
+        options->host = value;
+        break;
+    case 'p':
+        return cli_parse_port(value, &options->port);
+    case 'j':
+        options->json = true;
+        break;
+    case 't':
+        return cli_parse_number(NULL, "--timeout", value, TIMEOUT_S_MAX, &options->timeout_s);
+    case 's':
+        options->secret_file = value;
+        options->has_secret_file_argument = true;
+        break;
+    case 'S':
+        options->ssl = true;
+        break;
+    case 'A':
+        options->cacert = value;
+        break;
+    case 'C':
+        options->cert = value;
+        break;
+    case 'K':
+        options->key = value;
+        break;
+    }
+    return CLI_OK;
+}
+
+/* Returns the global option that `word` names in full, or NULL. Abbreviations are not recognized,
+ * because they could be options of the command. */
+static const struct option *find_global_option(const char *word)
+{
+    if (strcmp(word, "-h") == 0 || strcmp(word, "-p") == 0)
+        word = word[1] == 'h' ? "--host" : "--port";
+    if (strncmp(word, "--", 2) != 0)
+        return NULL;
+    for (const struct option *option = global_options; option->name; option++) {
+        const size_t len = option->has_arg ? strcspn(word + 2, "=") : strlen(word + 2);
+        if (base_slice_equal(base_slice(word + 2, len), base_slice_str(option->name)))
+            return option;
+    }
+    return NULL;
+}
+
+/* Returns true if the command gets to parse `word` itself, although it names the global `option`.
+ * A node treats every option as one of its settings. */
+static bool is_shadowed(const struct cli_command *command, const struct option *option,
+                        const char *word)
+{
+    bool takes_value;
+    if (option->val == 'j' || option->val == 'H')
+        return false;
+    return option->val == 'V' || command->run == cli_node || command->run == cli_config ||
+           cli_find_flag(command, word, &takes_value);
+}
+
+static char *take_word(char ***words, int *count)
+{
+    --*count;
+    return *(*words)++;
+}
+
+/* Applies the global options among the arguments of `command`, up to any "--", and removes them.
+ * If the first remaining argument is a subcommand, it replaces *command, so that help and usage
+ * errors are about the subcommand. Stops at --help and sets *wants_help. */
+static int extract_global_options(struct cli_options *options, struct cli_command *command,
+                                  int *argc, char **argv, bool *wants_help)
+{
+    char **rest = argv;
+    int left = *argc, kept = 0;
+    while (left > 0) {
+        if (options->nodetool && cli_parse_nodetool_options(options, &left, &rest) != CLI_OK)
+            return CLI_USAGE;
+        if (left == 0 || strcmp(*rest, "--") == 0)
+            break;
+        char *word = take_word(&rest, &left), *value = strchr(word, '=');
+        const struct option *option = find_global_option(word);
+        bool takes_value = false;
+        if (!option || is_shadowed(command, option, word)) {
+            if (kept == 0)
+                cli_find_command(command->name, word, command);
+            argv[kept++] = word;
+            if (cli_find_flag(command, word, &takes_value) && takes_value && !value && left > 0)
+                argv[kept++] = take_word(&rest, &left);
+        } else if (option->val == 'H') {
+            *wants_help = true;
+            return CLI_OK;
+        } else if (option->has_arg && !value && left == 0) {
+            return cli_unknown_option(command, word);
+        } else {
+            value = value ? value + 1 : option->has_arg ? take_word(&rest, &left) : NULL;
+            if (apply_global_option(options, option->val, value) != CLI_OK)
+                return CLI_USAGE;
+        }
+    }
+    memmove(argv + kept, rest, (size_t)left * sizeof *argv);
+    *argc = kept + left;
+    argv[*argc] = NULL;
+    return CLI_OK;
+}
+
 /* Runs the command named by argv[0] with the remaining arguments and returns the exit code. */
 static int run_command(struct cli_options *options, int argc, char **argv)
 {
@@ -81,81 +205,39 @@ static int run_command(struct cli_options *options, int argc, char **argv)
         return report_unknown_command(argv[0]);
     argc--;
     argv++;
-    const bool as_cqlsh = command->run == cli_shell; /* cqlsh also accepts -h and -v */
-    /* A subcommand replaces its parent, so that help and usage errors are about the subcommand. */
-    const int at = argc > 0 && cli_find_command(command->name, argv[0], command) ? 1 : 0;
-    if (argc > at &&
-        (strcmp(argv[at], "--help") == 0 || (as_cqlsh && strcmp(argv[at], "-h") == 0))) {
+    const bool as_cqlsh = command->run == cli_shell && argc > 0; /* cqlsh also accepts -h and -v */
+    if (as_cqlsh && (strcmp(argv[0], "-v") == 0 || strcmp(argv[0], "--version") == 0))
+        return cli_version(options, command, 0, NULL);
+    bool wants_help = as_cqlsh && strcmp(argv[0], "-h") == 0;
+    if (!wants_help && extract_global_options(options, command, &argc, argv, &wants_help) != CLI_OK)
+        return CLI_USAGE;
+    if (wants_help) {
         cli_print_help(command);
         return CLI_OK;
-    }
-    if (argc > 0 && as_cqlsh && (strcmp(argv[0], "-v") == 0 || strcmp(argv[0], "--version") == 0))
-        return cli_version(options, command, 0, NULL);
-    if (argc > 0 && strcmp(argv[0], "--json") == 0) { /* also accepted after the command */
-        options->json = true;
-        argc--;
-        argv++;
-    }
-    return command->run(options, command, argc, argv);
-}
-
-/* Parses the global options, runs the command that follows them, and returns the exit code. */
-static int run_arguments(struct cli_options *options, int argc, char **argv)
-{
-    static const struct option long_options[] = {
-        {"host", required_argument, NULL, 'h'},
-        {"port", required_argument, NULL, 'p'},
-        {"json", no_argument, NULL, 'j'},
-        {"secret-file", required_argument, NULL, 's'},
-        {"help", no_argument, NULL, 'H'},
-        {"version", no_argument, NULL, 'V'},
-        {"ssl", no_argument, NULL, 'S'},
-        {"cacert", required_argument, NULL, 'A'},
-        {"cert", required_argument, NULL, 'C'},
-        {"key", required_argument, NULL, 'K'},
-        {NULL, 0, NULL, 0},
-    };
-    int option;
-    opterr = 0;
-    while ((option = getopt_long(argc, argv, "+h:p:", long_options, NULL)) != -1) {
-        switch (option) {
-        case 'h':
-            options->host = optarg;
-            break;
-        case 'p':
-            if (cli_parse_port(optarg, &options->port) != CLI_OK)
-                return CLI_USAGE;
-            break;
-        case 'j':
-            options->json = true;
-            break;
-        case 's':
-            options->secret_file = optarg;
-            options->has_secret_file_argument = true;
-            break;
-        case 'S':
-            options->ssl = true;
-            break;
-        case 'A':
-            options->cacert = optarg;
-            break;
-        case 'C':
-            options->cert = optarg;
-            break;
-        case 'K':
-            options->key = optarg;
-            break;
-        case 'H':
-            return cli_help(options, NULL, 0, NULL);
-        case 'V':
-            return cli_version(options, NULL, 0, NULL);
-        default:
-            return cli_unknown_option(NULL, argv[optind - 1]);
-        }
     }
     options->ssl = options->ssl || options->cacert || options->cert;
     if (options->key && !options->cert)
         return cli_usage(NULL, "--key requires --cert");
+    if (options->timeout_s && command->run != cli_nodetool && command->run != cli_dispatch_cluster)
+        return cli_usage(command, "%s does not accept --timeout", command->name);
+    return command->run(options, command, argc, argv);
+}
+
+/* Parses the options before the command, runs the command, and returns the exit code. */
+static int run_arguments(struct cli_options *options, int argc, char **argv)
+{
+    int code;
+    opterr = 0;
+    while ((code = getopt_long(argc, argv, "+h:p:", global_options, NULL)) != -1) {
+        if (code == 'H')
+            return cli_help(options, NULL, 0, NULL);
+        if (code == 'V')
+            return cli_version(options, NULL, 0, NULL);
+        if (code == '?')
+            return cli_unknown_option(NULL, argv[optind - 1]);
+        if (apply_global_option(options, code, optarg) != CLI_OK)
+            return CLI_USAGE;
+    }
     return run_command(options, argc - optind, argv + optind);
 }
 

@@ -87,6 +87,20 @@ static int parse_options(const struct cli_command *command, int argc, char **arg
     return CLI_OK;
 }
 
+/* Prints the error and returns the exit code. An unknown option is a usage error if it is on the
+ * command line rather than in a configuration file. */
+static int report_failure(const struct arguments *a, const struct base_err *err)
+{
+    const int code = cli_fail(err);
+    for (size_t i = 0; i < a->count; i++) {
+        char text[sizeof a->names[0] + 32];
+        snprintf(text, sizeof text, "unknown option \"%.63s\"", a->options[i].name);
+        if (strstr(err->text, text))
+            return CLI_USAGE;
+    }
+    return code;
+}
+
 int cli_node(const struct cli_options *options, const struct cli_command *command, int argc,
              char **argv)
 {
@@ -101,7 +115,7 @@ int cli_node(const struct cli_options *options, const struct cli_command *comman
         return CLI_USAGE;
     int rc = node_daemon_run(&config, &err);
     cli_log_flush();
-    return rc == BASE_OK ? CLI_OK : cli_fail(&err);
+    return rc == BASE_OK ? CLI_OK : report_failure(&a, &err);
 }
 
 /* `ringlet config`. */
@@ -158,5 +172,5 @@ int cli_config(const struct cli_options *options, const struct cli_command *comm
     if (rc == BASE_OK && t.as_json && (rc = base_json_finish(&t.json)) == BASE_OK)
         printf("%.*s\n", BASE_SLICE_ARG(base_buf_view(&t.json_text)));
     base_buf_fini(&t.json_text);
-    return rc == BASE_OK ? CLI_OK : cli_fail(&err);
+    return rc == BASE_OK ? CLI_OK : report_failure(&a, &err);
 }

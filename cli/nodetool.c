@@ -2,21 +2,24 @@
  * a table or as raw JSON. */
 #include <limits.h>
 #include <stdio.h>
+#include <time.h>
 #include <unistd.h>
 
 #include "base/json.h"
 #include "cli/command_table.h"
 #include "cli/core/command.h"
+#include "cli/core/wait.h"
 #include "net/net.h"
 #include "node/client.h"
 #include "server/server.h"
 
-/* A command that changes state, such as a compaction, may take an hour. A read-only command returns
- * immediately unless the node is paused. */
+/* A command that changes state, such as a compaction, may take any time. A read-only command
+ * returns immediately unless the node is paused. --timeout replaces both limits. */
 enum {
     RESPONSE_SIZE_MAX = 64 << 20,
-    CHANGE_TIMEOUT_MS = 3600 * 1000,
-    QUERY_TIMEOUT_MS = 10 * 1000
+    NO_TIMEOUT_MS = INT32_MAX,
+    QUERY_TIMEOUT_MS = 10 * 1000,
+    STOP_POLL_NS = 20 * 1000 * 1000
 };
 
 /* An HTTP request on its own event loop. The elapsed time is shown if stderr is a terminal. */
@@ -76,29 +79,14 @@ static int make_url(const struct cli_options *options, const char *name, int arg
     return rc == BASE_OK ? base_buf_put_u8(url, 0) : rc;
 }
 
-/* Rejects global options that follow the command, and any argument to a command that takes none. */
-static int check_arguments(const struct cli_command *command, int argc, char **argv)
-{
-    static const char *const global_options[] = {"--ssl", "--cacert", "--cert", "--key",
-                                                 "--secret-file"};
-    for (int i = 0; i < argc; i++) {
-        const struct base_slice name = base_slice(argv[i], strcspn(argv[i], "="));
-        for (size_t k = 0; k < BASE_COUNT(global_options); k++)
-            if (base_slice_equal(name, base_slice_str(global_options[k])))
-                return cli_usage(command, "%s must come before the command \"%s\"",
-                                 global_options[k], command->name);
-    }
-    if (!command->arguments[0] && argc > 0)
-        return cli_usage(command, "%s takes no arguments", command->name);
-    return CLI_OK;
-}
+#define START_HINT " (is the node running? To start one, run: ringlet node)"
 
 /* Returns a hint to append to the error of a failed call, or an empty string. */
 static const char *suggest_remedy(const struct net_http_call *http)
 {
     const bool is_tls = strncmp(http->url, "https:", 6) == 0;
     if (http->rc == BASE_E_UNAVAILABLE)
-        return " (is the node running? To start one, run: ringlet node)";
+        return START_HINT;
     if (http->rc == BASE_E_UNAUTHORIZED && !http->tls.ca)
         return " (if the cluster has its own CA, use --cacert FILE)";
     if (http->rc != BASE_E_IO && http->rc != BASE_E_CLOSED)
@@ -133,20 +121,26 @@ static int call_node(struct call *call, struct base_err *err)
     return rc;
 }
 
-/* Sets `err` to the message in {"error": "…"}, or to the HTTP status if there is none. */
-static void set_error_from_response(const struct call *call, struct base_err *err)
+/* Sets `err` to the message in {"error": "…"}, or to the HTTP status if there is none. Returns
+ * SYNTAX for a usage error, and otherwise INVALID. */
+static int set_error_from_response(const struct call *call, struct base_err *err)
 {
+    const struct base_slice body = base_buf_view(&call->http.response_body);
+    const int rc = base_slice_equal(base_json_member(body, "usage"), BASE_SLICE_LIT("true"))
+                       ? BASE_E_SYNTAX
+                       : BASE_E_INVALID;
     struct base_buf text;
     base_buf_init(&text, BASE_ERR_TEXT_SIZE);
-    if (base_json_get_string(base_buf_view(&call->http.response_body), "error", &text) == BASE_OK)
-        base_err_set(err, BASE_E_INVALID, "%.*s", BASE_SLICE_ARG(base_buf_view(&text)));
+    if (base_json_get_string(body, "error", &text) == BASE_OK)
+        base_err_set(err, rc, "%.*s", BASE_SLICE_ARG(base_buf_view(&text)));
     else
-        base_err_set(err, BASE_E_INVALID, "%s: HTTP status %u", call->http.url, call->http.status);
+        base_err_set(err, rc, "%s: HTTP status %u", call->http.url, call->http.status);
     base_buf_fini(&text);
+    return rc;
 }
 
 int cli_nodetool_show(const struct cli_options *options, const char *name, struct base_slice json,
-                      struct base_err *err)
+                      bool uses_units, struct base_err *err)
 {
     struct base_buf text;
     base_buf_init(&text, RESPONSE_SIZE_MAX);
@@ -154,7 +148,7 @@ int cli_nodetool_show(const struct cli_options *options, const char *name, struc
     if (options->json)
         rc = base_buf_printf(&text, "%.*s\n", BASE_SLICE_ARG(json));
     else
-        rc = node_admin_render(name, json, &text, err);
+        rc = node_admin_render(name, json, uses_units, &text, err);
     if (rc == BASE_OK && text.len && fwrite(text.data, 1, text.len, stdout) != text.len)
         rc = base_err_set(err, BASE_E_IO, "cannot write to standard output");
     base_buf_fini(&text);
@@ -171,38 +165,97 @@ static int read_secret(const char *path, char text[NET_SECRET_LEN_MAX + 1], stru
     return rc;
 }
 
-int cli_nodetool_fetch(const struct cli_options *options, const char *name, int argc, char **argv,
-                       struct base_buf *json, struct base_err *err)
+/* Sends the command, as a POST if there is a `token`, and waits for the response. The function
+ * initializes `json`. */
+static int send_command(const struct cli_options *options, const char *name, int argc, char **argv,
+                        const char *token, struct base_buf *json, struct base_err *err)
 {
-    char token[NET_SECRET_LEN_MAX + 1] = "";
     struct base_buf url;
-    bool post = node_admin_changes_state(name);
     base_buf_init(&url, 65536);
     struct call call = {.name = name};
     base_buf_init(&call.http.response_body, RESPONSE_SIZE_MAX);
     int rc = make_url(options, name, argc, argv, &url);
     if (rc != BASE_OK)
         base_err_set(err, rc, "the arguments are too long");
-    if (rc == BASE_OK && post)
-        rc = options->secret_file ? read_secret(options->secret_file, token, err)
-                                  : net_token_find(options->host, options->port, token, err);
     if (rc == BASE_OK) {
-        call.http.method = post ? "POST" : "GET";
+        call.http.method = token ? "POST" : "GET";
         call.http.url = (const char *)url.data;
-        call.http.token = post ? token : NULL;
+        call.http.token = token;
         call.http.tls = (struct net_tls_config){
             .certificate = options->cert, .key = options->key, .ca = options->cacert};
-        call.http.timeout_ms = post ? CHANGE_TIMEOUT_MS : QUERY_TIMEOUT_MS;
+        call.http.timeout_ms = token || options->timeout_s ? NO_TIMEOUT_MS : QUERY_TIMEOUT_MS;
         call.http.body_size_max = RESPONSE_SIZE_MAX;
         call.http.done = on_done;
         rc = call_node(&call, err);
     }
-    if (rc == BASE_OK && call.http.status != 200) {
-        set_error_from_response(&call, err);
-        rc = BASE_E_INVALID;
-    }
+    if (rc == BASE_OK && call.http.status != 200)
+        rc = set_error_from_response(&call, err);
     *json = call.http.response_body;
     base_buf_fini(&url);
+    return rc;
+}
+
+/* Returns true if the node's port accepts no connection. */
+static bool is_node_stopped(const struct cli_options *options)
+{
+    struct base_buf json;
+    struct base_err ignored = {0};
+    int rc = send_command(options, "version", 0, NULL, NULL, &json, &ignored);
+    base_buf_fini(&json);
+    return rc == BASE_E_UNAVAILABLE;
+}
+
+/* Finds the credential for a command that changes state. A node removes its token when it stops, so
+ * a missing token is reported only if the node is running. */
+static int find_credential(const struct cli_options *options, char token[NET_SECRET_LEN_MAX + 1],
+                           struct base_err *err)
+{
+    if (options->secret_file)
+        return read_secret(options->secret_file, token, err);
+    int rc = net_token_find(options->host, options->port, token, err);
+    if (rc == BASE_E_NOTFOUND && is_node_stopped(options))
+        rc = base_err_set(err, BASE_E_UNAVAILABLE, "cannot connect to %s:%u%s", options->host,
+                          options->port, START_HINT);
+    return rc;
+}
+
+/* Returns what happens to a command on the node if this program stops waiting for it. */
+static const char *describe_outcome(const char *name, bool changes_state)
+{
+#define CONTINUES "the operation continues on the node"
+    static const struct {
+        const char *name, *outcome;
+    } outcomes[] = {
+        {"cleanup", CONTINUES " (see compactionstats)"},
+        {"compact", CONTINUES " (see compactionstats)"},
+        {"decommission", CONTINUES " (see netstats)"},
+        {"rebuild", CONTINUES " (repair_admin shows or cancels it)"},
+        {"repair", CONTINUES " (repair_admin shows or cancels it)"},
+        {"scrub", CONTINUES " (`stop SCRUB` cancels it)"},
+        {"verify", CONTINUES " (`stop VERIFY` cancels it)"},
+    };
+    for (size_t i = 0; i < BASE_COUNT(outcomes); i++)
+        if (strcmp(outcomes[i].name, name) == 0)
+            return outcomes[i].outcome;
+    return changes_state ? CONTINUES : "nothing was changed";
+}
+
+int cli_nodetool_fetch(const struct cli_options *options, const char *name, int argc, char **argv,
+                       struct base_buf *json, struct base_err *err)
+{
+    char token[NET_SECRET_LEN_MAX + 1] = "", what[384];
+    const bool post = node_admin_changes_state(name, (const char *const *)argv, (size_t)argc);
+    int rc = post ? find_credential(options, token, err) : BASE_OK;
+    if (rc != BASE_OK) {
+        base_buf_init(json, RESPONSE_SIZE_MAX);
+        return rc;
+    }
+    snprintf(what, sizeof what, "%s on %s:%u", name, options->host, options->port);
+    cli_wait_begin(options, what, describe_outcome(name, post));
+    rc = send_command(options, name, argc, argv, post ? token : NULL, json, err);
+    while (rc == BASE_OK && strcmp(name, "stopdaemon") == 0 && !is_node_stopped(options))
+        nanosleep(&(struct timespec){.tv_nsec = STOP_POLL_NS}, NULL);
+    cli_wait_end();
     return rc;
 }
 
@@ -233,40 +286,39 @@ static int run_on_directory(const char *dir, const char *name, int argc, char **
     return rc;
 }
 
-/* Removes --data DIR or --data=DIR from the arguments and returns DIR, or NULL if there is none. */
-static const char *extract_data_option(int *argc, char **argv)
-{
-    for (int i = 0; i < *argc; i++) {
-        int words = strncmp(argv[i], "--data=", 7) == 0               ? 1
-                    : strcmp(argv[i], "--data") == 0 && i + 1 < *argc ? 2
-                                                                      : 0;
-        if (words == 0)
-            continue;
-        const char *dir = words == 1 ? argv[i] + 7 : argv[i + 1];
-        *argc -= words;
-        memmove(argv + i, argv + i + words, (size_t)(*argc - i) * sizeof *argv);
-        return dir;
-    }
-    return NULL;
-}
-
 int cli_nodetool(const struct cli_options *options, const struct cli_command *command, int argc,
                  char **argv)
 {
     struct base_err err = {0};
     struct base_buf json;
-    int rc = check_arguments(command, argc, argv);
+    struct cli_nodetool_arguments arguments;
+    int rc = cli_parse_nodetool_arguments(command, argc, argv, &arguments);
     if (rc != CLI_OK)
         return rc;
-    const char *dir =
-        strstr(command->arguments, "--data DIR") ? extract_data_option(&argc, argv) : NULL;
-    rc = dir ? run_on_directory(dir, command->name, argc, argv, &json, &err)
-             : cli_nodetool_fetch(options, command->name, argc, argv, &json, &err);
+    struct cli_options effective = *options;
+    effective.json |= arguments.json;
+    if (arguments.dir) {
+        char what[384];
+        snprintf(what, sizeof what, "%s of %s", command->name, arguments.dir);
+        cli_wait_begin(&effective, what,
+                       "the operation stops, unless another process has the directory open");
+        rc = run_on_directory(arguments.dir, command->name, arguments.word_count, arguments.words,
+                              &json, &err);
+        cli_wait_end();
+    } else {
+        rc = cli_nodetool_fetch(&effective, command->name, arguments.word_count, arguments.words,
+                                &json, &err);
+    }
+    const bool is_usage_error = rc == BASE_E_SYNTAX;
     if (rc == BASE_OK)
-        rc = cli_nodetool_show(options, command->name, base_buf_view(&json), &err);
+        rc = cli_nodetool_show(&effective, command->name, base_buf_view(&json),
+                               arguments.uses_units, &err);
     if (rc == BASE_OK && strcmp(command->name, "verify") == 0 &&
         !base_slice_equal(base_json_member(base_buf_view(&json), "ok"), BASE_SLICE_LIT("true")))
         rc = base_err_set(&err, BASE_E_CORRUPT, "verify: found corrupt or missing data");
     base_buf_fini(&json);
-    return rc == BASE_OK ? CLI_OK : cli_fail(&err);
+    if (rc == BASE_OK)
+        return CLI_OK;
+    cli_fail(&err);
+    return is_usage_error ? CLI_USAGE : CLI_FAILED;
 }

@@ -53,7 +53,7 @@ static int preview_and_confirm(const struct cli_options *options,
     struct base_buf json;
     int rc = cli_nodetool_fetch(options, "recover", 0, NULL, &json, err);
     if (rc == BASE_OK)
-        rc = cli_nodetool_show(options, "recover", base_buf_view(&json), err);
+        rc = cli_nodetool_show(options, "recover", base_buf_view(&json), false, err);
     if (rc == BASE_OK)
         *count = collect_lost_nodes(base_buf_view(&json), arguments, ids);
     base_buf_fini(&json);

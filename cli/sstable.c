@@ -31,7 +31,10 @@ int cli_inspect(const struct cli_options *options, const struct cli_command *com
     int code = CLI_OK;
     if (argc == 0)
         return cli_usage(command, "missing file or directory argument");
-    for (int i = 0; i < argc; i++) {
+    for (int i = 0; i < argc && strcmp(argv[0], "--") != 0; i++)
+        if (argv[i][0] == '-')
+            return cli_unknown_option(command, argv[i]);
+    for (int i = strcmp(argv[0], "--") == 0; i < argc; i++) {
         struct base_err err = {0};
         if (tools_inspect(argv[i], options->json, print, NULL, &err) != BASE_OK) {
             /* print the output before the error; main() checks for failure */

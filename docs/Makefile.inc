@@ -27,6 +27,11 @@ dist_doc_DATA = \
 	docs/sql.md \
 	docs/testing.md \
 	docs/tutorial.md
+docexamplesdir = $(docdir)/examples
+dist_docexamples_SCRIPTS = \
+	docs/examples/add-node \
+	docs/examples/repair-from-cron \
+	docs/examples/rolling-restart
 bashcompletiondir = $(datadir)/bash-completion/completions
 dist_bashcompletion_DATA = docs/completion/ringlet
 # docs/README.md is not installed, because it would replace the top README.md in $(docdir).

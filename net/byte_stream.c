@@ -164,6 +164,19 @@ void net_stream_server_stop(struct net_stream_server *server)
     neti_acceptor_stop(&server->acceptor);
 }
 
+int net_stream_server_resume(struct net_stream_server *server, struct base_err *err)
+{
+    int fd;
+    BASE_ASSERT(!server->acceptor.loop);
+    server->config.port = server->port;
+    int rc = listen_on(&server->config, &fd, &server->port, err);
+    if (rc == BASE_OK)
+        rc = neti_acceptor_start(&server->acceptor, server->loop, fd, err);
+    if (rc != BASE_OK)
+        net_stream_server_stop(server);
+    return rc;
+}
+
 void net_stream_server_close(struct net_stream_server *server)
 {
     if (!server)

@@ -51,6 +51,9 @@ BASE_MUST int net_stream_server_open(struct net_loop *loop,
                                      struct net_stream_server **out, struct base_err *err);
 /* Stops accepting connections. Existing connections stay open. */
 void net_stream_server_stop(struct net_stream_server *server);
+/* Makes a stopped server listen again on the same port. Returns BUSY if the port has been taken;
+ * the server then remains stopped. */
+BASE_MUST int net_stream_server_resume(struct net_stream_server *server, struct base_err *err);
 /* Frees the server. All of its connections must have been closed. */
 void net_stream_server_close(struct net_stream_server *server);
 uint16_t net_stream_server_port(const struct net_stream_server *server); /* 0 if stopped */

@@ -7,6 +7,8 @@ libnode_la_SOURCES = \
 	node/admin/admin.h \
 	node/admin/admin_private.h \
 	node/admin/cluster.c \
+	node/admin/commands.c \
+	node/admin/commands.h \
 	node/admin/data_loss.c \
 	node/admin/info.c \
 	node/admin/logging.c \
@@ -22,6 +24,7 @@ libnode_la_SOURCES = \
 	node/admin/repair.c \
 	node/admin/replicas.c \
 	node/admin/scrub.c \
+	node/admin/services.c \
 	node/admin/tables.c \
 	node/admin/views.c \
 	node/admin/work.c \

@@ -263,14 +263,18 @@ bool node_session_is_batch_unlogged(const struct node_session *session);
 
 /* Runs a nodetool command (status, ring, info, flush, ...) and appends its result to `json` as one
  * JSON document. Both `ringlet COMMAND` over HTTP and SELECT ringlet_nodetool(...) use it. For an
- * unknown command it returns NOTFOUND with a list of the commands. */
+ * unknown command it returns NOTFOUND with a list of the commands. It returns SYNTAX if the
+ * arguments are malformed, whatever the state of the node. */
 BASE_MUST int node_admin(struct node *node, const char *command, const char *const *args,
                          size_t arg_count, struct base_buf *json, struct base_err *err);
 /* Returns the help of the i-th command in order of name, or NULL past the last one. */
 const struct node_command_help *node_admin_command(size_t i);
-/* Returns true if the command modifies the node. Over HTTP such a command requires POST and the
- * node's authentication token. */
-bool node_admin_changes_state(const char *command);
+/* Returns true if the command modifies the node when it is run with these arguments. Over HTTP such
+ * a call requires POST and the node's authentication token. */
+bool node_admin_changes_state(const char *command, const char *const *args, size_t arg_count);
+/* Checks without a node that the command exists and accepts `arg_count` arguments. Returns NOTFOUND
+ * or SYNTAX otherwise. */
+BASE_MUST int node_admin_check_usage(const char *command, size_t arg_count, struct base_err *err);
 /* Appends the addresses of the replicas of `token` in a keyspace of `schema` as a JSON array,
  * starting with the nearest on the ring. */
 BASE_MUST int node_endpoints(struct node *node, const struct base_schema *schema,
@@ -288,9 +292,10 @@ void node_replicas_close(struct node_replicas *replicas); /* `replicas` may be N
  * partition". */
 BASE_MUST int node_replicas_describe(const struct node_replicas *replicas, int consistency,
                                      const int64_t *token, struct base_buf *out);
-/* Formats the JSON result of node_admin() as human-readable text. */
-BASE_MUST int node_admin_render(const char *command, struct base_slice json, struct base_buf *text,
-                                struct base_err *err);
+/* Formats the JSON result of node_admin() as text. With `uses_units`, the sizes that nodetool shows
+ * in bytes are shown in KiB, MiB and so on, as with its option -H. */
+BASE_MUST int node_admin_render(const char *command, struct base_slice json, bool uses_units,
+                                struct base_buf *text, struct base_err *err);
 /* Calls `each` for every metric, with its Prometheus name, labels and value. */
 int node_metrics(struct node *node,
                  int (*each)(void *ctx, const char *name, const char *labels, double value),

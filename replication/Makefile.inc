@@ -99,6 +99,9 @@ libreplication_la_SOURCES = \
 	replication/repair/incremental_replica.c \
 	replication/repair/jobs.c \
 	replication/repair/old_copy.c \
+	replication/repair/range_fetch.c \
+	replication/repair/range_fetch.h \
+	replication/repair/rebuild.h \
 	replication/repair/repair.c \
 	replication/repair/repair.h \
 	replication/repair/repair_private.h \

@@ -389,9 +389,9 @@ int vtabi_link_open(struct vtabi_link *link, const struct node_option *options, 
     const bool is_directory = !link->location && !link->temporary;
     if (!create && is_directory && stat(link->dir, &st) != 0)
         return base_err_set(err, BASE_E_NOTFOUND,
-                            "data directory %s: %s (move it along with the database file, specify "
-                            "another with SELECT ringlet_open(DIR) before the first query, or DROP "
-                            "the table and create it again)",
+                            "data directory %s: %s (if the table is in a cluster, run SELECT "
+                            "ringlet_connect(URL) before the first query; if the directory has "
+                            "moved, put it back or name it with SELECT ringlet_open(DIR))",
                             link->dir, strerror(errno));
     const bool read_only = is_directory && vtabi_check_writable(link, NULL) == BASE_E_READONLY;
     char file[VTABI_PATH_SIZE];

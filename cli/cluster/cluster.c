@@ -12,6 +12,7 @@
 #include "cli/cluster/cluster.h"
 #include "cli/cluster/cluster_private.h"
 #include "cli/core/command.h"
+#include "cli/core/wait.h"
 #include "net/net.h"
 #include "node/client.h"
 
@@ -108,7 +109,7 @@ static int plan_dcs(struct cli_cluster *cluster, const char *dcs, struct base_er
         if (!colon || !is_valid_dc_name(at, (size_t)(colon - at)) || end == colon + 1 ||
             (*end && *end != ',') || count == 0)
             return base_err_set(
-                err, BASE_E_INVALID,
+                err, BASE_E_SYNTAX,
                 "--dc must be NAME:COUNT,NAME:COUNT… (such as dc1:2,dc2:1), not \"%s\"", dcs);
         if (count >= CLI_CLUSTER_NODES_MAX - cluster->node_count)
             return base_err_set(err, BASE_E_LIMIT, "--dc %s: too many nodes (limit %d)", dcs,
@@ -131,7 +132,7 @@ static int plan_cluster(const struct job *job)
         if (rc != BASE_OK)
             return rc;
         if (job->count && job->count != cluster->node_count)
-            return base_err_set(job->err, BASE_E_INVALID,
+            return base_err_set(job->err, BASE_E_SYNTAX,
                                 "-n %u conflicts with --dc %s, which specifies %zu nodes",
                                 job->count, job->dcs, cluster->node_count);
     }
@@ -639,6 +640,10 @@ static int run_temporary_cluster(const struct job *job)
 
 /* Argument parsing and dispatch. */
 
+#define STARTING                                                                                   \
+    "the nodes to be ready", "started nodes keep running (see `ringlet cluster status`)"
+#define REPEATABLE "run the command again to finish it"
+
 enum names { NO_NODE, NODES_OPTIONAL, NODES_REQUIRED };
 static const struct {
     const char *name;
@@ -646,18 +651,22 @@ static const struct {
     bool creates_cluster;  /* does not require an existing cluster */
     bool modifies_cluster; /* takes the lock, and prints the result with --json */
     int (*run)(const struct job *job);
+    /* The arguments of cli_wait_begin(), or NULL if the subcommand handles signals itself. */
+    const char *waits_for, *outcome;
 } subcommands[] = {
-    {"create", NO_NODE, true, true, run_create},
-    {"run", NO_NODE, true, false, run_temporary_cluster},
-    {"start", NODES_OPTIONAL, false, true, run_start},
-    {"stop", NODES_OPTIONAL, false, true, run_stop},
-    {"status", NO_NODE, false, false, run_status},
-    {"add", NO_NODE, false, true, run_add},
-    {"remove", NODES_REQUIRED, false, true, run_remove},
-    {"kill", NODES_REQUIRED, false, true, run_kill},
-    {"pause", NODES_REQUIRED, false, true, run_pause},
-    {"resume", NODES_REQUIRED, false, true, run_resume},
-    {"destroy", NO_NODE, false, true, run_destroy},
+    {"create", NO_NODE, true, true, run_create, STARTING},
+    {"run", NO_NODE, true, false, run_temporary_cluster, NULL, NULL},
+    {"start", NODES_OPTIONAL, false, true, run_start, STARTING},
+    {"stop", NODES_OPTIONAL, false, true, run_stop, "the nodes to exit",
+     "signalled nodes continue to stop; " REPEATABLE},
+    {"status", NO_NODE, false, false, run_status, "the nodes to respond", "nothing was changed"},
+    {"add", NO_NODE, false, true, run_add, STARTING},
+    {"remove", NODES_REQUIRED, false, true, run_remove, "the nodes to leave the ring",
+     "a removal that has begun continues; " REPEATABLE},
+    {"kill", NODES_REQUIRED, false, true, run_kill, "the nodes to exit", REPEATABLE},
+    {"pause", NODES_REQUIRED, false, true, run_pause, "the nodes to pause", REPEATABLE},
+    {"resume", NODES_REQUIRED, false, true, run_resume, "the nodes to resume", REPEATABLE},
+    {"destroy", NO_NODE, false, true, run_destroy, "the cluster to be deleted", REPEATABLE},
 };
 
 /* Parses NAME=VALUE and appends it to the lines for every node's ringlet.yaml. */
@@ -687,17 +696,6 @@ static int parse_setting(struct job *job, const char *text)
     return rc == BASE_OK
                ? CLI_OK
                : cli_usage(job->command, "--set %.*s: %s", (int)len, text, base_err_describe(rc));
-}
-
-static int parse_count(const struct job *job, const char *option, const char *text, unsigned *out)
-{
-    char *end;
-    unsigned long n = strtoul(text, &end, 10);
-    if (!*text || *text == '-' || *end || n == 0 || n >= CLI_CLUSTER_NODES_MAX)
-        return cli_usage(job->command, "%s must be a number from 1 to %d, not \"%s\"", option,
-                         CLI_CLUSTER_NODES_MAX - 1, text);
-    *out = (unsigned)n;
-    return CLI_OK;
 }
 
 /* Parses the options and NODE arguments. argv[0] is the subcommand. */
@@ -730,10 +728,12 @@ static int parse_arguments(struct job *job, int argc, char **argv)
             rc = parse_setting(job, optarg);
             break;
         case 'n':
-            rc = parse_count(job, "-n", optarg, &job->count);
+            rc = cli_parse_number(job->command, "-n", optarg, CLI_CLUSTER_NODES_MAX - 1,
+                                  &job->count);
             break;
         case 'r':
-            rc = parse_count(job, "--rf", optarg, &job->rf);
+            rc =
+                cli_parse_number(job->command, "--rf", optarg, CLI_CLUSTER_NODES_MAX - 1, &job->rf);
             break;
         default:
             return cli_unknown_option(job->command, argv[optind - 1]);
@@ -792,8 +792,12 @@ int cli_cluster(const struct cli_options *options, const struct cli_command *com
         return cli_usage(command, "cluster %s does not accept a NODE argument", argv[0]);
     if (subcommands[which].names == NODES_REQUIRED && !job.name_count)
         return cli_usage(command, "cluster %s requires a NODE argument, such as node2", argv[0]);
-    if (!subcommands[which].creates_cluster && (job.any_port || job.settings[0]))
-        return cli_usage(command, "--any-port and --set are only valid with create and run");
+    if (!subcommands[which].creates_cluster &&
+        (job.count || job.rf || job.any_port || job.settings[0]))
+        return cli_usage(command,
+                         "-n, --rf, --any-port and --set are only valid with create and run");
+    if (!subcommands[which].creates_cluster && subcommands[which].run != run_add && job.dcs)
+        return cli_usage(command, "--dc is only valid with create, run and add");
     job.cluster = malloc(sizeof *job.cluster);
     if (!job.cluster) {
         base_err_no_memory(&err, NULL);
@@ -804,9 +808,16 @@ int cli_cluster(const struct cli_options *options, const struct cli_command *com
         rc = make_temporary_dir(temporary, &err);
     job.dir = !job.dir ? (temporary[0] ? temporary : "ringlet-cluster") : job.dir;
     cli_cluster_init(job.cluster, job.dir);
+    job.cluster->ready_timeout_s = options->timeout_s;
+    if (subcommands[which].waits_for)
+        cli_wait_begin(options, subcommands[which].waits_for, subcommands[which].outcome);
     if (rc == BASE_OK)
         rc = run_subcommand(&job, which);
+    if (subcommands[which].waits_for)
+        cli_wait_end();
     cli_cluster_unlock(job.cluster);
     free(job.cluster);
+    if (rc == BASE_E_SYNTAX && job.dcs) /* --dc is parsed when the cluster is planned */
+        return cli_usage(command, "%s", err.text);
     return rc == BASE_OK ? CLI_OK : cli_fail(&err);
 }

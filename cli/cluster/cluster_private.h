@@ -41,8 +41,9 @@ struct cli_cluster {
     char settings[CLI_CLUSTER_SETTINGS_MAX]; /* extra lines for each ringlet.yaml */
     struct cli_cluster_node nodes[CLI_CLUSTER_NODES_MAX];
     size_t node_count;
-    int lock_fd; /* DIR/lock, or -1 if it is not held */
-    int port_fd; /* socket that reserves the port against other commands, or -1 */
+    unsigned ready_timeout_s; /* the limit of cli_cluster_wait_ready(); 0 selects 120 s */
+    int lock_fd;              /* DIR/lock, or -1 if it is not held */
+    int port_fd;              /* socket that reserves the port against other commands, or -1 */
     /* State of `ringlet cluster run` (run.c). If `is_temporary` is set, the nodes exit with this
      * process. `stdin_is_pipe` means that standard input is a pipe or socket, whose closing ends
      * the cluster. */
@@ -165,7 +166,8 @@ void cli_cluster_status_report(const struct cli_cluster *cluster,
 bool cli_cluster_is_stopping(const struct cli_cluster *cluster,
                              const struct cli_cluster_node *node);
 /* Waits until all running nodes are ready and see each other as UN. If a node that this command
- * started exits, prints the end of its log and returns STOPPED. Returns TIMEOUT after 120 s. */
+ * started exits, prints the end of its log and returns STOPPED. Returns TIMEOUT after
+ * cluster->ready_timeout_s. */
 BASE_MUST int cli_cluster_wait_ready(struct cli_cluster *cluster, struct base_err *err);
 
 #endif

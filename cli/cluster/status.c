@@ -15,7 +15,7 @@
 #include "node/client.h"
 
 enum { RESPONSE_SIZE_MAX = 16 << 20, QUERY_TIMEOUT_MS = 2000, READY_TIMEOUT_S = 120 };
-enum { COMMAND_TIMEOUT_MS = 3600 * 1000 }; /* a command may have to stream data */
+enum { COMMAND_TIMEOUT_MS = INT32_MAX }; /* a command may have to stream data */
 
 /* Sends a GET request and stores the response body in `response_body`, which the caller has
  * initialized. */
@@ -321,6 +321,8 @@ int cli_cluster_wait_ready(struct cli_cluster *cluster, struct base_err *err)
 {
     bool is_running[CLI_CLUSTER_NODES_MAX], ready[CLI_CLUSTER_NODES_MAX] = {false};
     char reason[512] = "";
+    const unsigned timeout_s =
+        cluster->ready_timeout_s ? cluster->ready_timeout_s : READY_TIMEOUT_S;
     int64_t begin_us = node_wall_us(), spent_us = 0;
     for (;;) {
         size_t wanted = 0, count = 0;
@@ -342,11 +344,11 @@ int cli_cluster_wait_ready(struct cli_cluster *cluster, struct base_err *err)
         spent_us = node_wall_us() - begin_us;
         if (count == wanted)
             break;
-        if (spent_us > READY_TIMEOUT_S * INT64_C(1000000)) {
+        if (spent_us > timeout_s * INT64_C(1000000)) {
             end_progress();
             return base_err_set(err, BASE_E_TIMEOUT,
-                                "timed out after %d s with %zu of %zu nodes ready: %s",
-                                READY_TIMEOUT_S, count, wanted, reason);
+                                "timed out after %u s with %zu of %zu nodes ready: %s", timeout_s,
+                                count, wanted, reason);
         }
         show_progress(count, wanted, (unsigned)(spent_us / 1000000));
         if (cli_cluster_wait_for_shutdown(cluster, poll_interval_ms(spent_us))) {

@@ -1,5 +1,5 @@
 /* Definitions shared by all commands. A command is a function and an entry in a table
- * (cli/commands.c, or node/admin/admin.c for the nodetool commands). */
+ * (cli/commands.c, or node/admin/commands.c for the nodetool commands). */
 #ifndef CLI_CORE_COMMAND_H
 #define CLI_CORE_COMMAND_H
 
@@ -19,6 +19,7 @@ struct cli_options {
     unsigned short port;
     const char *secret_file;       /* --secret-file, or else $RINGLET_SECRET_FILE */
     bool has_secret_file_argument; /* secret_file came from --secret-file */
+    unsigned timeout_s;            /* --timeout, or 0 if it was not given */
     bool json;
     bool nodetool; /* invoked as nodetool, so only its commands exist */
     bool ssl;      /* connect to the node with HTTPS */
@@ -49,6 +50,11 @@ int cli_fail(const struct base_err *err);
 int cli_usage(const struct cli_command *command, const char *fmt, ...) BASE_PRINTF(2, 3);
 /* Reports `argument` as an unknown option, without its value, which may be a password. */
 int cli_unknown_option(const struct cli_command *command, const char *argument);
+
+/* Parses `text`, the value of `option`, as a whole number from 1 to `max`. Returns CLI_OK, or
+ * prints an error and returns CLI_USAGE. `command` may be NULL. */
+int cli_parse_number(const struct cli_command *command, const char *option, const char *text,
+                     unsigned max, unsigned *out);
 
 /* Overwrites the string `argument` of the command line from offset `from` on, so that `ps` no
  * longer shows that part. */

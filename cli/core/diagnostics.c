@@ -1,5 +1,6 @@
 /* Error and usage messages, and other helpers shared by all commands (cli/core/command.h). */
 #include <getopt.h>
+#include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
 
@@ -58,6 +59,18 @@ int cli_unknown_option(const struct cli_command *command, const char *argument)
 {
     return cli_usage(command, "unknown or incomplete option %.*s", (int)strcspn(argument, "="),
                      argument);
+}
+
+int cli_parse_number(const struct cli_command *command, const char *option, const char *text,
+                     unsigned max, unsigned *out)
+{
+    char *end;
+    unsigned long value = strtoul(text, &end, 10);
+    if (!*text || *text == '-' || *end || value == 0 || value > max)
+        return cli_usage(command, "%s must be a number from 1 to %u, not \"%s\"", option, max,
+                         text);
+    *out = (unsigned)value;
+    return CLI_OK;
 }
 
 void cli_hide_argument(char *argument, size_t from)

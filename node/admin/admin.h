@@ -12,10 +12,6 @@ struct base_err;
 
 /* Returns true if the command may run for hours, and false for an unknown command. */
 bool nodei_admin_is_long_running(const char *command);
-/* Returns true if this invocation of the command changes the node's state. Unlike
- * node_admin_changes_state(), it takes into account that some commands are read-only when they have
- * no arguments. */
-bool nodei_admin_call_changes_state(const char *command, bool has_arguments);
 /* Appends a JSON array of all commands, with their help texts and flags, to `json`. */
 BASE_MUST int nodei_admin_list_commands(struct base_buf *json, struct base_err *err);
 

@@ -1,5 +1,5 @@
 /* Declarations shared by the files of node/admin. A command consists of a row in the table in
- * admin.c and a function that writes its result as JSON. */
+ * commands.c and a function that writes its result as JSON. */
 #ifndef NODE_ADMIN_ADMIN_PRIVATE_H
 #define NODE_ADMIN_ADMIN_PRIVATE_H
 
@@ -116,7 +116,7 @@ int nodei_admin_verify(struct nodei_admin *call);
 /* tables.c. Here and below, a function that is named after a nodetool command runs that command. It
  * writes the result to call->json and returns BASE_OK, or sets call->err and returns its code. */
 /* Callback of nodei_admin_each_table(). `stored` is the table's handle in the local store. Only a
- * command whose flags in admin.c make DROP wait for it may use that handle. */
+ * command whose flags in commands.c make DROP wait for it may use that handle. */
 typedef int (*nodei_table_fn)(struct nodei_admin *call, const struct base_table *table,
                               struct lsm_table *stored, void *ctx);
 /* Calls `fn` for each table that the arguments name: none (all tables), KEYSPACE [TABLE …] or
@@ -150,8 +150,17 @@ int nodei_admin_removenode(struct nodei_admin *call);
 /* recover.c */
 int nodei_admin_recover(struct nodei_admin *call);
 /* repair.c */
+int nodei_admin_rebuild(struct nodei_admin *call);
 int nodei_admin_repair(struct nodei_admin *call);
 int nodei_admin_repair_admin(struct nodei_admin *call);
+/* services.c */
+int nodei_admin_disablebinary(struct nodei_admin *call);
+int nodei_admin_enablebinary(struct nodei_admin *call);
+int nodei_admin_gettraceprobability(struct nodei_admin *call);
+int nodei_admin_settraceprobability(struct nodei_admin *call);
+int nodei_admin_statusbinary(struct nodei_admin *call);
+int nodei_admin_statusgossip(struct nodei_admin *call);
+int nodei_admin_stopdaemon(struct nodei_admin *call);
 /* views.c */
 int nodei_admin_viewbuildstatus(struct nodei_admin *call);
 /* work.c */

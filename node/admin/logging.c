@@ -40,6 +40,8 @@ int nodei_admin_setlogginglevel(struct nodei_admin *call)
     } else {
         rc = base_log_set(log, base_slice_str(call->args[0]),
                           base_slice_str(call->arg_count > 1 ? call->args[1] : ""), call->err);
+        if (rc == BASE_E_INVALID) /* the level is malformed */
+            rc = base_err_wrap(call->err, BASE_E_SYNTAX, "logger %s", call->args[0]);
     }
     return rc == BASE_OK ? nodei_admin_getlogginglevels(call) : rc;
 }

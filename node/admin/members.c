@@ -6,6 +6,7 @@
 #include "base/schema/schema.h"
 #include "node/admin/admin_private.h"
 #include "node/admin/render.h"
+#include "node/client.h"
 #include "node/core/core.h"
 #include "node/session/backend.h"
 #include "ring/members.h"
@@ -128,7 +129,7 @@ static int parse_arguments(struct nodei_admin *call, const char **name, bool *fo
         bool is_force = strcmp(word, "--force") == 0 || strcmp(word, "-f") == 0;
         if (!is_force && (!name || *name || *word == '-' || !*word))
             return base_err_set(
-                call->err, BASE_E_INVALID,
+                call->err, BASE_E_SYNTAX,
                 name ? "unexpected argument \"%s\": expected one address or host id"
                      : "unexpected argument \"%s\": decommission applies to this node; for another "
                        "node, run `ringlet --host HOST decommission`",
@@ -139,7 +140,7 @@ static int parse_arguments(struct nodei_admin *call, const char **name, bool *fo
     }
     return name && !*name
                ? base_err_set(
-                     call->err, BASE_E_INVALID,
+                     call->err, BASE_E_SYNTAX,
                      "no member specified; see `ringlet status` for addresses and host ids")
                : BASE_OK;
 }
@@ -288,9 +289,76 @@ static int remove_member(struct nodei_admin *call, bool is_assassinate)
     return rc;
 }
 
+/* Returns true if the member with this ring index has yet to stream a pending range. */
+static bool is_streaming(const struct ring_state *ring, size_t member)
+{
+    for (size_t g = 0; g < ring->moves_count; g++)
+        for (size_t i = 0; i < ring->moves[g].count; i++)
+            if (ring_set_has(&ring->moves[g].moves[i].lacking, (uint16_t)member))
+                return true;
+    return false;
+}
+
+/* Writes the removed members that are still in the ring, and the members whose streams keep them
+ * there. */
+static int put_removal_status(struct nodei_admin *call)
+{
+    struct nodei_snapshot snapshot;
+    bool is_removing = false;
+    int rc = open_snapshot(call, &snapshot);
+    const size_t count = rc == BASE_OK ? snapshot.ring->member_count : 0;
+    base_json_open_object(&call->json);
+    base_json_key(&call->json, "removing");
+    base_json_open_array(&call->json);
+    for (size_t i = 0; i < count; i++) {
+        if (!snapshot.ring->members[i].gone)
+            continue;
+        base_json_string(&call->json, snapshot.ring->members[i].address);
+        is_removing = true;
+    }
+    base_json_close_array(&call->json);
+    base_json_key(&call->json, "waiting_for");
+    base_json_open_array(&call->json);
+    for (size_t i = 0; is_removing && i < count; i++)
+        if (is_streaming(snapshot.ring, i))
+            base_json_string(&call->json, snapshot.ring->members[i].address);
+    base_json_close_array(&call->json);
+    base_json_close_object(&call->json);
+    nodei_snapshot_close(&snapshot);
+    return rc;
+}
+
 int nodei_admin_removenode(struct nodei_admin *call)
 {
-    return remove_member(call, false);
+    return node_admin_changes_state("removenode", call->args, call->arg_count)
+               ? remove_member(call, false)
+               : put_removal_status(call);
+}
+
+static void put_addresses(struct nodei_renderer *l, struct base_slice array)
+{
+    struct base_json_walk address;
+    base_json_walk_begin(&address, array);
+    for (bool first = true; nodei_next_member(l, &address); first = false) {
+        nodei_put(l, "%s/", first ? "" : ",");
+        nodei_put_scalar(l, address.value);
+    }
+}
+
+void nodei_show_removenode(struct nodei_renderer *l, struct base_slice json)
+{
+    const struct base_slice removing = base_json_member(json, "removing");
+    if (!removing.len) {
+        nodei_show_result(l, json);
+    } else if (base_slice_equal(removing, BASE_SLICE_LIT("[]"))) {
+        nodei_put(l, "RemovalStatus: No token removals in process.\n");
+    } else {
+        nodei_put(l, "RemovalStatus: Removing node (");
+        put_addresses(l, removing);
+        nodei_put(l, "). Waiting for replication confirmation from [");
+        put_addresses(l, base_json_member(json, "waiting_for"));
+        nodei_put(l, "].\n");
+    }
 }
 
 int nodei_admin_assassinate(struct nodei_admin *call)

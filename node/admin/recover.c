@@ -92,7 +92,7 @@ static int parse_arguments(struct nodei_admin *call, struct recover_call *r)
                                 NAMED_HOSTS_MAX);
         else if (!base_uuid_parse(base_slice_str(call->args[i]),
                                   &r->named_hosts[r->quorum_recovery.expected_count++]))
-            return base_err_set(call->err, BASE_E_INVALID, "%s is not a valid host id",
+            return base_err_set(call->err, BASE_E_SYNTAX, "%s is not a valid host id",
                                 call->args[i]);
     }
     return BASE_OK;

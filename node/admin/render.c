@@ -107,13 +107,28 @@ void nodei_format_address(struct base_slice json_string, char *text, size_t size
         *port = 0;
 }
 
-double nodei_get_number(struct base_slice object, const char *key)
+static double parse_number(struct base_slice value)
 {
-    struct base_slice value = base_json_member(object, key);
     char text[40] = "";
     if (value.len && value.len < sizeof text)
         memcpy(text, value.data, value.len);
     return strtod(text, NULL);
+}
+
+double nodei_get_number(struct base_slice object, const char *key)
+{
+    return parse_number(base_json_member(object, key));
+}
+
+/* Formats a size in `text` as a number of bytes followed by `suffix`, or with a unit if the
+ * renderer uses units. Returns `text`. */
+static const char *format_bytes(const struct nodei_renderer *l, double bytes, const char *suffix,
+                                char text[32])
+{
+    if (l->uses_units)
+        return nodei_format_size(bytes, text, 32);
+    snprintf(text, 32, "%.0f%s", bytes, suffix);
+    return text;
 }
 
 bool nodei_is_true(struct base_slice object, const char *key)
@@ -122,6 +137,21 @@ bool nodei_is_true(struct base_slice object, const char *key)
 }
 
 /* The tablestats command. */
+
+static bool is_size(const struct base_json_walk *m)
+{
+    static const char *const keys[] = {"space_used_live",
+                                       "space_used_total",
+                                       "memtable_data_size",
+                                       "compacted_bytes",
+                                       "compacted_partition_maximum_bytes",
+                                       "compacted_partition_mean_bytes",
+                                       "space_used_by_secondary_indexes"};
+    for (size_t i = 0; i < BASE_COUNT(keys); i++)
+        if (nodei_is_key(m, keys[i]))
+            return true;
+    return false;
+}
 
 /* Prints the JSON member `m` as one "label: value" line. */
 static void put_stat(struct nodei_renderer *l, const char *indent, const struct base_json_walk *m)
@@ -134,7 +164,11 @@ static void put_stat(struct nodei_renderer *l, const char *indent, const struct 
         nodei_put(l, "%s%s: ", indent, text);
     else
         nodei_put(l, "%s%.*s: ", indent, BASE_SLICE_ARG(m->key.text));
-    nodei_put_scalar(l, m->value);
+    char size[32];
+    if (l->uses_units && is_size(m))
+        nodei_put(l, "%s", nodei_format_size(parse_number(m->value), size, sizeof size));
+    else
+        nodei_put_scalar(l, m->value);
     nodei_put(l, "\n");
 }
 
@@ -151,14 +185,15 @@ static void put_heading(struct nodei_renderer *l, const char *prefix,
 static void put_indexes(struct nodei_renderer *l, struct base_slice indexes)
 {
     struct base_json_walk index;
+    char size[32];
     base_json_walk_begin(&index, indexes);
     while (nodei_next_member(l, &index)) {
         nodei_put(l, "\t\tSecondary index ");
         if (l->rc == BASE_OK)
             l->rc = base_json_unescape(&index.key, l->out);
-        nodei_put(l, ": %s, %.0f bytes, %.0f entries\n",
+        nodei_put(l, ": %s, %s, %.0f entries\n",
                   nodei_is_true(index.value, "built") ? "built" : "being built",
-                  nodei_get_number(index.value, "space_used"),
+                  format_bytes(l, nodei_get_number(index.value, "space_used"), " bytes", size),
                   nodei_get_number(index.value, "entries"));
     }
 }
@@ -303,9 +338,11 @@ void nodei_show_compact(struct nodei_renderer *l, struct base_slice json)
 void nodei_show_compactionstats(struct nodei_renderer *l, struct base_slice json)
 {
     struct base_json_walk task;
+    char a[32], b[32];
     nodei_put(l, "concurrent compactors %10.0f\n", nodei_get_number(json, "concurrent_tasks"));
     nodei_put(l, "compactions completed %10.0f\n", nodei_get_number(json, "compactions_completed"));
-    nodei_put(l, "data compacted %17.0f bytes\n", nodei_get_number(json, "data_compacted"));
+    nodei_put(l, "data compacted %23s\n",
+              format_bytes(l, nodei_get_number(json, "data_compacted"), " bytes", a));
     base_json_walk_begin(&task, base_json_member(json, "tasks"));
     for (bool first = true; nodei_next_member(l, &task); first = false) {
         double completed = nodei_get_number(task.value, "completed"),
@@ -318,8 +355,8 @@ void nodei_show_compactionstats(struct nodei_renderer *l, struct base_slice json
         nodei_put_column(l, 20, base_json_member(task.value, "keyspace"));
         nodei_put(l, " ");
         nodei_put_column(l, 20, base_json_member(task.value, "table"));
-        nodei_put(l, " %14.0f %14.0f %-6s %.2f%%\n", completed, total, "bytes",
-                  total > 0 ? 100 * completed / total : 0);
+        nodei_put(l, " %14s %14s %-6s %.2f%%\n", format_bytes(l, completed, "", a),
+                  format_bytes(l, total, "", b), "bytes", total > 0 ? 100 * completed / total : 0);
     }
 }
 

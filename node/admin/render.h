@@ -12,6 +12,7 @@ struct nodei_renderer {
     struct base_buf *out;
     struct base_err *err;
     int rc;
+    bool uses_units; /* see node_admin_render() */
 };
 /* Appends formatted text, truncated to 1023 bytes. */
 void nodei_put(struct nodei_renderer *l, const char *fmt, ...) BASE_PRINTF(2, 3);
@@ -34,7 +35,7 @@ bool nodei_is_true(struct base_slice object, const char *key);
 /* Formats a size in `text`, for example as "1.50 MiB", and returns `text`. */
 const char *nodei_format_size(double bytes, char *text, size_t size);
 
-/* Formatters for the commands' results. The table in admin.c assigns them to commands. */
+/* Formatters for the commands' results. The table in commands.c assigns them to commands. */
 void nodei_show_cleanup(struct nodei_renderer *l, struct base_slice json);
 void nodei_show_compact(struct nodei_renderer *l, struct base_slice json);
 void nodei_show_compactionstats(struct nodei_renderer *l, struct base_slice json);
@@ -50,16 +51,20 @@ void nodei_show_logginglevels(struct nodei_renderer *l, struct base_slice json);
 void nodei_show_netstats(struct nodei_renderer *l, struct base_slice json);
 void nodei_show_nothing(struct nodei_renderer *l, struct base_slice json);
 void nodei_show_proxyhistograms(struct nodei_renderer *l, struct base_slice json);
+void nodei_show_rebuild(struct nodei_renderer *l, struct base_slice json);
 void nodei_show_recover(struct nodei_renderer *l, struct base_slice json);
+void nodei_show_removenode(struct nodei_renderer *l, struct base_slice json);
 void nodei_show_repair(struct nodei_renderer *l, struct base_slice json);
 void nodei_show_repair_admin(struct nodei_renderer *l, struct base_slice json);
 void nodei_show_result(struct nodei_renderer *l, struct base_slice json);
 void nodei_show_ring(struct nodei_renderer *l, struct base_slice json);
+void nodei_show_running(struct nodei_renderer *l, struct base_slice json);
 void nodei_show_scrub(struct nodei_renderer *l, struct base_slice json);
 void nodei_show_status(struct nodei_renderer *l, struct base_slice json);
 void nodei_show_streamthroughput(struct nodei_renderer *l, struct base_slice json);
 void nodei_show_tablestats(struct nodei_renderer *l, struct base_slice json);
 void nodei_show_tpstats(struct nodei_renderer *l, struct base_slice json);
+void nodei_show_traceprobability(struct nodei_renderer *l, struct base_slice json);
 void nodei_show_truncatehints(struct nodei_renderer *l, struct base_slice json);
 void nodei_show_verify(struct nodei_renderer *l, struct base_slice json);
 void nodei_show_version(struct nodei_renderer *l, struct base_slice json);

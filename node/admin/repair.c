@@ -1,5 +1,5 @@
-/* nodetool repair and repair_admin. Anti-entropy repair itself is in replication/repair/. This file
- * parses the arguments, starts the repair and waits for it to finish. */
+/* nodetool repair, rebuild and repair_admin. The jobs themselves are in replication/repair/. This
+ * file parses the arguments, starts a job and waits for it to finish. */
 #include <errno.h>
 #include <stdatomic.h>
 #include <stdlib.h>
@@ -10,6 +10,7 @@
 #include "node/admin/render.h"
 #include "node/cluster/cluster.h"
 #include "node/core/core.h"
+#include "replication/repair/rebuild.h"
 #include "replication/replication.h"
 #include "ring/members.h"
 
@@ -48,7 +49,7 @@ static int parse_number(struct nodei_admin *call, size_t i, int64_t *out)
     *out = strtoll(text, &end, 10);
     return *text && !*end && !errno
                ? BASE_OK
-               : base_err_set(call->err, BASE_E_INVALID, "option %s requires a number, not \"%s\"",
+               : base_err_set(call->err, BASE_E_SYNTAX, "option %s requires a number, not \"%s\"",
                               call->args[i - 1], text);
 }
 
@@ -71,7 +72,7 @@ static int add_table(struct nodei_admin *call, struct repair_call *r, const char
 static int add_dc(struct nodei_admin *call, struct repair_call *r, size_t at)
 {
     if (at >= call->arg_count)
-        return base_err_set(call->err, BASE_E_INVALID, "option -dc requires a data centre name");
+        return base_err_set(call->err, BASE_E_SYNTAX, "option -dc requires a data centre name");
     if (r->repair.dc_count == DCS_MAX)
         return base_err_set(call->err, BASE_E_LIMIT, "too many data centres (limit %d)", DCS_MAX);
     r->dcs[r->repair.dc_count++] = base_slice_str(call->args[at]);
@@ -101,7 +102,7 @@ static int parse_arguments(struct nodei_admin *call, struct repair_call *r)
         else if (strcmp(arg, "--without") == 0)
             r->excluded_host = ++i < call->arg_count ? call->args[i] : "";
         else if (arg[0] == '-')
-            rc = base_err_set(call->err, BASE_E_INVALID,
+            rc = base_err_set(call->err, BASE_E_SYNTAX,
                               "unknown option %s; valid options: -pr, -full, -seq, -dc DC, -local, "
                               "-st TOKEN, -et TOKEN, --without HOST",
                               arg);
@@ -113,8 +114,7 @@ static int parse_arguments(struct nodei_admin *call, struct repair_call *r)
             rc = BASE_E_NOTFOUND;
     }
     if (rc == BASE_OK && r->repair.after >= r->repair.upto)
-        rc =
-            base_err_set(call->err, BASE_E_INVALID, "empty token range: -st must be less than -et");
+        rc = base_err_set(call->err, BASE_E_SYNTAX, "empty token range: -st must be less than -et");
     return rc;
 }
 
@@ -140,28 +140,40 @@ static void start_repair(void *ctx, struct repl *repl)
     repl_repair_start(repl, &r->repair);
 }
 
+/* Runs `start` on the event loop and blocks until the job that it starts has ended. `kind` names
+ * the job in errors. */
+static int run_job(struct nodei_admin *call, struct repair_call *r, const char *kind,
+                   void (*start)(void *ctx, struct repl *repl))
+{
+    const struct repl_repair *repair = &r->repair;
+    r->repair.done = repaired;
+    r->repair.ctx = r;
+    atomic_init(&r->is_done, false);
+    int rc = nodei_run_on_loop(call->node, start, r, call->err);
+    if (rc != BASE_OK)
+        return rc;
+    while (!atomic_load(&r->is_done)) /* Stopping the node ends all jobs. */
+        nanosleep(&(struct timespec){.tv_nsec = POLL_NS}, NULL);
+    if (repair->outcome.rc != BASE_OK)
+        return base_err_set(call->err, repair->outcome.rc,
+                            "%s stopped after %llu of %llu ranges: %s", kind,
+                            (unsigned long long)repair->ranges_done,
+                            (unsigned long long)repair->ranges, repair->outcome.err.text);
+    return BASE_OK;
+}
+
 int nodei_admin_repair(struct nodei_admin *call)
 {
-    struct repair_call r = {
-        .repair = {.after = INT64_MIN, .upto = INT64_MAX, .done = repaired, .ctx = &r},
-        .self = call->node->identity.host_id};
-    atomic_init(&r.is_done, false);
+    struct repair_call r = {.repair = {.after = INT64_MIN, .upto = INT64_MAX},
+                            .self = call->node->identity.host_id};
     int rc = parse_arguments(call, &r);
     if (rc == BASE_OK && r.excluded_host)
         rc = nodei_admin_exclude_from_repair(call, r.excluded_host);
     if (rc == BASE_OK)
-        rc = nodei_run_on_loop(call->node, start_repair, &r, call->err);
+        rc = run_job(call, &r, "repair", start_repair);
     if (rc != BASE_OK)
         return rc;
-    while (
-        !atomic_load(&r.is_done)) /* Stopping the node ends all repairs, so this loop terminates. */
-        nanosleep(&(struct timespec){.tv_nsec = POLL_NS}, NULL);
     const struct repl_repair *repair = &r.repair;
-    if (repair->outcome.rc != BASE_OK)
-        return base_err_set(call->err, repair->outcome.rc,
-                            "repair stopped after %llu of %llu ranges: %s",
-                            (unsigned long long)repair->ranges_done,
-                            (unsigned long long)repair->ranges, repair->outcome.err.text);
     base_json_open_object(&call->json);
     nodei_admin_put_u64(call, "ranges", repair->ranges);
     nodei_admin_put_u64(call, "compared_bytes", repair->bytes_compared);
@@ -177,6 +189,54 @@ void nodei_show_repair(struct nodei_renderer *l, struct base_slice json)
               nodei_get_number(json, "ranges"),
               nodei_format_size(nodei_get_number(json, "compared_bytes"), size, sizeof size),
               nodei_get_number(json, "differences"));
+}
+
+/* The rebuild command. */
+
+static int parse_rebuild_arguments(struct nodei_admin *call, struct repair_call *r)
+{
+    for (size_t i = 0; i < call->arg_count; i++) {
+        const char *arg = call->args[i];
+        if (is_option(arg, "-ks", "--keyspace") && i + 1 < call->arg_count) {
+            r->repair.keyspace = base_slice_str(call->args[++i]);
+            if (!nodei_admin_find_keyspace(call, r->repair.keyspace))
+                return BASE_E_NOTFOUND;
+        } else if (arg[0] == '-' || r->repair.dc_count) {
+            return base_err_set(
+                call->err, BASE_E_SYNTAX,
+                "unexpected argument \"%s\": expected -ks KEYSPACE or one data centre", arg);
+        } else {
+            r->dcs[r->repair.dc_count++] = base_slice_str(arg);
+        }
+    }
+    return BASE_OK;
+}
+
+static void start_rebuild(void *ctx, struct repl *repl)
+{
+    repl_rebuild_start(repl, &((struct repair_call *)ctx)->repair);
+}
+
+int nodei_admin_rebuild(struct nodei_admin *call)
+{
+    struct repair_call r = {.repair = {.after = INT64_MIN, .upto = INT64_MAX, .dcs = r.dcs}};
+    int rc = parse_rebuild_arguments(call, &r);
+    if (rc == BASE_OK)
+        rc = run_job(call, &r, "rebuild", start_rebuild);
+    if (rc != BASE_OK)
+        return rc;
+    base_json_open_object(&call->json);
+    nodei_admin_put_u64(call, "ranges", r.repair.ranges);
+    nodei_admin_put_u64(call, "received_bytes", r.repair.bytes_compared);
+    base_json_close_object(&call->json);
+    return BASE_OK;
+}
+
+void nodei_show_rebuild(struct nodei_renderer *l, struct base_slice json)
+{
+    char size[32];
+    nodei_put(l, "rebuilt %.0f ranges: %s received\n", nodei_get_number(json, "ranges"),
+              nodei_format_size(nodei_get_number(json, "received_bytes"), size, sizeof size));
 }
 
 /* The repair_admin command. */
@@ -224,7 +284,7 @@ int nodei_admin_repair_admin(struct nodei_admin *call)
             rc = base_err_set(call->err, BASE_E_NOTFOUND, "there is no repair %lld in progress",
                               (long long)number);
     } else if (strcmp(what, "list") != 0) {
-        rc = base_err_set(call->err, BASE_E_INVALID, "usage: repair_admin [list | cancel ID]");
+        rc = base_err_set(call->err, BASE_E_SYNTAX, "usage: repair_admin [list | cancel ID]");
     }
     return rc == BASE_OK ? nodei_run_on_loop(call->node, put_repairs, call, call->err) : rc;
 }

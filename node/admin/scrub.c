@@ -119,7 +119,7 @@ static int skip_options(struct nodei_admin *call, const char *const *accepted)
         while (accepted[i] && strcmp(accepted[i], call->args[0]) != 0)
             i++;
         if (!accepted[i])
-            return base_err_set(call->err, BASE_E_INVALID,
+            return base_err_set(call->err, BASE_E_SYNTAX,
                                 "option %s is not supported; run the command without it",
                                 call->args[0]);
     }
@@ -185,7 +185,7 @@ int nodei_admin_scrub(struct nodei_admin *call)
 int nodei_admin_stop(struct nodei_admin *call)
 {
     if (strcasecmp(call->args[0], "VERIFY") != 0 && strcasecmp(call->args[0], "SCRUB") != 0)
-        return base_err_set(call->err, BASE_E_INVALID,
+        return base_err_set(call->err, BASE_E_SYNTAX,
                             "cannot stop \"%s\": only VERIFY and SCRUB can be stopped",
                             call->args[0]);
     lsm_scrubber_cancel(call->node->store);

@@ -429,7 +429,7 @@ int nodei_admin_setstreamthroughput(struct nodei_admin *call)
     unsigned long long mib = strtoull(call->args[0], &end, 10);
     uint64_t rate = (uint64_t)mib << 20;
     if (*end || end == call->args[0] || call->args[0][0] == '-' || mib > UINT32_MAX)
-        return base_err_set(call->err, BASE_E_INVALID,
+        return base_err_set(call->err, BASE_E_SYNTAX,
                             "invalid throughput \"%s\": expected a number of MiB/s (0 = unlimited)",
                             call->args[0]);
     int rc = nodei_run_on_loop(call->node, set_stream_rate, &rate, call->err);

@@ -65,8 +65,11 @@ void nodei_service_set_state(struct nodei_cluster *cluster, const struct nodei_s
 
 /* Reports on CQL clients for system_views and the metrics. The service that serves them stores this
  * in nodei_cluster.view while its listener exists. `clients` enumerates the clients. `prepared`
- * enumerates the prepared statements and reports how many are cached and how many were evicted. */
+ * enumerates the prepared statements and reports how many are cached and how many were evicted.
+ * `set_listening` closes the server socket and disconnects the clients, or reopens the socket. */
 struct nodei_client_stats_ops {
+    bool (*is_listening)(struct nodei_cluster *cluster);
+    int (*set_listening)(struct nodei_cluster *cluster, bool listens, struct base_err *err);
     void (*get_stats)(struct nodei_cluster *cluster, struct nodei_native_stats *out);
     void (*clients)(struct nodei_cluster *cluster,
                     void (*each)(void *ctx, const struct nodei_native_client *client), void *ctx);

@@ -17,8 +17,10 @@
 
 #include "base/page/page.h"
 #include "base/type/key.h"
+#include "net/net.h"
 #include "node/client.h"
 #include "node/cluster/cluster.h"
+#include "node/config/location.h"
 #include "node/core/core.h"
 #include "node/session/backend.h"
 #include "node/session/pages.h"
@@ -113,17 +115,44 @@ static bool has_authentication_failed(const struct node *node)
            node->cluster->rejection_count >= 2 * node->location->endpoint_count;
 }
 
-int nodei_cluster_wait(struct node *node, const struct node_session *session, struct base_err *err)
+/* How long a coordinator-only node waits before it checks whether its cluster is running at all,
+ * and the timeout of that check for one contact point. */
+#define PROBE_AFTER_NS UINT64_C(2000000000)
+enum { PROBE_TIMEOUT_MS = 1000, PROBE_RESPONSE_SIZE_MAX = 16384 };
+
+/* Returns true if no contact point accepts a connection. A handshake cannot show this, because it
+ * is not attempted without a credential, and a node removes its token when it stops. */
+static bool is_cluster_stopped(const struct node_location *location)
+{
+    int rc = BASE_E_UNAVAILABLE;
+    for (size_t i = 0; i < location->endpoint_count && rc == BASE_E_UNAVAILABLE; i++) {
+        const struct node_endpoint *endpoint = &location->endpoints[i];
+        const bool is_v6 = strchr(endpoint->host, ':') != NULL;
+        char url[128];
+        snprintf(url, sizeof url, "http%s://%s%s%s:%u/healthz", location->tls ? "s" : "",
+                 is_v6 ? "[" : "", endpoint->host, is_v6 ? "]" : "", endpoint->port);
+        struct base_err ignored = {0};
+        struct net_http_call call = {.method = "GET",
+                                     .url = url,
+                                     .timeout_ms = PROBE_TIMEOUT_MS,
+                                     .body_size_max = PROBE_RESPONSE_SIZE_MAX};
+        base_buf_init(&call.response_body, PROBE_RESPONSE_SIZE_MAX);
+        rc = net_http_fetch(&call, &ignored);
+        base_buf_fini(&call.response_body);
+    }
+    return rc == BASE_E_UNAVAILABLE;
+}
+
+/* Waits until the node has finished starting or cannot start, or until the monotonic time `end_ns`.
+ * Returns false if the session was interrupted. */
+static bool wait_for_start(struct node *node, const struct node_session *session, uint64_t end_ns)
 {
     struct nodei_cluster *cluster = node->cluster;
-    if (BASE_LIKELY(atomic_load_explicit(&cluster->stage, memory_order_relaxed) == REPL_MEMBER))
-        return BASE_OK;
-    uint64_t end = base_clock_mono(node->clock).ns + node->settings.metadata_timeout_ns;
     bool interrupted = false;
     pthread_mutex_lock(&cluster->mutex);
     int stage = atomic_load(&cluster->stage);
     while ((stage == REPL_STARTING || stage == REPL_JOINING) && !interrupted &&
-           !has_authentication_failed(node) && base_clock_mono(node->clock).ns < end) {
+           !has_authentication_failed(node) && base_clock_mono(node->clock).ns < end_ns) {
         struct timespec until;
         get_poll_deadline(&until);
         pthread_cond_timedwait(&cluster->changed, &cluster->mutex, &until);
@@ -131,7 +160,26 @@ int nodei_cluster_wait(struct node *node, const struct node_session *session, st
         interrupted = session && nodei_interrupted(session);
     }
     pthread_mutex_unlock(&cluster->mutex);
-    if (stage == REPL_MEMBER)
+    return !interrupted;
+}
+
+int nodei_cluster_wait(struct node *node, const struct node_session *session, struct base_err *err)
+{
+    struct nodei_cluster *cluster = node->cluster;
+    if (BASE_LIKELY(atomic_load_explicit(&cluster->stage, memory_order_relaxed) == REPL_MEMBER))
+        return BASE_OK;
+    const uint64_t now = base_clock_mono(node->clock).ns,
+                   end = now + node->settings.metadata_timeout_ns;
+    bool interrupted =
+        !wait_for_start(node, session, now + PROBE_AFTER_NS < end ? now + PROBE_AFTER_NS : end);
+    if (!interrupted && node->coordinator_only && atomic_load(&cluster->stage) == REPL_STARTING &&
+        is_cluster_stopped(node->location))
+        return base_err_set(err, BASE_E_UNAVAILABLE,
+                            "cannot connect to %s: no node is listening there; start the cluster, "
+                            "or check the address and the port",
+                            node->dir);
+    interrupted = interrupted || !wait_for_start(node, session, end);
+    if (atomic_load(&cluster->stage) == REPL_MEMBER)
         return BASE_OK;
     if (interrupted)
         return base_err_set(err, BASE_E_INTERRUPTED,

@@ -5,7 +5,10 @@
 #include "replication/read/keyspace_scan.h"
 
 #include "base/log.h"
+#include "base/page/page.h"
+#include "base/row/merge.h"
 #include "base/type/key.h"
+#include "replication/read/read.h"
 #include "replication/replication.h"
 
 #define RETRY_NS UINT64_C(200000000)
@@ -148,6 +151,51 @@ void repli_keyspace_scan_start(struct repli_keyspace_scan *scan)
     scan->table_id = (struct base_uuid){{0}};
     scan->in_table = false;
     start_next_read(scan);
+}
+
+/* Converts the current page to mutations, by computing what read repair would send to a replica
+ * that has no rows. */
+static int convert_page(const struct repli_keyspace_scan *scan, struct base_buf *group,
+                        size_t *count, struct base_err *err)
+{
+    static const struct base_merge_options keep = {.keep_tombstones = true};
+    struct base_source *rows, *empty_source;
+    struct base_page_end end;
+    base_buf_reset(group);
+    if (!base_page_check(scan->read.page, false, &end))
+        return base_err_set(err, BASE_E_CORRUPT, "malformed page");
+    int rc = base_merge_open(NULL, 0, &keep, &empty_source, err);
+    if (rc != BASE_OK)
+        return rc;
+    rc = base_page_open_source(scan->read.page, false, NULL, &rows, err);
+    if (rc != BASE_OK) {
+        empty_source->ops->close(empty_source);
+        return rc;
+    }
+    return repli_repair_compute_difference(scan->table->id, false, rows, empty_source, group, count,
+                                           err);
+}
+
+int repli_keyspace_scan_prepare_write(const struct repli_keyspace_scan *scan,
+                                      struct base_buf *group, struct repl_store_op *op,
+                                      struct base_err *err)
+{
+    size_t count = 0;
+    int rc = convert_page(scan, group, &count, err);
+    if (rc != BASE_OK)
+        return rc;
+    const struct base_keyspace *keyspace = base_schema_keyspace(scan->schema, scan->keyspace);
+    *op = (struct repl_store_op){
+        .kind = REPL_STORE_WRITE,
+        .group = base_buf_view(group),
+        .mutation_count = count,
+        .durability =
+            keyspace && !keyspace->durable_writes ? REPL_DURABLE_MEMORY : REPL_DURABLE_LOG,
+        .accepted_epoch = scan->schema->epoch,
+        .is_streamed = true,
+        .timeout_ns = scan->repl->config.range_timeout_ns,
+    };
+    return BASE_OK;
 }
 
 void repli_keyspace_scan_next(struct repli_keyspace_scan *scan)

@@ -45,6 +45,12 @@ struct repli_keyspace_scan {
 };
 /* Starts the scan at the first table. Callbacks may run before this returns. */
 void repli_keyspace_scan_start(struct repli_keyspace_scan *scan);
+/* Prepares `op` to apply the current page, with its tombstones, to the local store as streamed
+ * data. The mutations replace the contents of `group`, and op->mutation_count may be 0. The caller
+ * sets op->done and op->ctx. Returns CORRUPT if the page is malformed. */
+BASE_MUST int repli_keyspace_scan_prepare_write(const struct repli_keyspace_scan *scan,
+                                                struct base_buf *group, struct repl_store_op *op,
+                                                struct base_err *err);
 /* Accepts the current page and requests the next one. */
 void repli_keyspace_scan_next(struct repli_keyspace_scan *scan);
 /* Reports that the current page could not be processed, or that reading the next one failed. The

@@ -7,6 +7,8 @@
  * repaired at once, so that traffic and round trips are proportional to the differences. Finally,
  * the range's materialized views are checked against their base tables (view_check.h).
  *
+ * A rebuild (rebuild.h) is a job that copies each range from another replica instead.
+ *
  * Invariants:
  *  1. A job is in the list from its start until `done` is called.
  *  2. A range fails unless all its replicas respond. The job continues with the other ranges and
@@ -16,6 +18,8 @@
 
 #include "base/consistency.h"
 #include "replication/read/keyspace_scan.h"
+#include "replication/repair/range_fetch.h"
+#include "replication/repair/rebuild.h"
 #include "replication/repair/repair.h"
 #include "replication/repair/view_check.h"
 #include "replication/replication.h"
@@ -53,6 +57,8 @@ struct repli_repair_job {
     struct repl_repair *repair;
     struct repli_repair_job *next;
     uint64_t number;
+    bool is_rebuild;
+    struct repli_range_fetch *fetch; /* a rebuild's copy of the current range, or NULL */
     struct base_arena arena;
     struct job_keyspace *job_keyspaces;
     size_t job_keyspace_count, job_keyspace_cap;
@@ -70,7 +76,8 @@ struct repli_repair_job {
 
 /* Selecting ranges. */
 
-/* Returns whether the member is in one of the data centres being repaired. */
+/* Returns whether the member is in one of the data centres being repaired. Those of a rebuild
+ * select its sources, not its ranges. */
 static bool is_in_dcs(const struct repli_repair_job *job, uint16_t member)
 {
     const struct repl_repair *repair = job->repair;
@@ -78,7 +85,7 @@ static bool is_in_dcs(const struct repli_repair_job *job, uint16_t member)
     size_t i = 0;
     while (i < repair->dc_count && !base_slice_equal(repair->dcs[i], dc))
         i++;
-    return !repair->dc_count || i < repair->dc_count;
+    return job->is_rebuild || !repair->dc_count || i < repair->dc_count;
 }
 
 /* Returns whether the repair checks any materialized view of the keyspace, which may be NULL. */
@@ -121,8 +128,8 @@ static int add_range_members(struct repli_repair_job *job, const struct ring_ran
 }
 
 /* Adds the tokens (after, upto] of `range` to the job, for the keyspace that add_keyspace() adds
- * next. The range will not be marked repaired if it is moving or the repair is limited to some data
- * centres. */
+ * next. The range will not be marked repaired if it is moving, the repair is limited to some data
+ * centres, or the job is a rebuild. */
 static int add_range(struct repli_repair_job *job, const struct ring_range *range, int64_t after,
                      int64_t upto)
 {
@@ -134,7 +141,9 @@ static int add_range(struct repli_repair_job *job, const struct ring_range *rang
     *job_range =
         (struct job_range){.job_keyspace = job->job_keyspace_count, .after = after, .upto = upto};
     bool is_moving = range->move && !ring_is_stable(job->repl->ring);
-    return is_moving || job->repair->dc_count ? BASE_OK : add_range_members(job, range, job_range);
+    return is_moving || job->repair->dc_count || job->is_rebuild
+               ? BASE_OK
+               : add_range_members(job, range, job_range);
 }
 
 /* Adds the keyspace and its selected tables to the job. */
@@ -172,8 +181,10 @@ static int plan_keyspace(struct repli_repair_job *job, const struct base_keyspac
         return BASE_E_NOMEM;
     /* A range with a single replica is normally skipped, because there is nothing to compare it
      * with. A full repair includes it if the keyspace has materialized views, because the views can
-     * still disagree with a base table that has lost rows. */
-    const unsigned replicas_min = repair->full && has_views(job, keyspace) ? 1 : 2;
+     * still disagree with a base table that has lost rows. A rebuild includes it in order to report
+     * that it has no source. */
+    const unsigned replicas_min =
+        job->is_rebuild || (repair->full && has_views(job, keyspace)) ? 1 : 2;
     int64_t after = INT64_MIN;
     int rc = BASE_OK;
     for (size_t i = 0; i < placement->range_count && rc == BASE_OK; i++) {
@@ -211,6 +222,7 @@ static void job_free(struct repli_repair_job *job)
     *at = job->next;
     repli_keyspace_scan_close(&job->scan);
     repli_view_check_close(job->view_check);
+    repli_range_fetch_close(job->fetch);
     repli_timer_disarm(job->repl, &job->timer);
     repli_incremental_close(&job->session);
     base_arena_fini(&job->arena);
@@ -257,7 +269,8 @@ static void report_history(const struct repli_repair_job *job)
 static void job_end(struct repli_repair_job *job)
 {
     struct repl_repair *repair = job->repair;
-    if (job->repl->ports.repaired && !job->repl->closing && !job->repl->draining)
+    if (job->repl->ports.repaired && !job->is_rebuild && !job->repl->closing &&
+        !job->repl->draining)
         report_history(job);
     repair->state = NULL;
     job_free(job);
@@ -365,10 +378,10 @@ static void finish_range(void *ctx, int rc, const char *text)
     if (rc == BASE_OK) {
         job->job_ranges[job->at].done = true;
         job->repair->ranges_done++;
-        job->repl->stats.repaired_ranges++;
+        job->repl->stats.repaired_ranges += !job->is_rebuild;
     } else {
         job->repair->ranges_failed++;
-        job->repl->stats.repair_failures++;
+        job->repl->stats.repair_failures += !job->is_rebuild;
         note_failure(job->repair, rc, text);
     }
     job->at++;
@@ -470,12 +483,30 @@ static void on_scan_ended(struct repli_keyspace_scan *scan, int rc)
         finish_range(job, BASE_E_NOMEM, "check materialized views: out of memory");
 }
 
+static void start_fetch(struct repli_repair_job *job, const struct job_range *job_range)
+{
+    const struct repli_range_fetch_request request = {
+        .rebuild = job->repair,
+        .keyspace = job->job_keyspaces[job_range->job_keyspace].name,
+        .after = job_range->after,
+        .upto = job_range->upto,
+        .fence = job->fence,
+        .done = finish_range,
+        .ctx = job,
+    };
+    job->fetch = repli_range_fetch_start(job->repl, &request);
+    if (!job->fetch)
+        finish_range(job, BASE_E_NOMEM, "rebuild: out of memory");
+}
+
 static void start_next_range(struct repl *repl, struct repli_timer *timer)
 {
     struct repli_repair_job *job = BASE_CONTAINER(timer, struct repli_repair_job, timer);
     repli_keyspace_scan_close(&job->scan);
     repli_view_check_close(job->view_check);
     job->view_check = NULL;
+    repli_range_fetch_close(job->fetch);
+    job->fetch = NULL;
     if (is_marking_due(job)) {
         repli_incremental_sync(&job->session);
         return;
@@ -485,6 +516,10 @@ static void start_next_range(struct repl *repl, struct repli_timer *timer)
         return;
     }
     const struct job_range *job_range = &job->job_ranges[job->at];
+    if (job->is_rebuild) {
+        start_fetch(job, job_range);
+        return;
+    }
     job->scan = (struct repli_keyspace_scan){
         .repl = repl,
         .keyspace = job->job_keyspaces[job_range->job_keyspace].name,
@@ -509,7 +544,8 @@ static void refuse(struct repl_repair *repair, int rc, const char *text)
 }
 
 /* Returns an error message if the requested data centres are invalid, or NULL. */
-static const char *check_dcs(const struct repl *repl, const struct repl_repair *repair)
+static const char *check_dcs(const struct repl *repl, const struct repl_repair *repair,
+                             bool is_rebuild)
 {
     bool includes_local_dc = repair->dc_count == 0;
     for (size_t i = 0; i < repair->dc_count; i++) {
@@ -521,11 +557,12 @@ static const char *check_dcs(const struct repl *repl, const struct repl_repair *
             return "unknown data centre; run `status` to list the data centres";
         includes_local_dc |= base_slice_equal(repl->config.dc, repair->dcs[i]);
     }
-    return includes_local_dc ? NULL
-                             : "the data centres to repair must include this node's data centre";
+    return includes_local_dc || is_rebuild
+               ? NULL
+               : "the data centres to repair must include this node's data centre";
 }
 
-void repl_repair_start(struct repl *repl, struct repl_repair *repair)
+static void start_job(struct repl *repl, struct repl_repair *repair, bool is_rebuild)
 {
     repli_event_begin(repl);
     struct repli_repair_job *job = NULL;
@@ -534,8 +571,8 @@ void repl_repair_start(struct repl *repl, struct repl_repair *repair)
     repair->bytes_compared = repair->repaired = 0;
     if (repl->closing || repl->draining || !repl->repairs || repli_self_index(repl) < 0)
         refuse(repair, BASE_E_CLOSED, "this node is not an active member of a cluster");
-    else if (check_dcs(repl, repair))
-        refuse(repair, BASE_E_INVALID, check_dcs(repl, repair));
+    else if (check_dcs(repl, repair, is_rebuild))
+        refuse(repair, BASE_E_INVALID, check_dcs(repl, repair, is_rebuild));
     else if (!(job = calloc(1, sizeof *job)))
         refuse(repair, BASE_E_NOMEM, "repair: out of memory");
     if (job) {
@@ -546,6 +583,7 @@ void repl_repair_start(struct repl *repl, struct repl_repair *repair)
             .repair = repair,
             .next = repairs->jobs,
             .number = ++repairs->next_number,
+            .is_rebuild = is_rebuild,
             .fence = repl->ring->fence,
             .session = {.repl = repl,
                         .at_s = now_s,
@@ -563,12 +601,22 @@ void repl_repair_start(struct repl *repl, struct repl_repair *repair)
             job->job_range_count = 0;
         }
         repair->ranges = job->job_range_count;
-        if (job->job_range_count)
+        if (job->job_range_count && !is_rebuild)
             repli_incremental_begin(&job->session);
         else
             schedule_callback(job, 0, start_next_range);
     }
     repli_event_end(repl);
+}
+
+void repl_repair_start(struct repl *repl, struct repl_repair *repair)
+{
+    start_job(repl, repair, false);
+}
+
+void repl_rebuild_start(struct repl *repl, struct repl_repair *request)
+{
+    start_job(repl, request, true);
 }
 
 const struct repl_repair *repl_repair_next(const struct repl *repl, const struct repl_repair *after)

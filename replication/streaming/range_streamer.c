@@ -30,8 +30,6 @@
 #include "replication/streaming/streaming_private.h"
 
 #include "base/consistency.h"
-#include "base/page/page.h"
-#include "base/row/merge.h"
 #include "replication/core/fences.h"
 #include "replication/read/keyspace_scan.h"
 #include "replication/read/read.h"
@@ -250,28 +248,6 @@ static void write_done(struct repl_store_op *op)
     finish_page_write(op->ctx);
 }
 
-/* Converts the current page to mutations in `copy->group`, by computing what read repair would send
- * to a replica that has no rows. */
-static int convert_page(struct repli_copy *copy, size_t *count, struct base_err *err)
-{
-    static const struct base_merge_options keep = {.keep_tombstones = true};
-    struct base_source *rows, *empty_source;
-    struct base_page_end end;
-    base_buf_reset(&copy->group);
-    if (!base_page_check(copy->scan.read.page, false, &end))
-        return base_err_set(err, BASE_E_CORRUPT, "malformed page");
-    int rc = base_merge_open(NULL, 0, &keep, &empty_source, err);
-    if (rc != BASE_OK)
-        return rc;
-    rc = base_page_open_source(copy->scan.read.page, false, NULL, &rows, err);
-    if (rc != BASE_OK) {
-        empty_source->ops->close(empty_source);
-        return rc;
-    }
-    return repli_repair_compute_difference(copy->scan.table->id, false, rows, empty_source,
-                                           &copy->group, count, err);
-}
-
 /* Logs, once for the keyspace, that the copy goes on without departing replicas that are down. */
 static void warn_of_lost_writes(struct repl *repl, const struct repli_copy *copy)
 {
@@ -302,29 +278,17 @@ static void write_page(struct repli_keyspace_scan *scan)
     struct repli_copy *copy = BASE_CONTAINER(scan, struct repli_copy, scan);
     struct repl *repl = scan->repl;
     struct base_err err = {0};
-    size_t count = 0;
-    int rc = convert_page(copy, &count, &err);
+    int rc = repli_keyspace_scan_prepare_write(scan, &copy->group, &copy->op, &err);
     if (rc != BASE_OK) {
         copy_retry(copy, rc, err.text);
         return;
     }
     warn_of_lost_writes(repl, copy);
     repl->streaming->stats.bytes_received += copy->group.len;
-    const struct base_keyspace *keyspace = base_schema_keyspace(scan->schema, scan->keyspace);
     copy->state = WRITING;
-    copy->op = (struct repl_store_op){
-        .kind = REPL_STORE_WRITE,
-        .done = write_done,
-        .group = base_buf_view(&copy->group),
-        .mutation_count = count,
-        .durability =
-            keyspace && !keyspace->durable_writes ? REPL_DURABLE_MEMORY : REPL_DURABLE_LOG,
-        .accepted_epoch = scan->schema->epoch,
-        .is_streamed = true,
-        .timeout_ns = repl->config.range_timeout_ns,
-        .ctx = copy,
-    };
-    if (count == 0 || repli_store_submit(repl, &copy->op) == REPL_DONE)
+    copy->op.done = write_done;
+    copy->op.ctx = copy;
+    if (copy->op.mutation_count == 0 || repli_store_submit(repl, &copy->op) == REPL_DONE)
         finish_page_write(copy);
 }
 

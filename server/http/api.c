@@ -16,6 +16,7 @@
 #include <stdio.h>
 
 #include "base/health/degraded.h"
+#include "base/json.h"
 #include "node/admin/admin.h"
 #include "node/client.h"
 #include "node/cluster/cluster.h"
@@ -96,6 +97,25 @@ static int check_rights(const struct command *command, struct base_err *err)
 
 /* Worker threads. */
 
+/* Responds to a nodetool command whose arguments are malformed. The member "usage" lets the
+ * command-line program distinguish this from the other errors with status 400. */
+static void respond_with_usage_error(struct command *command)
+{
+    struct base_json_writer w;
+    base_buf_reset(&command->json);
+    base_json_writer_init(&w, &command->json);
+    base_json_open_object(&w);
+    base_json_key(&w, "error");
+    base_json_str(&w, base_err_text(&command->err));
+    base_json_key(&w, "usage");
+    base_json_bool(&w, true);
+    base_json_close_object(&w);
+    if (base_json_finish(&w) == BASE_OK)
+        net_http_respond(command->request, 400, "application/json", base_buf_view(&command->json));
+    else
+        net_http_respond_error(command->request, &command->err);
+}
+
 static void respond_to_command(struct net_task *task)
 {
     struct command *command = BASE_CONTAINER(task, struct command, response_task);
@@ -105,6 +125,8 @@ static void respond_to_command(struct net_task *task)
     pthread_mutex_unlock(&api->lock);
     if (command->rc == BASE_OK)
         net_http_respond(command->request, 200, "application/json", base_buf_view(&command->json));
+    else if (command->rc == BASE_E_SYNTAX && !command->language)
+        respond_with_usage_error(command);
     else
         net_http_respond_error(command->request, &command->err);
     free_command(command);
@@ -234,16 +256,16 @@ static void dispatch_command(struct nodei_role_wait *wait)
     struct command *command = BASE_CONTAINER(wait, struct command, sender.wait);
     struct serveri_api *api = command->api;
     struct net_http_request *request = command->request;
-    struct base_slice args = net_http_param(request, "args");
     struct base_err err = {0};
-    int rc;
     if (command->sender.has_secret || command->sender.principal)
         net_http_set_connection_kind(request, NET_HTTP_AUTHENTICATED);
-    if ((nodei_admin_call_changes_state(command->name, args.len > 0) || command->language) &&
-        !command->is_post)
+    int rc = split_args(command, net_http_param(request, "args"), &err);
+    if (rc == BASE_OK && !command->is_post &&
+        (command->language ||
+         node_admin_changes_state(command->name, command->args, command->arg_count)))
         rc = base_err_set(&err, BASE_E_INVALID, "%s modifies the node and requires POST",
                           command->name);
-    else
+    if (rc == BASE_OK)
         rc = check_rights(command, &err);
     if (rc == BASE_OK && !command->language &&
         serveri_try_forward(api->forwards, request, command->name)) {
@@ -252,8 +274,6 @@ static void dispatch_command(struct nodei_role_wait *wait)
     }
     if (rc == BASE_OK && !atomic_load(&api->node->backend))
         rc = nodei_cluster_check_ready(api->node, &err);
-    if (rc == BASE_OK)
-        rc = split_args(command, args, &err);
     if (rc == BASE_OK)
         rc = queue_command(api, command, &err);
     if (rc != BASE_OK) {

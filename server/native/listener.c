@@ -355,7 +355,31 @@ static void report_prepared(struct nodei_cluster *cluster, uint64_t *count, uint
     serveri_native_list_prepared(serveri_native_get_state(cluster), count, evicted, each, ctx);
 }
 
-static const struct nodei_client_stats_ops view = {report_stats, report_clients, report_prepared};
+static bool is_listening(struct nodei_cluster *cluster)
+{
+    return serveri_native_port(serveri_native_get_state(cluster)) != 0;
+}
+
+static int set_listening(struct nodei_cluster *cluster, bool listens, struct base_err *err)
+{
+    struct serveri_native *native = serveri_native_get_state(cluster);
+    if (listens == is_listening(cluster))
+        return BASE_OK;
+    if (listens) {
+        int rc = net_stream_server_resume(native->server, err);
+        if (rc != BASE_OK)
+            return rc;
+        nodei_native_announce(cluster->node, cluster->repl, serveri_native_port(native));
+    } else {
+        serveri_native_stop(native);
+    }
+    base_logf(cluster->node->log, BASE_LOG_INFO, "%s serving CQL at the operator's request",
+              listens ? "resumed" : "stopped");
+    return BASE_OK;
+}
+
+static const struct nodei_client_stats_ops view = {is_listening, set_listening, report_stats,
+                                                   report_clients, report_prepared};
 
 /* Opens the listener when the node becomes a member and stops it when the node has drained. A
  * daemon exits if it cannot open the listener. */

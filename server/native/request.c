@@ -712,11 +712,24 @@ static int begin_trace(struct serveri_native_request *r, struct base_err *err)
     return rc;
 }
 
-/* Traces the request because the client set the tracing flag (`requested`), sent an OpenTelemetry
- * `parent` span, or both. */
+/* Returns true with the probability that settraceprobability has set. */
+static bool should_sample(const struct nodei_cluster *cluster)
+{
+    uint32_t random;
+    if (cluster->trace_probability <= 0)
+        return false;
+    node_random(&random, sizeof random);
+    return random < cluster->trace_probability * ((double)UINT32_MAX + 1);
+}
+
+/* Traces the request if the client set the tracing flag (`requested`), if it sent an OpenTelemetry
+ * `parent` span, or if the request is sampled. */
 static void trace_request(struct serveri_native_request *r, bool requested,
                           const struct nodei_span_parent *parent)
 {
+    const bool is_stored = requested || should_sample(r->conn->native->node->cluster);
+    if (!is_stored && !parent)
+        return;
     struct base_err err = {0};
     if (begin_trace(r, &err) != BASE_OK) {
         base_logf(r->conn->native->node->log, BASE_LOG_WARN, "a request could not be traced: %s",
@@ -725,7 +738,7 @@ static void trace_request(struct serveri_native_request *r, bool requested,
     }
     r->has_tracing_id = requested;
     if (parent)
-        nodei_trace_export(r->client, parent, !requested);
+        nodei_trace_export(r->client, parent, !is_stored);
 }
 
 /* Strips the custom payload from `m`. Only the key `traceparent` is interpreted. */
@@ -781,8 +794,7 @@ void serveri_request_handle(struct serveri_native_conn *conn, struct cql_message
         serveri_request_end(r);
         return;
     }
-    if (m->flags & CQL_FLAG_TRACING || has_parent)
-        trace_request(r, m->flags & CQL_FLAG_TRACING, has_parent ? &parent : NULL);
+    trace_request(r, m->flags & CQL_FLAG_TRACING, has_parent ? &parent : NULL);
     drive_request(r, false);
 }
 

@@ -39,7 +39,7 @@ static int admin(const char *command, const char *a, const char *b)
         OK(base_json_next(&reader, &token, &fixture.err));
         OK(base_json_value(&reader, &token, &value, &fixture.err));
         ck_assert_uint_eq(value.len, json.len);
-        OK(node_admin_render(command, base_buf_view(&json), &text, &fixture.err));
+        OK(node_admin_render(command, base_buf_view(&json), false, &text, &fixture.err));
         OK(base_buf_put_u8(&text, 0));
         text.len--;
     } else {
@@ -126,11 +126,13 @@ START_TEST(mistakes_are_explained)
     FAILS(BASE_E_NOTFOUND, admin("compact", "lab", "reading"));
     SAYS("table lab.reading does not exist");
     FAILS(BASE_E_NOTFOUND, admin("tablestats", "lab.x", NULL));
-    FAILS(BASE_E_INVALID, admin("info", "x", NULL));
-    ck_assert_int_ne(node_admin_render("info", BASE_SLICE_LIT("{\"id\":"), &text, &fixture.err), 0);
-    ck_assert_int_ne(node_admin_render("tablestats", BASE_SLICE_LIT("[1]"), &text, &fixture.err),
+    FAILS(BASE_E_SYNTAX, admin("info", "x", NULL));
+    ck_assert_int_ne(
+        node_admin_render("info", BASE_SLICE_LIT("{\"id\":"), false, &text, &fixture.err), 0);
+    ck_assert_int_ne(
+        node_admin_render("tablestats", BASE_SLICE_LIT("[1]"), false, &text, &fixture.err), 0);
+    ck_assert_int_ne(node_admin_render("info", BASE_SLICE_LIT("{}"), false, &text, &fixture.err),
                      0);
-    ck_assert_int_ne(node_admin_render("info", BASE_SLICE_LIT("{}"), &text, &fixture.err), 0);
 }
 END_TEST
 

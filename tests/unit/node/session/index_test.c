@@ -36,7 +36,7 @@ static const char *admin(const char *command, const char *arg)
     base_buf_reset(&json);
     base_buf_reset(&text);
     OK(node_admin(fixture.node, command, &arg, arg ? 1 : 0, &json, &fixture.err));
-    OK(node_admin_render(command, base_buf_view(&json), &text, &fixture.err));
+    OK(node_admin_render(command, base_buf_view(&json), false, &text, &fixture.err));
     OK(base_buf_put_u8(&text, 0));
     return (const char *)text.data;
 }

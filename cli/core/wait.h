@@ -1,0 +1,19 @@
+/* Messages and the time limit of a command that waits. Only the main thread may call these
+ * functions, and waits cannot be nested. */
+#ifndef CLI_CORE_WAIT_H
+#define CLI_CORE_WAIT_H
+
+struct cli_options;
+
+/* Begins a wait for `what`, such as "repair on 10.0.0.1:7000". `outcome` is a clause that tells the
+ * user whether the operation continues without this program. Both texts are copied.
+ *
+ * Until cli_wait_end(), SIGALRM is in use, and the program reports these events on stderr:
+ *  - After a few seconds, it says what it is waiting for, unless --json was given.
+ *  - When --timeout expires, it prints `outcome` and exits with CLI_FAILED.
+ *  - On SIGINT or SIGTERM, it prints `outcome` and is then terminated by that signal. */
+void cli_wait_begin(const struct cli_options *options, const char *what, const char *outcome);
+/* Ends the wait and restores the previous handling of the signals. */
+void cli_wait_end(void);
+
+#endif

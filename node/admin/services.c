@@ -1,0 +1,164 @@
+/* The nodetool commands that show and control a node's services: the native protocol (which
+ * nodetool calls "binary"), gossip, request tracing and the daemon itself. No setting that they
+ * change survives a restart. */
+#include <signal.h>
+#include <unistd.h>
+
+#include "node/admin/admin_private.h"
+#include "node/admin/render.h"
+#include "node/cluster/cluster.h"
+#include "node/core/core.h"
+#include "replication/replication.h"
+
+static int put_running(struct nodei_admin *call, bool is_running)
+{
+    base_json_open_object(&call->json);
+    nodei_admin_put_bool(call, "running", is_running);
+    base_json_close_object(&call->json);
+    return BASE_OK;
+}
+
+void nodei_show_running(struct nodei_renderer *l, struct base_slice json)
+{
+    nodei_put(l, "%s\n", nodei_is_true(json, "running") ? "running" : "not running");
+}
+
+int nodei_admin_statusgossip(struct nodei_admin *call)
+{
+    return put_running(call, nodei_is_clustered(call->node));
+}
+
+/* The native protocol. */
+
+/* The argument and the result of get_listening() and set_listening(). */
+struct listener_task {
+    struct nodei_admin *call;
+    bool listens;
+    int rc;
+};
+
+static void get_listening(void *ctx, struct repl *repl)
+{
+    struct listener_task *task = ctx;
+    struct nodei_cluster *cluster = task->call->node->cluster;
+    (void)repl;
+    task->listens = cluster->view && cluster->view->is_listening(cluster);
+}
+
+static void set_listening(void *ctx, struct repl *repl)
+{
+    struct listener_task *task = ctx;
+    struct nodei_cluster *cluster = task->call->node->cluster;
+    struct base_err *err = task->call->err;
+    if (!cluster->serves_clients && task->listens)
+        task->rc = base_err_set(err, BASE_E_CONFIG,
+                                "this node was started without the native protocol; restart it "
+                                "with start_native_transport: true");
+    else if (task->listens && (repl_stage(repl) == REPL_DRAINED || cluster->close_deadline_ns))
+        task->rc = base_err_set(err, BASE_E_STOPPED, "this node has been drained; restart it");
+    else if (cluster->view)
+        task->rc = cluster->view->set_listening(cluster, task->listens, err);
+    else if (cluster->serves_clients)
+        task->rc = base_err_set(err, BASE_E_STOPPED,
+                                "the native protocol starts when this node has joined its "
+                                "cluster; try again then");
+}
+
+int nodei_admin_statusbinary(struct nodei_admin *call)
+{
+    struct listener_task task = {.call = call};
+    int rc = nodei_is_clustered(call->node)
+                 ? nodei_run_on_loop(call->node, get_listening, &task, call->err)
+                 : BASE_OK;
+    return rc == BASE_OK ? put_running(call, task.listens) : rc;
+}
+
+static int switch_listener(struct nodei_admin *call, bool listens)
+{
+    struct listener_task task = {.call = call, .listens = listens};
+    int rc = nodei_run_on_loop(call->node, set_listening, &task, call->err);
+    if (rc == BASE_OK)
+        rc = task.rc;
+    return rc == BASE_OK ? put_running(call, listens) : rc;
+}
+
+int nodei_admin_disablebinary(struct nodei_admin *call)
+{
+    return switch_listener(call, false);
+}
+
+int nodei_admin_enablebinary(struct nodei_admin *call)
+{
+    return switch_listener(call, true);
+}
+
+/* Request tracing. */
+
+struct probability_task {
+    struct node *node;
+    double probability;
+};
+
+static void get_probability(void *ctx, struct repl *repl)
+{
+    struct probability_task *task = ctx;
+    (void)repl;
+    task->probability = task->node->cluster->trace_probability;
+}
+
+static void set_probability(void *ctx, struct repl *repl)
+{
+    const struct probability_task *task = ctx;
+    (void)repl;
+    task->node->cluster->trace_probability = task->probability;
+}
+
+int nodei_admin_gettraceprobability(struct nodei_admin *call)
+{
+    struct probability_task task = {.node = call->node};
+    int rc = nodei_run_on_loop(call->node, get_probability, &task, call->err);
+    if (rc != BASE_OK)
+        return rc;
+    base_json_open_object(&call->json);
+    nodei_admin_put_double(call, "trace_probability", task.probability);
+    base_json_close_object(&call->json);
+    return BASE_OK;
+}
+
+int nodei_admin_settraceprobability(struct nodei_admin *call)
+{
+    char *end;
+    struct probability_task task = {call->node, strtod(call->args[0], &end)};
+    if (*end || end == call->args[0] || !(task.probability >= 0 && task.probability <= 1))
+        return base_err_set(call->err, BASE_E_SYNTAX,
+                            "invalid probability \"%s\": expected a number from 0 to 1",
+                            call->args[0]);
+    int rc = nodei_run_on_loop(call->node, set_probability, &task, call->err);
+    return rc == BASE_OK ? nodei_admin_gettraceprobability(call) : rc;
+}
+
+void nodei_show_traceprobability(struct nodei_renderer *l, struct base_slice json)
+{
+    const double probability = nodei_get_number(json, "trace_probability");
+    nodei_put(l,
+              probability > 0 && probability < 1 ? "Current trace probability: %g\n"
+                                                 : "Current trace probability: %.1f\n",
+              probability);
+}
+
+/* The daemon. */
+
+/* The daemon's main thread receives the signal and drains the node. The HTTP API sends the
+ * responses of running commands, including this one, before its listener closes. */
+int nodei_admin_stopdaemon(struct nodei_admin *call)
+{
+    if (!nodei_is_clustered(call->node) || !call->node->cluster->is_daemon)
+        return base_err_set(call->err, BASE_E_INVALID,
+                            "this node is embedded in an application, not run by `ringlet node`; "
+                            "stop the application instead");
+    kill(getpid(), SIGTERM);
+    base_json_open_object(&call->json);
+    nodei_admin_put_str(call, "result", "the node is shutting down");
+    base_json_close_object(&call->json);
+    return BASE_OK;
+}
