@@ -9,6 +9,14 @@ libvtab_la_SOURCES = \
 	vtab/cells.c \
 	vtab/cursor.c \
 	vtab/define.c \
+	vtab/definition/columns.c \
+	vtab/definition/defaults.c \
+	vtab/definition/definition.c \
+	vtab/definition/definition.h \
+	vtab/definition/options.c \
+	vtab/definition/parser.c \
+	vtab/definition/parser.h \
+	vtab/definition/types.c \
 	vtab/eponymous.c \
 	vtab/extension.c \
 	vtab/extension.h \
@@ -40,7 +48,7 @@ libvtab_la_SOURCES = \
 	vtab/sqlite/value.c \
 	vtab/sqlite/value.h \
 	vtab/vtab_private.h
-EXTRA_DIST += vtab/README.md vtab/sqlite/README.md
+EXTRA_DIST += vtab/README.md vtab/definition/README.md vtab/sqlite/README.md
 
 pkglib_LTLIBRARIES = ringlet.la
 ringlet_la_SOURCES =

@@ -157,23 +157,23 @@ static int deduct_earlier_increments(struct vtabi_write *w, int column, uint64_t
     return BASE_OK;
 }
 
-int vtabi_check_counter_insert(const struct vtabi_table *table, sqlite3_value **argv, int conflict,
-                               struct base_err *err)
+int vtabi_check_counter_insert(struct vtabi_write *w)
 {
-    const struct vtabi_binding *binding = table->binding;
+    const struct vtabi_table *table = w->table;
+    const struct vtabi_binding *binding = w->binding;
     bool any = false;
     if (!base_table_has_counters(binding->table))
         return BASE_OK;
-    if (conflict != SQLITE_ABORT)
-        return base_err_set(err, BASE_E_INVALID,
+    if (w->conflict != SQLITE_ABORT)
+        return base_err_set(w->err, BASE_E_INVALID,
                             "%s: INSERT OR … is not supported on counter tables; a plain INSERT "
                             "adds to the current value",
                             table->name);
     for (int i = 0; i < binding->cell_count && !any; i++)
-        any = sqlite3_value_type(argv[binding->cells[i]]) != SQLITE_NULL;
+        any = !vtabi_is_new_value_null(w, binding->cells[i]);
     return any ? BASE_OK
                : base_err_set(
-                     err, BASE_E_INVALID,
+                     w->err, BASE_E_INVALID,
                      "%s: a row of a counter table requires at least one non-NULL counter value",
                      table->name);
 }
@@ -198,6 +198,30 @@ bool vtabi_is_assigned(const struct vtabi_write *w, int column)
     if (has_differed)
         *has_differed |= differs;
     return has_differed ? *has_differed : differs;
+}
+
+void vtabi_get_new_value(struct vtabi_write *w, int column, struct base_sql_value *out)
+{
+    vtabi_value_get(w->argv[column], out);
+    /* A CSV file has an empty field for NULL, which an import passes as empty text. */
+    if (out->kind == BASE_SQL_TEXT && out->bytes.len == 0 && w->insert &&
+        !base_type_is_textual(vtabi_write_get_column(w, column)->type))
+        out->kind = BASE_SQL_NULL;
+    if (BASE_LIKELY(out->kind != BASE_SQL_NULL))
+        return;
+    const struct vtabi_declared_column *declared =
+        &w->table->declared[column - w->table->first_user_column];
+    if (declared->default_value.kind != VTABI_DEFAULT_NONE &&
+        (w->insert || (w->conflict == SQLITE_REPLACE && declared->is_not_null)))
+        vtabi_default_evaluate(&declared->default_value, node_wall_us() / 1000000, &w->current_time,
+                               out);
+}
+
+bool vtabi_is_new_value_null(struct vtabi_write *w, int column)
+{
+    struct base_sql_value value;
+    vtabi_get_new_value(w, column, &value);
+    return value.kind == BASE_SQL_NULL;
 }
 
 int vtabi_wrap_write_error(const struct vtabi_write *w, int column, int rc)
@@ -297,7 +321,7 @@ static int put_column(struct vtabi_write *w, struct base_row_builder *row, int c
                    ? put_counter(w, row, column, get_old_counter_value(w, column), wrote)
                    : BASE_OK;
     base_buf_reset(&w->w->value);
-    vtabi_value_get(w->argv[column], &sql);
+    vtabi_get_new_value(w, column, &sql);
     if (sql.kind == BASE_SQL_NULL && w->insert)
         return BASE_OK;
     if (sql.kind != BASE_SQL_NULL && !base_value_borrow_from_sql(c->type, &sql, &value)) {

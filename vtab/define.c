@@ -1,262 +1,53 @@
-/* Table definitions: parses the arguments of CREATE VIRTUAL TABLE and builds the declaration for
- * SQLite.
+/* Declares a table's columns to SQLite, and keeps the shadow table that records them for the attach
+ * form. vtab/definition/ parses the definition from which they come.
  *
- * A definition with columns is in the definition form, and one that only names an existing CQL
- * table is in the attach form.
- *
- * SQLite splits arguments at every comma outside parentheses and quotes, including those inside <>.
- * The arguments are therefore joined and split again by CQL's rules. Each item is an option (name =
- * 'value'), the name of an existing table to attach (lab.readings), or a column definition. */
+ * NOT NULL and DEFAULT are not declared. SQLite enforces neither for a virtual table, but it would
+ * take `x IS NULL` to be false, although CQL and expiry can leave such a column NULL. */
 #include "base/schema/schema.h"
 #include "vtab/sqlite/collation.h"
-#include "vtab/sqlite/token.h"
 #include "vtab/vtab_private.h"
 
-#include <ctype.h>
 #include <stdio.h>
 
-/* Takes the text up to the next comma outside all brackets, without surrounding blanks and
- * comments. Returns false at the end. */
-static bool next_item(struct base_slice *text, struct base_slice *item)
+/* Reconciling the definition with the schema. */
+
+bool vtabi_can_be_sql_key(const struct base_table *schema, const struct base_column *column)
 {
-    if (text->len == 0)
-        return false;
-    struct base_slice token = vtabi_next_token(text);
-    *item = base_slice(token.data, 0);
-    for (int depth = 0; token.len && !(token.data[0] == ',' && depth <= 0);
-         token = vtabi_next_token(text)) {
-        const uint8_t c = token.data[0];
-        depth += (c == '(' || c == '<') - (c == ')' || c == '>');
-        item->len = (size_t)(token.data + token.len - item->data);
-    }
-    return true;
+    return column && column->kind == BASE_COLUMN_PARTITION_KEY &&
+           schema->partition_key_count + schema->clustering_count == 1 &&
+           !base_table_has_counters(schema) && vtabi_can_identify_row(column->type);
 }
 
-/* Copies a token's text to the arena, removing its quotes and unescaping doubled quotes. If `fold`
- * is set, an unquoted word is converted to lower case. */
-static int unquote(struct base_arena *arena, struct base_slice token, bool fold,
-                   struct base_slice *out, struct base_err *err)
+bool vtabi_is_declared_as(const struct vtabi_declared_column *declared,
+                          const struct base_type *type)
 {
-    bool quoted = token.len >= 2 && (token.data[0] == '\'' || token.data[0] == '"');
-    uint8_t *text = base_arena_alloc(arena, token.len + 1);
-    size_t len = 0;
-    if (!text)
-        return base_err_no_memory(err, NULL);
-    for (size_t i = quoted ? 1 : 0; i < token.len - (quoted ? 1 : 0); i++) {
-        uint8_t c = token.data[i];
-        text[len++] = fold && !quoted ? (uint8_t)tolower(c) : c;
-        i += quoted && c == token.data[0];
-    }
-    text[len] = 0;
-    *out = base_slice(text, len);
-    return BASE_OK;
+    if (declared->is_datetime)
+        return type->kind == BASE_TYPE_TIMESTAMP;
+    return strcmp(declared->sql_type, vtabi_sql_type(type)) == 0 &&
+           strcmp(declared->collation, vtabi_collation_name(type)) == 0;
 }
 
-static bool is_identifier(struct base_slice token)
+struct vtabi_declared_column vtabi_describe_column(const struct base_table *schema,
+                                                   const struct base_column *column,
+                                                   const struct vtabi_declared_column *recorded,
+                                                   int recorded_count)
 {
-    return token.len &&
-           (token.data[0] == '"' || (vtabi_is_word_byte(token.data[0]) && !isdigit(token.data[0])));
-}
-
-/* Argument parsing. */
-
-/* Parses name = 'value'. Returns false if the item is not an option. */
-static bool parse_option(struct base_slice item, struct base_slice *name, struct base_slice *value)
-{
-    struct base_slice rest = item;
-    *name = vtabi_next_token(&rest);
-    struct base_slice equals = vtabi_next_token(&rest);
-    *value = vtabi_next_token(&rest);
-    return name->len && vtabi_token_is(equals, "=") && value->len;
-}
-
-static int set_option(struct base_arena *arena, struct base_slice name, struct base_slice value,
-                      struct vtabi_definition *out, struct base_err *err)
-{
-    if (vtabi_token_is(name, "allow_filtering")) {
-        out->allows_filtering = vtabi_token_is(value, "1");
-        if (out->allows_filtering || vtabi_token_is(value, "0"))
-            return BASE_OK;
-        return base_err_set(err, BASE_E_INVALID, "option allow_filtering must be 0 or 1");
-    }
-    if (value.data[0] != '\'' && value.data[0] != '"')
-        return base_err_set(err, BASE_E_INVALID, "option %.*s requires a quoted value",
-                            BASE_SLICE_ARG(name));
-    if (vtabi_token_is(name, "short_names")) {
-        out->long_names_only = vtabi_token_is(value, "'no'");
-        if (out->long_names_only || vtabi_token_is(value, "'yes'"))
-            return BASE_OK;
-        return base_err_set(err, BASE_E_INVALID, "short_names: 'yes' or 'no'");
-    }
-    if (vtabi_token_is(name, "keyspace"))
-        return unquote(arena, value, false, &out->keyspace, err);
-    if (vtabi_token_is(name, "with"))
-        return unquote(arena, value, false, &out->with, err);
-    if (vtabi_token_is(name, "table")) {
-        out->names_table = true;
-        return unquote(arena, value, false, &out->table, err);
-    }
-    if (!vtabi_token_is(name, "node"))
-        return base_err_set(
-            err, BASE_E_INVALID,
-            "unknown option %.*s; valid options: keyspace, table, with, node and short_names",
-            BASE_SLICE_ARG(name));
-    int rc = unquote(arena, value, false, &out->node_spec, err);
-    if (rc == BASE_OK && out->node_spec.len == 0)
-        rc = base_err_set(err, BASE_E_INVALID,
-                          "option node is empty; specify a directory or a cluster URL, "
-                          "http://HOST:PORT[,HOST:PORT…]");
-    return rc;
-}
-
-/* Parses an item that consists only of a table name, such as "lab.readings" or "readings". Sets
- * *is_attach to false for any other item. */
-static int parse_attach(struct base_arena *arena, struct base_slice item, bool *is_attach,
-                        struct vtabi_definition *out, struct base_err *err)
-{
-    struct base_slice rest = item;
-    struct base_slice first = vtabi_next_token(&rest), dot = vtabi_next_token(&rest),
-                      second = vtabi_next_token(&rest);
-    struct base_slice more = vtabi_next_token(&rest);
-    *is_attach =
-        is_identifier(first) &&
-        ((dot.len == 0) || (vtabi_token_is(dot, ".") && is_identifier(second) && !more.len));
-    if (!*is_attach)
-        return BASE_OK;
-    out->attach = true;
-    out->names_table = true;
-    int rc = BASE_OK;
-    if (dot.len)
-        rc = unquote(arena, first, true, &out->keyspace, err);
-    return rc == BASE_OK ? unquote(arena, dot.len ? second : first, true, &out->table, err) : rc;
-}
-
-/* Joins the module's arguments with commas. The first three, which name the module, database and
- * table, are skipped. */
-static int join_arguments(struct base_arena *arena, int argc, const char *const *argv,
-                          struct base_slice *out, struct base_err *err)
-{
-    struct base_buf joined;
-    base_buf_init(&joined, VTABI_BUF_MAX);
-    int rc = BASE_OK;
-    for (int i = 3; i < argc && rc == BASE_OK; i++) {
-        if (i > 3)
-            rc = base_buf_put_u8(&joined, ',');
-        if (rc == BASE_OK)
-            rc = base_buf_put_str(&joined, argv[i]);
-    }
-    if (rc == BASE_OK)
-        rc = base_arena_copy(arena, base_buf_view(&joined), out);
-    base_buf_fini(&joined);
-    return rc == BASE_OK ? rc : base_err_set(err, rc, "arguments: %s", base_err_describe(rc));
-}
-
-/* Fills in the names that the definition omits from SQLite's table and database names. They are
- * converted to lower case, as CQL does for unquoted names. */
-static int apply_default_names(struct base_arena *arena, const char *const *argv,
-                               struct vtabi_definition *out, struct base_err *err)
-{
-    int rc = BASE_OK;
-    if (out->table.len == 0)
-        rc = unquote(arena, base_slice_str(argv[2]), true, &out->table, err);
-    if (rc != BASE_OK || out->keyspace.len)
-        return rc;
-    if (strcmp(argv[1], "main") != 0 && strcmp(argv[1], "temp") != 0)
-        return unquote(arena, base_slice_str(argv[1]), true, &out->keyspace, err);
-    return base_err_set(
-        err, BASE_E_INVALID,
-        "no keyspace specified; use ringlet(keyspace='…', …) or ringlet(keyspace.%s)", argv[2]);
-}
-
-int vtabi_definition_parse(struct base_arena *arena, int argc, const char *const *argv,
-                           struct vtabi_definition *out, struct base_err *err)
-{
-    struct base_slice text, item;
-    struct base_buf columns;
-    *out = (struct vtabi_definition){0};
-    int rc = join_arguments(arena, argc, argv, &text, err);
-    base_buf_init(&columns, VTABI_BUF_MAX);
-    while (rc == BASE_OK && next_item(&text, &item)) {
-        struct base_slice name, value;
-        bool is_attach = false;
-        if (item.len == 0)
-            continue;
-        if (parse_option(item, &name, &value)) {
-            rc = set_option(arena, name, value, out, err);
-            continue;
+    struct vtabi_declared_column declared = {.name = column->name};
+    bool has_recorded_type = false;
+    for (int i = 0; i < recorded_count; i++) {
+        if (base_slice_equal(recorded[i].name, column->name)) {
+            declared = recorded[i];
+            has_recorded_type = vtabi_is_declared_as(&declared, column->type);
         }
-        rc = parse_attach(arena, item, &is_attach, out, err);
-        if (rc == BASE_OK && !is_attach && columns.len)
-            rc = base_buf_put(&columns, ", ", 2);
-        if (rc == BASE_OK && !is_attach)
-            rc = base_buf_put_slice(&columns, item);
     }
-    if (rc == BASE_OK)
-        rc = base_arena_copy(arena, base_buf_view(&columns), &out->columns);
-    if (rc == BASE_OK)
-        rc = apply_default_names(arena, argv, out, err);
-    if (rc == BASE_OK && out->columns.len == 0)
-        out->attach = true;
-    if (rc == BASE_OK && out->attach && out->columns.len)
-        rc = base_err_set(err, BASE_E_SYNTAX,
-                          "%.*s: a name without a type attaches an existing table and cannot be "
-                          "combined with columns; a column requires a type",
-                          BASE_SLICE_ARG(out->table));
-    base_buf_fini(&columns);
-    return rc;
-}
-
-/* Deriving columns from the definition's text. */
-
-const char *vtabi_sql_type(const struct base_type *type)
-{
-    const enum base_sql_kind sql = base_type_traits[type->kind]->sql;
-    return sql == BASE_SQL_INTEGER ? "INTEGER"
-           : sql == BASE_SQL_REAL  ? "REAL"
-           : sql == BASE_SQL_BLOB  ? "BLOB"
-                                   : "TEXT";
-}
-
-/* Returns the type of a column definition, without a trailing STATIC or PRIMARY KEY. */
-static struct base_slice extract_type_text(struct base_slice rest)
-{
-    struct base_slice scan = rest, token;
-    while ((token = vtabi_next_token(&scan)).len)
-        if (vtabi_token_is(token, "static") || vtabi_token_is(token, "primary"))
-            return base_slice(rest.data, (size_t)(token.data - rest.data));
-    return rest;
-}
-
-int vtabi_definition_parse_columns(struct base_arena *arena, struct base_slice definitions,
-                                   struct vtabi_declared_column **out, int *count,
-                                   struct base_err *err)
-{
-    struct base_slice text = definitions, item;
-    size_t n = 0;
-    *count = 0;
-    while (next_item(&text, &item))
-        n++;
-    *out = base_arena_alloc(arena, (n + 1) * sizeof **out);
-    if (!*out)
-        return base_err_no_memory(err, NULL);
-    text = definitions;
-    while (next_item(&text, &item)) {
-        const struct base_type *type;
-        struct base_slice rest = item, name = vtabi_next_token(&rest), peek = rest;
-        if (!is_identifier(name) ||
-            (vtabi_token_is(name, "primary") && vtabi_token_is(vtabi_next_token(&peek), "key")))
-            continue;
-        struct vtabi_declared_column *column = &(*out)[(*count)++];
-        int rc = unquote(arena, name, true, &column->name, err);
-        if (rc != BASE_OK)
-            return rc;
-        /* A type that does not parse without the schema is user-defined, and is declared as
-         * TEXT. */
-        rc = base_type_parse(arena, extract_type_text(rest), NULL, &type, NULL);
-        column->sql_type = rc == BASE_OK ? vtabi_sql_type(type) : "TEXT";
-        column->collation = rc == BASE_OK ? vtabi_collation_name(type) : "BINARY";
+    if (!has_recorded_type) {
+        declared.sql_type = vtabi_sql_type(column->type);
+        declared.collation = vtabi_collation_name(column->type);
+        declared.written_type.len = 0;
+        declared.is_datetime = false;
     }
-    return BASE_OK;
+    declared.is_sql_key &= vtabi_can_be_sql_key(schema, column);
+    return declared;
 }
 
 /* The declaration. */
@@ -340,6 +131,17 @@ static int set_allow_filtering_name(struct vtabi_table *table,
     return copy ? BASE_OK : base_err_no_memory(err, NULL);
 }
 
+static int declare_user_column(const struct vtabi_declared_column *column, struct base_buf *sql)
+{
+    const struct base_slice type =
+        column->written_type.len ? column->written_type : base_slice_str(column->sql_type);
+    const int rc = base_put_quoted(sql, vtabi_get_sql_name(column));
+    return rc == BASE_OK
+               ? base_buf_printf(sql, " %.*s COLLATE %s%s, ", BASE_SLICE_ARG(type),
+                                 column->collation, column->is_sql_key ? " PRIMARY KEY" : "")
+               : rc;
+}
+
 /* With more user columns than this, the hidden columns are declared first. The planner detects a
  * use of allow_filtering in SQLite's colUsed mask, which has separate bits only for the first 63
  * columns. */
@@ -358,11 +160,12 @@ int vtabi_declare_table(struct vtabi_table *table, const struct vtabi_declared_c
     table->column_count = count;
     table->first_user_column = next;
     next += count;
+    table->sql_key_column = -1;
     for (int i = 0; rc == BASE_OK && i < count; i++) {
-        rc = base_put_quoted(&sql, columns[i].name);
-        if (rc == BASE_OK)
-            rc = base_buf_printf(&sql, " %s COLLATE %s, ", columns[i].sql_type,
-                                 columns[i].collation);
+        rc = declare_user_column(&columns[i], &sql);
+        table->has_not_null |= columns[i].is_not_null;
+        if (columns[i].is_sql_key)
+            table->sql_key_column = table->first_user_column + i;
     }
     if (rc == BASE_OK && !wide)
         rc = declare_hidden_columns(table, columns, count, &next, &sql);
@@ -375,7 +178,8 @@ int vtabi_declare_table(struct vtabi_table *table, const struct vtabi_declared_c
     if (rc == BASE_OK)
         rc = put_unique_name(columns, count, "ringlet_key", &sql);
     if (rc == BASE_OK)
-        rc = base_buf_printf(&sql, " BLOB HIDDEN PRIMARY KEY) WITHOUT ROWID%c", 0);
+        rc = base_buf_printf(&sql, " BLOB HIDDEN%s) WITHOUT ROWID%c",
+                             table->sql_key_column < 0 ? " PRIMARY KEY" : "", 0);
     if (rc == BASE_OK && sqlite3_declare_vtab(table->host->db, (const char *)sql.data) != SQLITE_OK)
         rc = base_err_set(err, BASE_E_INVALID, "%s", sqlite3_errmsg(table->host->db));
     else if (rc != BASE_OK)
@@ -574,51 +378,4 @@ int vtabi_shadow_drop(const struct vtabi_table *table, struct base_err *err)
         return fail_collision("drop", table, table->name, err);
     return vtabi_exec(table->host->db, err, "DROP TABLE \"%w\".\"%w_columns\"", table->schema,
                       table->name);
-}
-
-/* Spelling suggestions. */
-
-/* Offers the names of all columns, keyspaces, types and table options, and of the tables in the
- * definition's keyspace, as corrections for the misspelled word in `n`. */
-static void offer_spelling_candidates(struct base_nearest *n,
-                                      const struct vtabi_definition *definition,
-                                      const struct base_schema *schema)
-{
-    struct base_slice text = definition->columns, item;
-    while (next_item(&text, &item))
-        base_nearest_offer(n, vtabi_next_token(&item));
-    for (size_t k = 0; schema && k < schema->keyspace_count; k++) {
-        const struct base_keyspace *keyspace = &schema->keyspaces[k];
-        base_nearest_offer(n, keyspace->name);
-        for (size_t t = 0; t < keyspace->table_count; t++)
-            if (base_slice_equal(keyspace->name, definition->keyspace))
-                base_nearest_offer(n, keyspace->tables[t]->name);
-    }
-    for (size_t i = 0; i < BASE_TYPE_KINDS; i++)
-        if (base_type_traits[i] && base_type_traits[i]->name)
-            base_nearest_offer(n, base_slice_str(base_type_traits[i]->name));
-    for (size_t i = 0; i < base_table_option_count; i++)
-        base_nearest_offer(n, base_slice_str(base_table_option_list[i].name));
-}
-
-void vtabi_definition_suggest_spelling(const struct vtabi_definition *definition,
-                                       const struct base_schema *schema, struct base_err *err)
-{
-    const char *text = base_err_text(err);
-    const uint8_t *p = (const uint8_t *)text, *end = p + strlen(text);
-    for (uint8_t before = 0; p < end; before = *p++) {
-        const uint8_t *word = p;
-        while (p < end && vtabi_is_word_byte(*p))
-            p++;
-        struct base_nearest n = base_nearest_begin(base_slice(word, (size_t)(p - word)));
-        if ((before == '\'' || before == '.') && n.word.len > 1)
-            offer_spelling_candidates(&n, definition, schema);
-        if (n.found.len && n.distance > 0) {
-            base_err_set(err, base_err_code(err), "%s: did you mean %.*s?", text,
-                         BASE_SLICE_ARG(n.found));
-            return;
-        }
-        if (p == end)
-            return;
-    }
 }

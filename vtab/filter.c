@@ -64,10 +64,20 @@ bool vtabi_may_compare_as_number(const struct vtabi_table *table, const struct b
             vtabi_is_join_column(table->host->db, column->name));
 }
 
+static bool is_datetime(const struct vtabi_table *table, const struct base_column *column)
+{
+    return column->type->kind == BASE_TYPE_TIMESTAMP &&
+           vtabi_get_declaration(table, column)->is_datetime;
+}
+
 /* Returns the storage class of a second SQL form that the type accepts for its values, such as TEXT
  * 'true' for a boolean or a BLOB for a UUID. Returns 0 if there is none. */
-int vtabi_alternative_storage_class(const struct base_type *type)
+int vtabi_alternative_storage_class(const struct vtabi_table *table,
+                                    const struct base_column *column)
 {
+    const struct base_type *type = column->type;
+    if (is_datetime(table, column))
+        return SQLITE_INTEGER; /* without TEXT affinity, milliseconds never reach the collation */
     if (type->kind == BASE_TYPE_UUID || type->kind == BASE_TYPE_TIMEUUID)
         return SQLITE_BLOB;
     return type->kind == BASE_TYPE_BOOLEAN || type->kind == BASE_TYPE_BLOB ? SQLITE_TEXT : 0;
@@ -118,6 +128,9 @@ int vtabi_convert_operand(const struct vtabi_table *table, const struct base_col
         rc = convert_text_for_float_column(column->type, sql.bytes, operand, out, err);
     if (rc != BASE_OK)
         return vtabi_wrap_column_error(table, column, rc, err);
+    if (*operand == BASE_OPERAND_ROUNDED_DOWN && sqlite3_value_type(in) == SQLITE_TEXT &&
+        is_datetime(table, column))
+        *operand = BASE_OPERAND_EXACT; /* truncated to milliseconds, as in a write */
     if (*operand == BASE_OPERAND_ABOVE_ALL && column->type->kind == BASE_TYPE_BLOB)
         *operand = BASE_OPERAND_BELOW_ALL; /* numbers and text sort before every blob */
     return BASE_OK;
@@ -228,7 +241,7 @@ static int set_single_operand(const struct vtabi_table *table, struct vtabi_filt
         return rc;
     if (filter->op == '!')
         filter->ignored = operand != BASE_OPERAND_EXACT ||
-                          sqlite3_value_type(in) != vtabi_alternative_storage_class(column->type);
+                          sqlite3_value_type(in) != vtabi_alternative_storage_class(table, column);
     else
         adjust_filter(filter, operand);
     filter->operands = sqlite3_malloc64(sizeof filter->operands[0]);

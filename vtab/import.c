@@ -2,7 +2,6 @@
  * every table of the keyspace, in an attached in-memory database of that name. A later call adds
  * new tables, recreates those whose columns have changed, and drops those that no longer exist. */
 #include "base/schema/schema.h"
-#include "vtab/sqlite/collation.h"
 #include "vtab/vtab_private.h"
 
 #include <unistd.h>
@@ -35,8 +34,7 @@ static bool has_same_columns(const struct vtabi_table *imported, const struct ba
             return false;
         const struct vtabi_declared_column *declared = &imported->declared[count++];
         if (!base_slice_equal(declared->name, column->name) ||
-            strcmp(declared->sql_type, vtabi_sql_type(column->type)) != 0 ||
-            strcmp(declared->collation, vtabi_collation_name(column->type)) != 0)
+            !vtabi_is_declared_as(declared, column->type))
             return false;
     }
     return count == imported->column_count;

@@ -152,7 +152,7 @@ static bool has_collation_of_row_value(const struct planner *p, int i, const cha
     for (int k = 0; k < i; k++) {
         const struct base_column *first = constrained_column(p, k);
         if (first && p->info->aConstraint[k].op == SQLITE_INDEX_CONSTRAINT_EQ &&
-            sqlite3_stricmp(vtabi_collation_name(first->type), collation) == 0)
+            sqlite3_stricmp(vtabi_get_declaration(p->table, first)->collation, collation) == 0)
             return true;
     }
     return false;
@@ -171,7 +171,7 @@ static bool compares_by_type(const struct planner *p, int i)
         /* NaN and Infinity appear in SQL as text, so the collation affects their order. */
         return sqlite3_stricmp(collation, "BINARY") == 0;
     if (strcmp(vtabi_sql_type(column->type), "TEXT") != 0 ||
-        sqlite3_stricmp(collation, vtabi_collation_name(column->type)) == 0)
+        sqlite3_stricmp(collation, vtabi_get_declaration(p->table, column)->collation) == 0)
         return true;
     /* The column's type has its own collation, yet SQLite reports BINARY. That usually comes from
      * another table's column on the left of a join condition. Such an equality is still compared by
@@ -256,7 +256,7 @@ static bool use_constraint(struct planner *p, int i)
         const char *collation = sqlite3_vtab_collation(p->info, i);
         p->notes.assumes_row_value |=
             sqlite3_stricmp(collation, "BINARY") != 0 &&
-            sqlite3_stricmp(collation, vtabi_collation_name(column->type)) != 0;
+            sqlite3_stricmp(collation, vtabi_get_declaration(p->table, column)->collation) != 0;
     }
     pass_operand(p, i);
     p->info->aConstraintUsage[i].omit = is_evaluated_exactly(p, i);
@@ -457,7 +457,7 @@ static const char *choose_filter_op(const struct planner *p, int i)
         column->type->kind == BASE_TYPE_DURATION || !p->info->aConstraint[i].usable)
         return NULL;
     if (op == SQLITE_INDEX_CONSTRAINT_NE) {
-        const int other = vtabi_alternative_storage_class(column->type);
+        const int other = vtabi_alternative_storage_class(p->table, column);
         sqlite3_value *literal = literal_operand(p, i);
         return other && (!literal || sqlite3_value_type(literal) == other) ? "!" : NULL;
     }

@@ -383,6 +383,18 @@ int vtabi_row_get_sql_value(struct vtabi_row *row, const struct base_column *col
     return rc;
 }
 
+int vtabi_row_get_datetime(struct vtabi_row *row, const struct base_column *column,
+                           struct base_sql_value *out, struct base_err *err)
+{
+    const int rc = vtabi_row_get_sql_value(row, column, out, err);
+    if (rc != BASE_OK || out->kind == BASE_SQL_NULL)
+        return rc;
+    BASE_ASSERT(column->type->kind == BASE_TYPE_TIMESTAMP && out->bytes.data == row->scratch.data);
+    row->scratch.data[out->bytes.len - strlen("THH:MM:SS.SSSZ")] = ' ';
+    out->bytes.len -= strlen("Z");
+    return BASE_OK;
+}
+
 int vtabi_row_put_key(struct vtabi_row *row, struct base_buf *out, struct base_err *err)
 {
     const struct base_table *table = row->binding->table;

@@ -89,10 +89,10 @@ static int check_declaration(const struct vtabi_table *table,
                              const struct vtabi_declared_column *declared,
                              const struct base_column *column, struct base_err *err)
 {
+    if (vtabi_is_declared_as(declared, column->type))
+        return BASE_OK;
     const char *sql_type = vtabi_sql_type(column->type),
                *collation = vtabi_collation_name(column->type);
-    if (strcmp(declared->sql_type, sql_type) == 0 && strcmp(declared->collation, collation) == 0)
-        return BASE_OK;
     return base_err_set(err, BASE_E_STALE,
                         "column %s.%.*s is declared as %s COLLATE %s, but %.*s.%.*s needs %s "
                         "COLLATE %s: DROP TABLE %s, which keeps its data, and create it again",
@@ -151,7 +151,9 @@ static int binding_fill(struct vtabi_binding *b, const struct vtabi_table *table
             break;
         }
     }
-    if (keys != b->table->partition_key_count + b->table->clustering_count)
+    const int sql_key = table->sql_key_column - table->first_user_column;
+    if (keys != b->table->partition_key_count + b->table->clustering_count ||
+        (sql_key >= 0 && !vtabi_can_be_sql_key(b->table, b->columns[sql_key])))
         return base_err_set(err, BASE_E_STALE,
                             "the primary key of %.*s.%.*s has changed; open the database again",
                             BASE_SLICE_ARG(table->keyspace), BASE_SLICE_ARG(table->cql_name));
@@ -297,7 +299,16 @@ struct base_slice vtabi_column_name(const struct vtabi_table *table, int column)
 {
     int index = column - table->first_user_column;
     BASE_ASSERT(index >= 0 && index < table->column_count);
-    return table->columns[index];
+    return vtabi_get_sql_name(&table->declared[index]);
+}
+
+const struct vtabi_declared_column *vtabi_get_declaration(const struct vtabi_table *table,
+                                                          const struct base_column *column)
+{
+    BASE_ASSERT(column->id < table->binding->id_count);
+    const int index = table->binding->declared_by_id[column->id] - table->first_user_column;
+    BASE_ASSERT(index >= 0 && index < table->column_count);
+    return &table->declared[index];
 }
 
 /* Create and connect. */
@@ -306,7 +317,8 @@ static void writer_for_each_buffer(struct vtabi_writer *writer, void (*apply)(st
 {
     struct base_buf *bufs[] = {&writer->value,     &writer->pk,         &writer->pkey,
                                &writer->ckey,      &writer->originals,  &writer->row,
-                               &writer->condition, &writer->static_row, &writer->mutation};
+                               &writer->condition, &writer->static_row, &writer->mutation,
+                               &writer->old_key};
     for (size_t i = 0; i < BASE_COUNT(bufs); i++)
         apply(bufs[i]);
 }
@@ -361,6 +373,19 @@ static struct vtabi_table *table_new(struct vtabi_host *host, const char *const 
     return table;
 }
 
+/* Returns the definition's columns in CQL, for the user-defined types that exist now. */
+static int translate_columns(struct vtabi_table *table, const struct vtabi_definition *definition,
+                             struct base_slice *out, struct base_err *err)
+{
+    int rc = node_refresh_schema(table->link->session, false, err);
+    if (rc != BASE_OK)
+        return rc;
+    struct base_schema *schema = node_schema(table->link->node);
+    rc = vtabi_definition_resolve_types(&table->arena, definition, schema, out, err);
+    base_schema_release(schema);
+    return rc;
+}
+
 /* Opens the link. In the definition form, also creates the CQL table or checks that the existing
  * one matches the definition. */
 static int create_in_node(struct vtabi_table *table, const struct vtabi_definition *definition,
@@ -370,8 +395,12 @@ static int create_in_node(struct vtabi_table *table, const struct vtabi_definiti
     int rc = vtabi_link_open(table->link, NULL, 0, true, err);
     if (rc != BASE_OK || definition->attach)
         return rc;
-    return node_create_table(table->link->session, table->keyspace, table->cql_name,
-                             definition->columns, definition->with, &attached, err);
+    struct base_slice columns;
+    rc = translate_columns(table, definition, &columns, err);
+    if (rc != BASE_OK)
+        return rc;
+    return node_create_table(table->link->session, table->keyspace, table->cql_name, columns,
+                             definition->with, &attached, err);
 }
 
 /* Opens the link for xConnect. If the link is a cluster that is not connected yet and the shadow
@@ -387,8 +416,8 @@ static int connect_to_node(struct vtabi_table *table, const struct vtabi_shadow 
 }
 
 /* Returns the columns in the node's schema, ordered by id and allocated in the table's arena. */
-static int get_schema_columns(struct vtabi_table *table, struct vtabi_declared_column **out,
-                              int *count, struct base_err *err)
+static int get_schema_columns(struct vtabi_table *table, const struct vtabi_shadow *recorded,
+                              struct vtabi_declared_column **out, int *count, struct base_err *err)
 {
     struct base_schema *schema;
     const struct base_table *found;
@@ -402,8 +431,7 @@ static int get_schema_columns(struct vtabi_table *table, struct vtabi_declared_c
         if (!column)
             continue;
         struct vtabi_declared_column *declared = &(*out)[(*count)++];
-        declared->sql_type = vtabi_sql_type(column->type);
-        declared->collation = vtabi_collation_name(column->type);
+        *declared = vtabi_describe_column(found, column, recorded->columns, recorded->count);
         rc = base_arena_copy(&table->arena, column->name, &declared->name);
     }
     base_schema_release(schema);
@@ -477,12 +505,10 @@ static int find_columns(struct vtabi_table *table, const struct vtabi_definition
                         bool create, struct vtabi_declared_column **columns, int *count,
                         struct base_err *err)
 {
-    struct vtabi_shadow recorded = {0};
+    struct vtabi_shadow recorded = {.columns = definition->declared,
+                                    .count = definition->column_count};
     int rc = BASE_OK;
-    if (!definition->attach)
-        rc = vtabi_definition_parse_columns(&table->arena, definition->columns, &recorded.columns,
-                                            &recorded.count, err);
-    else if (!create)
+    if (definition->attach && !create)
         rc = vtabi_shadow_read(table, &recorded, err);
     if (rc != BASE_OK)
         return rc;
@@ -491,7 +517,7 @@ static int find_columns(struct vtabi_table *table, const struct vtabi_definition
         rc = create ? create_in_node(table, definition, err)
                     : connect_to_node(table, &recorded, err);
     if (rc == BASE_OK)
-        rc = get_schema_columns(table, columns, count, err);
+        rc = get_schema_columns(table, &recorded, columns, count, err);
     if (rc == BASE_OK) {
         order_as_recorded(&recorded, *columns, *count);
     } else if (create) {
@@ -532,6 +558,7 @@ static int table_setup(struct vtabi_table *table, int argc, const char *const *a
     table->attached = definition.attach;
     table->long_names_only = definition.long_names_only;
     table->allows_filtering = definition.allows_filtering;
+    table->rejects_duplicates = definition.rejects_duplicates;
     rc = find_columns(table, &definition, create, &columns, &count, err);
     if (rc == BASE_OK)
         rc = store_declared_columns(table, columns, count);

@@ -11,7 +11,8 @@
  *    keep their values and expiry times.
  * 3. UPDATE ... FROM is recognized by the new key argument, which a plain UPDATE leaves unchanged.
  *    It needs the help of vtab/sqlite/update_from.h, and a savepoint of our own, because SQLite
- *    opens none for it.
+ *    opens none for it. If SQLite knows a user column as the primary key, a plain UPDATE of that
+ *    column looks the same, and the same treatment does it no harm.
  * 4. Each row takes its own timestamp, in order, so that the last of two writes to one key wins. */
 #include "vtab/vtab_private.h"
 
@@ -34,11 +35,27 @@ static int fail_column(const struct vtabi_write *w, int column, const char *text
 }
 
 /* Marks the error as a constraint violation, to which a conflict clause such as OR IGNORE applies.
- * Returns `rc`. */
-static int fail_constraint(struct vtabi_write *w, int rc)
+ * `sqlite_rc` is SQLITE_CONSTRAINT or one of its extended codes. Returns `rc`. */
+static int fail_constraint(struct vtabi_write *w, int sqlite_rc, int rc)
 {
-    w->sqlite_rc = SQLITE_CONSTRAINT;
+    w->sqlite_rc = sqlite_rc;
     return rc;
+}
+
+/* Returns a constraint error, with SQLite's message, if the statement would write NULL to a NOT
+ * NULL column. */
+static int check_not_null(struct vtabi_write *w)
+{
+    for (int i = 0; w->table->has_not_null && i < w->table->column_count; i++) {
+        const int column = i + w->table->first_user_column;
+        if (w->table->declared[i].is_not_null && w->binding->columns[i] &&
+            vtabi_is_assigned(w, column) && vtabi_is_new_value_null(w, column))
+            return fail_constraint(
+                w, SQLITE_CONSTRAINT_NOTNULL,
+                base_err_set(w->err, BASE_E_INVALID, "NOT NULL constraint failed: %s.%.*s",
+                             w->table->name, BASE_SLICE_ARG(vtabi_column_name(w->table, column))));
+    }
+    return BASE_OK;
 }
 
 /* Hidden columns. */
@@ -97,11 +114,12 @@ static bool is_serial(int consistency)
     return consistency == BASE_CL_SERIAL || consistency == BASE_CL_LOCAL_SERIAL;
 }
 
-/* Returns true for INSERT OR IGNORE, OR FAIL and OR ROLLBACK. */
+/* Returns true for INSERT OR IGNORE, OR FAIL and OR ROLLBACK, and for a plain INSERT if the primary
+ * key has ON CONFLICT ABORT. */
 static bool is_conditional_insert(const struct vtabi_write *w)
 {
-    return w->insert && (w->conflict == SQLITE_IGNORE || w->conflict == SQLITE_FAIL ||
-                         w->conflict == SQLITE_ROLLBACK);
+    return w->insert && w->conflict != SQLITE_REPLACE &&
+           (w->conflict != SQLITE_ABORT || w->table->rejects_duplicates);
 }
 
 /* Sets the write's consistency level from the value of the hidden column. */
@@ -192,7 +210,6 @@ static void close_probe_read(struct vtabi_write *w)
 static int put_key_value(struct vtabi_write *w, int column)
 {
     const struct base_column *c = vtabi_write_get_column(w, column);
-    sqlite3_value *in = w->argv[column];
     struct base_sql_value sql;
     if (w->old && !vtabi_is_assigned(w, column)) {
         struct base_slice value;
@@ -200,12 +217,13 @@ static int put_key_value(struct vtabi_write *w, int column)
         int rc = vtabi_row_get_value(w->old, c, &value, &present, w->err);
         return rc == BASE_OK ? base_buf_put_slice(&w->w->value, value) : rc;
     }
-    vtabi_value_get(in, &sql);
+    vtabi_get_new_value(w, column, &sql);
     if (sql.kind == BASE_SQL_NULL)
-        return fail_constraint(w, fail_column(w, column,
-                                              c->kind == BASE_COLUMN_PARTITION_KEY
-                                                  ? "a partition key column cannot be NULL"
-                                                  : "a clustering column cannot be NULL"));
+        return fail_constraint(w, SQLITE_CONSTRAINT_NOTNULL,
+                               fail_column(w, column,
+                                           c->kind == BASE_COLUMN_PARTITION_KEY
+                                               ? "a partition key column cannot be NULL"
+                                               : "a clustering column cannot be NULL"));
     int rc = base_value_from_sql(c->type, &sql, &w->w->value, w->err);
     return rc == BASE_OK ? rc : vtabi_wrap_write_error(w, column, rc);
 }
@@ -314,12 +332,15 @@ static int fail_unique_constraint(struct vtabi_write *w)
     size_t at = 0;
     names[0] = 0;
     for (size_t i = 0; i < w->schema->partition_key_count + w->schema->clustering_count; i++) {
+        const struct base_slice name =
+            vtabi_get_sql_name(vtabi_get_declaration(w->table, &w->schema->columns[i]));
         int n = snprintf(names + at, sizeof names - at, "%s%s.%.*s", i ? ", " : "", w->table->name,
-                         BASE_SLICE_ARG(w->schema->columns[i].name));
+                         BASE_SLICE_ARG(name));
         at += n > 0 && (size_t)n < sizeof names - at ? (size_t)n : 0;
     }
     return fail_constraint(
-        w, base_err_set(w->err, BASE_E_CONDITION, "UNIQUE constraint failed: %s", names));
+        w, SQLITE_CONSTRAINT_PRIMARYKEY,
+        base_err_set(w->err, BASE_E_CONDITION, "UNIQUE constraint failed: %s", names));
 }
 
 /* Returns a constraint error if the row exists. */
@@ -332,7 +353,7 @@ static int check_absent(struct vtabi_write *w, struct base_slice pkey, struct ba
     return rc == BASE_OK && found ? fail_unique_constraint(w) : rc;
 }
 
-/* Writes the mutation of an INSERT OR IGNORE, OR FAIL or OR ROLLBACK. */
+/* Writes the mutation of a conditional INSERT. */
 static int submit_if_absent(struct vtabi_write *w)
 {
     struct vtabi_table *table = w->table;
@@ -352,16 +373,16 @@ static int submit_if_absent(struct vtabi_write *w)
 
 /* Returns true if the INSERT writes only the static row: the table has static columns, and all
  * clustering and regular columns are NULL. */
-static bool is_static_insert(const struct vtabi_write *w)
+static bool is_static_insert(struct vtabi_write *w)
 {
     if (!w->binding->has_static)
         return false;
     for (size_t i = 0; i < w->schema->clustering_count; i++)
-        if (sqlite3_value_type(w->argv[w->binding->clustering[i]]) != SQLITE_NULL)
+        if (!vtabi_is_new_value_null(w, w->binding->clustering[i]))
             return false;
     for (int i = 0; i < w->binding->cell_count; i++)
         if (vtabi_write_get_column(w, w->binding->cells[i])->kind == BASE_COLUMN_REGULAR &&
-            sqlite3_value_type(w->argv[w->binding->cells[i]]) != SQLITE_NULL)
+            !vtabi_is_new_value_null(w, w->binding->cells[i]))
             return false;
     return true;
 }
@@ -390,7 +411,9 @@ static int insert(struct vtabi_write *w)
             w->table->name);
     int rc = check_no_dropped_column_assigned(w);
     if (rc == BASE_OK)
-        rc = vtabi_check_counter_insert(w->table, w->argv, w->conflict, w->err);
+        rc = vtabi_check_counter_insert(w);
+    if (rc == BASE_OK)
+        rc = check_not_null(w);
     if (rc == BASE_OK)
         rc = set_write_options(w);
     if (rc == BASE_OK)
@@ -408,15 +431,18 @@ static int insert(struct vtabi_write *w)
         return rc;
     if (standalone && !wrote_static)
         return fail_constraint(
-            w, base_err_set(w->err, BASE_E_INVALID,
-                            "%s: INSERT requires the clustering columns or a static column",
-                            w->table->name));
+            w, SQLITE_CONSTRAINT_NOTNULL,
+            base_err_set(w->err, BASE_E_INVALID,
+                         "%s: INSERT requires the clustering columns or a static column",
+                         w->table->name));
     bool condition = is_conditional_insert(w);
     if (condition && w->has_writetime)
         return base_err_set(w->err, BASE_E_INVALID,
                             "%s: a conditional INSERT chooses its own write time: remove writetime "
-                            "or the OR clause",
-                            w->table->name);
+                            "or %s",
+                            w->table->name,
+                            w->table->rejects_duplicates ? "use INSERT OR REPLACE"
+                                                         : "the OR clause");
     rc = put_mutation(w, base_buf_view(&b->pkey), base_buf_view(&b->ckey));
     if (rc != BASE_OK)
         return rc;
@@ -428,7 +454,7 @@ static int insert(struct vtabi_write *w)
  * wrongly report the row as inserted. */
 static int refuse_ignored_returning(struct vtabi_write *w, int rc)
 {
-    if (w->sqlite_rc != SQLITE_CONSTRAINT || w->conflict != SQLITE_IGNORE ||
+    if (!w->sqlite_rc || w->conflict != SQLITE_IGNORE ||
         !vtabi_is_insert_returning(w->table->host->db, w->table->name))
         return rc;
     w->sqlite_rc = SQLITE_ERROR;
@@ -444,15 +470,43 @@ static int fail_invalid_key(const struct vtabi_write *w)
     return base_err_set(w->err, BASE_E_INVALID, "%s: invalid row key", w->table->name);
 }
 
-/* Splits a ringlet_key value into the partition key, the clustering key and w->counters. Returns
- * INVALID if it is malformed. */
+/* Builds ringlet_key in the writer's `old_key` from the value of the table's only key column. */
+static int encode_sql_key(struct vtabi_write *w, sqlite3_value *key_argument)
+{
+    struct vtabi_writer *b = w->w;
+    struct base_sql_value sql;
+    vtabi_value_get(key_argument, &sql);
+    base_buf_reset(&b->value);
+    base_buf_reset(&b->old_key);
+    int rc = base_value_from_sql(w->schema->columns[0].type, &sql, &b->value, w->err);
+    if (rc == BASE_OK)
+        rc = base_pkey_put(base_buf_view(&b->value), &b->old_key);
+    return rc == BASE_OK ? base_ckey_end(BASE_KEY_AT, &b->old_key) : rc;
+}
+
+/* Returns the ringlet_key of the row that xUpdate's first argument identifies. */
+static int get_old_key(struct vtabi_write *w, sqlite3_value *key_argument, struct base_slice *key)
+{
+    if (w->table->sql_key_column >= 0) {
+        const int rc = encode_sql_key(w, key_argument);
+        *key = base_buf_view(&w->w->old_key);
+        return rc;
+    }
+    *key = base_slice(sqlite3_value_blob(key_argument), (size_t)sqlite3_value_bytes(key_argument));
+    return sqlite3_value_type(key_argument) == SQLITE_BLOB ? BASE_OK : fail_invalid_key(w);
+}
+
+/* Splits the key of the row to change into the partition key, the clustering key and w->counters,
+ * which are contiguous. Returns INVALID if it is malformed. */
 static int split_key(struct vtabi_write *w, sqlite3_value *key_argument, struct base_slice *pkey,
                      struct base_slice *ckey)
 {
-    struct base_slice key =
-        base_slice(sqlite3_value_blob(key_argument), (size_t)sqlite3_value_bytes(key_argument));
+    struct base_slice key;
+    const int rc = get_old_key(w, key_argument, &key);
+    if (rc != BASE_OK)
+        return rc;
     size_t len = key.len ? base_pkey_len(key) : 0;
-    if (sqlite3_value_type(key_argument) != SQLITE_BLOB || len == 0)
+    if (len == 0)
         return fail_invalid_key(w);
     size_t counters = vtabi_counters_len(w->binding);
     if (key.len - len < counters)
@@ -659,19 +713,18 @@ static int update_after_read(struct vtabi_write *w, struct base_slice pkey, stru
  * it, and opens the statement's savepoint at the first row. SQLite passes a row once for each row
  * that it joins with. Incrementing its counters or changing its key twice would be wrong, so in
  * those cases *is_repeated is set if the row has been passed before. */
-static int prepare_update_from(struct vtabi_write *w, sqlite3_value *old_key, struct base_slice key,
-                               bool *is_repeated)
+static int prepare_update_from(struct vtabi_write *w, struct base_slice key, bool *is_repeated)
 {
     struct vtabi_table *table = w->table;
     sqlite3_value *new_key = w->argv[table->row_key_column],
                   *image = w->argv[table->row_image_column];
-    const size_t len = (size_t)sqlite3_value_bytes(old_key);
+    const size_t len = key.len + w->counters.len;
     bool is_new = true;
     int rc = BASE_OK;
     if (!sqlite3_value_nochange(new_key) &&
         (sqlite3_value_type(new_key) != SQLITE_BLOB ||
          (size_t)sqlite3_value_bytes(new_key) != len ||
-         memcmp(sqlite3_value_blob(new_key), sqlite3_value_blob(old_key), len) != 0))
+         memcmp(sqlite3_value_blob(new_key), key.data, len) != 0))
         return base_err_set(w->err, BASE_E_INVALID,
                             "%s: cannot update ringlet_key: it is derived from the primary key; "
                             "set the primary key columns instead",
@@ -695,13 +748,15 @@ static int update_row(struct vtabi_write *w, sqlite3_value *old_key, sqlite3_val
     int rc = split_key(w, old_key, &pkey, &ckey);
     if (rc == BASE_OK)
         w->old_pkey = pkey;
-    if (rc == BASE_OK && !sqlite3_value_nochange(new_key))
-        rc = prepare_update_from(w, old_key, base_slice(pkey.data, pkey.len + ckey.len),
-                                 &is_repeated);
+    if (rc == BASE_OK && (!sqlite3_value_nochange(new_key) ||
+                          !sqlite3_value_nochange(w->argv[w->table->row_key_column])))
+        rc = prepare_update_from(w, base_slice(pkey.data, pkey.len + ckey.len), &is_repeated);
     if (rc == BASE_OK && !is_repeated)
         rc = check_not_replaced(w, base_slice(pkey.data, pkey.len + ckey.len));
     if (rc == BASE_OK)
         rc = check_no_dropped_column_assigned(w);
+    if (rc == BASE_OK && !is_repeated)
+        rc = check_not_null(w);
     if (rc == BASE_OK)
         rc = set_consistency(w);
     base_buf_reset(&w->w->originals);

@@ -11,9 +11,10 @@
  *
  * A declared index is a column's position in the table as it is declared to SQLite. User columns
  * are those of the CQL table; the others are hidden. The hidden column ringlet_key holds a row's
- * encoded partition key and clustering key, and is the primary key that SQLite sees. A table in the
- * definition form lists its columns in CREATE VIRTUAL TABLE, whereas one in the attach form only
- * names an existing CQL table. */
+ * encoded partition key and clustering key, and is the primary key that SQLite sees, unless the
+ * definition has a key of one column that can take its place. A table in the definition form lists
+ * its columns in CREATE VIRTUAL TABLE, whereas one in the attach form only names an existing CQL
+ * table. */
 #ifndef VTAB_PRIVATE_H
 #define VTAB_PRIVATE_H
 
@@ -24,6 +25,7 @@
 #include "base/row/read.h"
 #include "base/type/type.h"
 #include "node/client.h"
+#include "vtab/definition/definition.h"
 #include "vtab/plan.h"
 #include "vtab/sqlite/boundary.h"
 #include "vtab/sqlite/update_from.h"
@@ -150,6 +152,7 @@ struct cursor; /* cursor.c */
  * decimal 1.50. */
 struct vtabi_writer {
     struct base_buf value, pk, pkey, ckey, originals, row, static_row, mutation, condition;
+    struct base_buf old_key; /* ringlet_key of the row to change, if SQLite passes another key */
 };
 
 /* The hidden columns, which let SQL access query options and row metadata. Each has a unique long
@@ -186,7 +189,9 @@ struct vtabi_table {
     bool attached;              /* attach form; a shadow table records the columns */
     bool long_names_only;       /* short_names='no' */
     bool allows_filtering;      /* allow_filtering=1 */
-    struct base_slice *columns; /* names of the declared user columns */
+    bool rejects_duplicates;    /* the primary key has ON CONFLICT ABORT */
+    bool has_not_null;          /* some column is NOT NULL */
+    struct base_slice *columns; /* CQL names of the declared user columns */
     const struct vtabi_declared_column
         *declared;         /* the same columns with their types and collations */
     int column_count;      /* number of user columns */
@@ -194,6 +199,8 @@ struct vtabi_table {
     /* declared index of the hidden column that tells UPDATE ... FROM what the scan read
      * (vtab/sqlite/update_from.h) */
     int row_image_column;
+    /* declared index of the user column that SQLite knows as the primary key, or -1 */
+    int sql_key_column;
     int row_key_column;                                 /* declared index of ringlet_key */
     int hidden[VTABI_HIDDEN_KINDS][VTABI_HIDDEN_NAMES]; /* declared indexes; -1 if absent */
     struct base_slice allow_filtering_name;             /* "allow_filtering" or its long name */
@@ -287,41 +294,21 @@ struct node_credentials vtabi_get_credentials(const struct vtabi_link *link);
  * SQLITE_VTAB_INNOCUOUS, which only xConnect can declare. Does nothing within a transaction. */
 void vtabi_reconnect_tables(struct vtabi_host *host);
 
-/* define.c: arguments and declarations. */
+/* define.c: declarations. */
 
-/* The parsed arguments of CREATE VIRTUAL TABLE. */
-struct vtabi_definition {
-    struct base_slice keyspace, table; /* the CQL names */
-    /* The options node= and with=, and the text of the column definitions. Each is empty if
-     * absent. */
-    struct base_slice node_spec, with, columns;
-    bool attach;          /* attach form, as in ringlet(lab.readings) */
-    bool names_table;     /* `table` was specified instead of taken from the virtual table's name */
-    bool long_names_only; /* hidden columns have only their long names */
-    bool allows_filtering; /* every statement may scan the whole table */
-};
-/* Parses the arguments of CREATE VIRTUAL TABLE. The slices in *out are allocated in `arena`. */
-BASE_MUST int vtabi_definition_parse(struct base_arena *arena, int argc, const char *const *argv,
-                                     struct vtabi_definition *out, struct base_err *err);
-/* A user column as it is declared to SQLite. */
-struct vtabi_declared_column {
-    struct base_slice name;
-    const char *sql_type;
-    const char *collation;
-};
-/* Appends a "did you mean" suggestion to an error about a misspelled type, option, column, keyspace
- * or table. It considers the words of the message that follow a quote or a dot. `schema` may be
- * NULL. */
-void vtabi_definition_suggest_spelling(const struct vtabi_definition *definition,
-                                       const struct base_schema *schema, struct base_err *err);
-/* Derives the declared columns from the text of the column definitions, without consulting the
- * node. The array is allocated in `arena`. */
-BASE_MUST int vtabi_definition_parse_columns(struct base_arena *arena,
-                                             struct base_slice definitions,
-                                             struct vtabi_declared_column **out, int *count,
-                                             struct base_err *err);
-/* Returns the SQL type for a CQL type: "INTEGER", "REAL", "BLOB" or "TEXT". */
-const char *vtabi_sql_type(const struct base_type *type);
+/* Returns true if the column, which may be NULL, is the table's whole primary key and can identify
+ * its rows in xUpdate. */
+bool vtabi_can_be_sql_key(const struct base_table *schema, const struct base_column *column);
+/* Returns true if SQLite compares and returns values of `type` correctly under this declaration. */
+bool vtabi_is_declared_as(const struct vtabi_declared_column *declared,
+                          const struct base_type *type);
+/* Returns the declaration for a column of the schema. If `recorded`, the columns of the definition
+ * or the shadow table, has one of that name, it supplies the properties that fit the schema. The
+ * result borrows from `column` and `recorded`. */
+struct vtabi_declared_column vtabi_describe_column(const struct base_table *schema,
+                                                   const struct base_column *column,
+                                                   const struct vtabi_declared_column *recorded,
+                                                   int recorded_count);
 /* Declares the user columns and the hidden columns to SQLite, and sets the table's column
  * indexes. */
 BASE_MUST int vtabi_declare_table(struct vtabi_table *table,
@@ -371,7 +358,10 @@ BASE_MUST int vtabi_table_bind_for_plan(struct vtabi_table *table, struct base_e
 struct vtabi_table *vtabi_table_find(struct vtabi_host *host, const char *schema, const char *name);
 struct vtabi_binding *vtabi_binding_acquire(struct vtabi_binding *binding);
 void vtabi_binding_release(struct vtabi_binding *binding);
-/* Returns the name of the user column with this declared index, without the table's name. */
+/* Returns the declaration of a column of the table's current binding, which must be declared. */
+const struct vtabi_declared_column *vtabi_get_declaration(const struct vtabi_table *table,
+                                                          const struct base_column *column);
+/* Returns the SQL name of the user column with this declared index, without the table's name. */
 struct base_slice vtabi_column_name(const struct vtabi_table *table, int column);
 
 /* filter.c: terms that are not part of the key lookup and that the cursor evaluates on each row. */
@@ -423,7 +413,8 @@ bool vtabi_may_compare_as_number(const struct vtabi_table *table, const struct b
 /* Some types accept a second SQL form of their values, such as TEXT 'true' for a boolean, which is
  * normally INTEGER 1. SQLite's own comparison never finds the two forms equal. Returns the storage
  * class (SQLITE_*) of that second form, or 0 if the type has none. */
-int vtabi_alternative_storage_class(const struct base_type *type);
+int vtabi_alternative_storage_class(const struct vtabi_table *table,
+                                    const struct base_column *column);
 /* Converts a comparison's operand to the column's type, after applying the column's affinity to
  * `in`. As with base_operand_from_sql(), *operand tells whether the operand is a value of the type,
  * lies between two values, or lies below or above all of them. Appends the serialized value to
@@ -562,6 +553,10 @@ BASE_MUST int vtabi_row_get_value(struct vtabi_row *row, const struct base_colum
 /* Works like vtabi_row_get_value(), but converts the value to an SQL value. */
 BASE_MUST int vtabi_row_get_sql_value(struct vtabi_row *row, const struct base_column *column,
                                       struct base_sql_value *out, struct base_err *err);
+/* Works like vtabi_row_get_sql_value() for a timestamp, but returns it in SQLite's format,
+ * YYYY-MM-DD HH:MM:SS.SSS. */
+BASE_MUST int vtabi_row_get_datetime(struct vtabi_row *row, const struct base_column *column,
+                                     struct base_sql_value *out, struct base_err *err);
 /* Sets SQLite's result directly for the most common kinds of column. Returns false, with nothing
  * set, if the caller must use vtabi_row_get_sql_value() instead. */
 bool vtabi_row_try_fast_result(struct vtabi_row *row, const struct base_column *column,
@@ -593,6 +588,7 @@ struct vtabi_write {
     struct vtabi_row *old;      /* the existing row, if it was read */
     struct base_slice old_pkey; /* UPDATE: the partition of the row */
     struct base_slice counters; /* counter values that the scan read; empty for INSERT */
+    struct vtabi_current_time current_time; /* for DEFAULT CURRENT_TIMESTAMP */
     struct base_err *err;
     int sqlite_rc; /* if not 0, overrides the SQLite result code derived from the error */
 };
@@ -606,6 +602,12 @@ static inline const struct base_column *vtabi_write_get_column(const struct vtab
 
 /* Returns true if the statement gives the declared column a value. */
 bool vtabi_is_assigned(const struct vtabi_write *w, int column);
+/* Returns the value to write to an assigned user column that has not been dropped. This is the
+ * statement's value, except that an INSERT treats empty text for a non-text type as NULL, and that
+ * the column's default replaces NULL in an INSERT, and in UPDATE OR REPLACE if it is NOT NULL. */
+void vtabi_get_new_value(struct vtabi_write *w, int column, struct base_sql_value *out);
+/* Returns true if that value is NULL. */
+bool vtabi_is_new_value_null(struct vtabi_write *w, int column);
 /* Prefixes the error's text with "table.column: " and returns rc. */
 int vtabi_wrap_write_error(const struct vtabi_write *w, int column, int rc);
 /* These build w->w->row or w->w->static_row from the assigned columns. They set *wrote, and leave
@@ -630,8 +632,7 @@ BASE_MUST int vtabi_counters_put(struct vtabi_row *row, const struct vtabi_table
                                  struct base_buf *out, struct base_err *err);
 /* Checks an INSERT into a counter table. Returns INVALID if its conflict mode is not ABORT or if
  * all its counters are NULL. Other tables always pass. */
-BASE_MUST int vtabi_check_counter_insert(const struct vtabi_table *table, sqlite3_value **argv,
-                                         int conflict, struct base_err *err);
+BASE_MUST int vtabi_check_counter_insert(struct vtabi_write *w);
 
 /* update.c: implements xUpdate. */
 

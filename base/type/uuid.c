@@ -14,13 +14,24 @@ static uint64_t sortable_to_msb(uint64_t v)
     return v << 32 | (v >> 16 & 0xFFFF0000ULL) | v >> 48;
 }
 
-static int from_text(const struct basei_kind *kind, struct base_slice text, struct base_buf *out)
+static int from_cql(const struct basei_kind *kind, struct base_slice text, struct base_buf *out)
 {
     struct base_uuid id;
     if (!base_uuid_parse(text, &id) ||
         (kind->invalid_reason && kind->invalid_reason(base_slice(id.b, 16))))
         return BASE_E_INVALID;
     return base_buf_put(out, id.b, 16);
+}
+
+/* Also accepts 32 digits without hyphens, which is how ORMs write a UUID to SQLite. */
+static int from_text(const struct basei_kind *kind, struct base_slice text, struct base_buf *out)
+{
+    uint8_t hyphenated[36];
+    if (text.len != 32)
+        return from_cql(kind, text, out);
+    for (size_t i = 0, from = 0; i < sizeof hyphenated; i++)
+        hyphenated[i] = i == 8 || i == 13 || i == 18 || i == 23 ? '-' : text.data[from++];
+    return from_cql(kind, base_slice(hyphenated, sizeof hyphenated), out);
 }
 
 static int to_text(const struct basei_kind *kind, struct base_slice value, struct base_buf *out)
@@ -45,7 +56,7 @@ static int put_sample(uint8_t version, uint64_t a, uint64_t b, struct base_buf *
 }
 
 #define UUID_TRAITS .size = 16, .sql = BASE_SQL_TEXT, .literals = BASE_LITERAL_UUID
-#define UUID .from_text = from_text, .to_text = to_text, .accepts_blob = true
+#define UUID .from_text = from_text, .from_cql = from_cql, .to_text = to_text, .accepts_blob = true
 
 /* Compares uuids by version, then by time for version 1 and by bytes otherwise. */
 

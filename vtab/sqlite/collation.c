@@ -16,6 +16,7 @@ SQLITE_EXTENSION_INIT3
 /* The state of one collation on one connection. SQLite calls it under the connection's mutex. */
 struct collation {
     const struct base_type *type;
+    bool truncates;       /* text that lies between two values equals the lower one */
     struct base_buf a, b; /* scratch buffers for the two serialized operands */
 };
 
@@ -39,15 +40,16 @@ const char *vtabi_collation_name(const struct base_type *type)
 /* Converts the text to a serialized value in `out`. Returns BASE_OPERAND_EXACT if the text is a
  * value of the type, BASE_OPERAND_ROUNDED_DOWN if `out` holds the greatest value below it, and
  * BASE_OPERAND_BELOW_ALL or BASE_OPERAND_ABOVE_ALL if it sorts before or after all values. */
-static enum base_operand convert_text_operand(const struct base_type *type, struct base_slice text,
-                                              struct base_buf *out)
+static enum base_operand convert_text_operand(const struct collation *collation,
+                                              struct base_slice text, struct base_buf *out)
 {
     const struct base_sql_value sql = {.kind = BASE_SQL_TEXT, .bytes = text};
     enum base_operand operand;
     base_buf_reset(out);
-    return base_operand_from_sql(type, &sql, &operand, out, NULL) == BASE_OK
-               ? operand
-               : BASE_OPERAND_ABOVE_ALL;
+    if (base_operand_from_sql(collation->type, &sql, &operand, out, NULL) != BASE_OK)
+        return BASE_OPERAND_ABOVE_ALL;
+    return operand == BASE_OPERAND_ROUNDED_DOWN && collation->truncates ? BASE_OPERAND_EXACT
+                                                                        : operand;
 }
 
 /* Returns -1 below all values of the type, 1 above all of them, and 0 among them. */
@@ -62,8 +64,8 @@ static int collate(void *arg, int a_len, const void *a_data, int b_len, const vo
     struct base_slice a = base_slice(a_data, (size_t)a_len), b = base_slice(b_data, (size_t)b_len);
     if (base_slice_equal(a, b))
         return 0;
-    const enum base_operand x = convert_text_operand(collation->type, a, &collation->a);
-    const enum base_operand y = convert_text_operand(collation->type, b, &collation->b);
+    const enum base_operand x = convert_text_operand(collation, a, &collation->a);
+    const enum base_operand y = convert_text_operand(collation, b, &collation->b);
     int c = compare_with_type_range(x) - compare_with_type_range(y);
     if (c == 0 && compare_with_type_range(x) == 0)
         c = base_value_compare(collation->type, base_buf_view(&collation->a),
@@ -81,25 +83,31 @@ static void collation_free(void *arg)
     sqlite3_free(collation);
 }
 
+static int register_collation(sqlite3 *db, const char *name, const struct base_type *type,
+                              bool truncates)
+{
+    struct collation *collation = sqlite3_malloc64(sizeof *collation);
+    if (!collation)
+        return SQLITE_NOMEM;
+    *collation = (struct collation){.type = type, .truncates = truncates};
+    base_buf_init(&collation->a, SIZE_MAX / 2);
+    base_buf_init(&collation->b, SIZE_MAX / 2);
+    const int rc =
+        sqlite3_create_collation_v2(db, name, SQLITE_UTF8, collation, collate, collation_free);
+    if (rc != SQLITE_OK)
+        collation_free(
+            collation); /* this SQLite function does not call the destructor on failure */
+    return rc;
+}
+
 int vtabi_collations_register(sqlite3 *db)
 {
-    for (enum base_type_kind kind = 0; kind < BASE_TYPE_LIST; kind++) {
+    int rc = register_collation(db, VTABI_DATETIME_COLLATION, base_type_scalar(BASE_TYPE_TIMESTAMP),
+                                true);
+    for (enum base_type_kind kind = 0; rc == SQLITE_OK && kind < BASE_TYPE_LIST; kind++) {
         const struct base_type *type = base_type_scalar(kind);
-        if (!type || !vtabi_has_collation(type))
-            continue;
-        struct collation *collation = sqlite3_malloc64(sizeof *collation);
-        if (!collation)
-            return SQLITE_NOMEM;
-        collation->type = type;
-        base_buf_init(&collation->a, SIZE_MAX / 2);
-        base_buf_init(&collation->b, SIZE_MAX / 2);
-        int rc = sqlite3_create_collation_v2(db, collation_names[kind], SQLITE_UTF8, collation,
-                                             collate, collation_free);
-        if (rc != SQLITE_OK) {
-            /* this SQLite function does not call the destructor on failure */
-            collation_free(collation);
-            return rc;
-        }
+        if (type && vtabi_has_collation(type))
+            rc = register_collation(db, collation_names[kind], type, false);
     }
-    return SQLITE_OK;
+    return rc;
 }

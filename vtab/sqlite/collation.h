@@ -7,6 +7,10 @@
 
 struct base_type;
 
+/* The collation of DATETIME columns. It orders like that of timestamps, but ignores fractions of a
+ * millisecond. */
+#define VTABI_DATETIME_COLLATION "ringlet_datetime"
+
 /* Registers all collations on the connection. Returns an SQLite result code. */
 int vtabi_collations_register(sqlite3 *db);
 /* Returns true if the type's values are TEXT in SQL and have a collation other than BINARY. */

@@ -6,7 +6,7 @@ import shutil
 import tempfile
 
 from script import CONTENTS, DEFINE, DISCONNECT, NEXT, NODETOOL, ORDERED, QUERIES, REOPEN, SESSION, SUBSET, WRITE
-from values import COUNTER, TYPES
+from values import COUNTER, TYPES, empty_as_null
 
 # Errors with which Ringlet declines a valid statement, as docs/sql.md describes. The reference then skips it.
 REFUSAL = re.compile("|".join([
@@ -127,6 +127,7 @@ class Harness:
     def prepare_reference(self, connection):
         connection.execute("PRAGMA automatic_index = OFF")  # The simpler its plans, the more reliable the reference.
         self.driver.create_function(connection, "reject", reject)
+        self.driver.create_function(connection, "empty_as_null", empty_as_null)
         for type_ in TYPES + [COUNTER]:
             self.driver.create_function(connection, f"as_{type_.identifier}", type_.convert)
             if type_.order:

@@ -1,6 +1,6 @@
 """Random schemas, and the plain SQLite tables that model Ringlet's tables in the reference database."""
 from script import DEFINE, DISCONNECT, KEYSPACE, NEXT, NODE, SESSION, Step, either, ringlet_only
-from values import COUNTER, EMPTY, INT, INVALID, TEXT, TYPES, literal
+from values import COUNTER, EMPTY, INT, INVALID, SQLITE_TYPE_NAMES, TEXT, TYPES, literal
 
 # Kinds of table. The last two are ordinary SQLite objects in both databases.
 PLAIN, TRANSACTIONAL, STATIC, COUNTERS, MATERIALIZED = "plain", "transactional", "static", "counters", "materialized"
@@ -16,7 +16,8 @@ class Column:
     def __init__(self, name, type_, values, declaration=None):
         self.name, self.type, self.values, self.declaration = name, type_, values, declaration
         self.has_collation = type_.order is not None and declaration is None
-        self.descending = self.indexed = self.static = self.in_partition_key = False
+        self.descending = self.indexed = self.static = self.in_partition_key = self.not_null = False
+        self.default = None
 
 
 class Table:
@@ -26,7 +27,7 @@ class Table:
         self.key = partition + clustering
         self.columns = self.key + regular
         self.is_ringlet = kind not in (LOCAL, VIEW)
-        self.is_imported = False
+        self.is_imported = self.rejects_duplicates = False
         for column in partition:
             column.in_partition_key = True
 
@@ -51,6 +52,11 @@ def format_primary_key(table):
     return f"PRIMARY KEY (({names(table.partition)}){''.join(', ' + column.name for column in table.clustering)})"
 
 
+def needs_definition(table):
+    """Returns whether a column has a type that CQL does not have."""
+    return any(column.type.stored_as for column in table.columns)
+
+
 def format_options(table):
     options = ["transactional_mode = 'full'"] if table.kind == TRANSACTIONAL else []
     if any(column.descending for column in table.clustering):
@@ -72,8 +78,10 @@ def model_table(table):
         text = f"{column.name} {column.type.affinity}"
         if column.has_collation:
             text += f" COLLATE as_{column.type.identifier}"
-        if column in table.partition or column in table.clustering and table.kind != STATIC:
+        if column in table.partition or column in table.clustering and table.kind != STATIC or column.not_null:
             text += " NOT NULL"
+        if column.default is not None:
+            text += f" DEFAULT {literal(column.default)}"
         columns.append(f"{text} CHECK ({column.name} NOT IN ({rejected_values(table, column)}) OR {column.name} IS NULL"
                        f" OR reject({column.name}))")
     if table.kind == STATIC:  # The clustering columns can be NULL, so they cannot be in the primary key.
@@ -91,8 +99,10 @@ def model_table(table):
                   f"CREATE TRIGGER {name}_inserted AFTER INSERT ON {name} BEGIN {clear} END",
                   f"CREATE TRIGGER {name}_updated AFTER UPDATE ON {name} BEGIN {mark_moved}{clear} END"]
     # Ringlet checks the key columns in order, so an invalid value is reported before a NULL in a later column.
-    cases = "".join(f" WHEN new.{column.name} IS NULL THEN 0 WHEN new.{column.name} IN ({rejected_values(table, column)})"
-                    f" THEN reject(new.{column.name})" for column in table.key)
+    # NOT NULL is checked before any of them.
+    cases = "".join(f" WHEN new.{column.name} IS NULL THEN 0" for column in table.regular if column.not_null)
+    cases += "".join(f" WHEN new.{column.name} IS NULL THEN 0 WHEN new.{column.name} IN ({rejected_values(table, column)})"
+                     f" THEN reject(new.{column.name})" for column in table.key)
     statements.append(f"CREATE TRIGGER {name}_inserting BEFORE INSERT ON {name} BEGIN SELECT CASE{cases} END; END")
     return statements + (model_static_column(table) if table.kind == STATIC else [])
 
@@ -158,8 +168,9 @@ class Schema:
             self.add_table(COUNTERS, like=self.add_table(COUNTERS))
         if rng.random() < 0.4:
             self.add_table(STATIC)
-        if features.materialized_views and rng.random() < 0.5:
-            self.add_materialized_view(rng.choice(self.tables[:3]))
+        base = rng.choice(self.tables[:3])
+        if features.materialized_views and rng.random() < 0.5 and not needs_definition(base):
+            self.add_materialized_view(base)
         if any(table.is_imported for table in self.tables):
             self.steps.append(Step(SESSION, ringlet_only(f"SELECT ringlet_import('{KEYSPACE}')")))
         if self.disconnects:
@@ -204,11 +215,40 @@ class Schema:
                     cql(f"CREATE INDEX ON {KEYSPACE}.{table.name} ({column.name})"))))
         return table
 
+    def add_constraints(self, table):
+        """Adds the constraints that only CREATE VIRTUAL TABLE can state. They bind SQL writers, not CQL."""
+        for column in table.regular:
+            if not column.type.can_be_empty:  # An empty collection satisfies NOT NULL, but reads as NULL.
+                column.not_null = self.rng.random() < 0.15
+            if self.rng.random() < (0.6 if column.not_null else 0.25):
+                column.default = self.rng.choice(column.values)
+        table.rejects_duplicates = self.rng.random() < 0.2
+
+    def format_sqlite_definition(self, table):
+        """Returns the arguments of CREATE VIRTUAL TABLE in SQLite's syntax."""
+        rng, items = self.rng, []
+        for column in table.columns:
+            name = rng.choice(["{}", "{}", '"{}"', "[{}]", "`{}`"]).format(column.name)
+            type_name = rng.choice(SQLITE_TYPE_NAMES.get(column.type.name, [column.type.name]))
+            default = "" if column.default is None else f" DEFAULT {literal(column.default)}"
+            items.append(f"{name} {type_name}{' STATIC' * column.static}{' NOT NULL' * column.not_null}{default}")
+        clustering = "".join(f", {column.name}{' DESC' * column.descending}" for column in table.clustering)
+        items.append(f"PRIMARY KEY (({names(table.partition)}){clustering})"
+                     + " ON CONFLICT ABORT" * table.rejects_duplicates)
+        items += ["transactional_mode='full'"] * (table.kind == TRANSACTIONAL)
+        items += [f"node='{NODE}'"] * self.disconnects
+        return ", ".join(items)
+
     def define_table(self, table):
         columns = "".join(f"{c.name} {c.type.name}{' STATIC' * c.static}, " for c in table.columns)
         columns += format_primary_key(table)
         options = format_options(table)
-        if self.rng.random() < 0.4 and not self.disconnects:
+        if needs_definition(table) or self.rng.random() < 0.35:
+            if table.kind in (PLAIN, TRANSACTIONAL):
+                self.add_constraints(table)
+            statements = [f"CREATE VIRTUAL TABLE {table.name} USING ringlet(keyspace='{KEYSPACE}',"
+                          f" {self.format_sqlite_definition(table)})"]
+        elif self.rng.random() < 0.25 and not self.disconnects:
             with_options = f", with={literal(options)}" if options else ""
             statements = [f"CREATE VIRTUAL TABLE {table.name} USING ringlet(keyspace='{KEYSPACE}', {columns}"
                           f"{with_options})"]

@@ -16,9 +16,9 @@ INVALID = b"invalid"  # Ringlet rejects the value.
 EMPTY = b"empty"  # An empty collection: it overwrites the old value and then reads as NULL.
 
 NUMBER = re.compile(r" *[+-]?(\d+\.?\d*|\.\d+)([eE][+-]?\d+)? *$")
-TIMESTAMP = re.compile(r"\d{4}-\d\d-\d\d([T ]\d\d:\d\d(:\d\d(\.\d{3})?)?(Z|[+-]\d\d:\d\d)?)?$")
+TIMESTAMP = re.compile(r"\d{4}-\d\d-\d\d([T ]\d\d:\d\d(:\d\d(\.\d{3}|\.\d{6})?)?(Z|[+-]\d\d:\d\d)?)?$")
 TIME = re.compile(r"([01]\d|2[0-3]):([0-5]\d):([0-5]\d)(?:\.(\d{1,9}))?$")
-UUID = re.compile(r"[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}$", re.IGNORECASE)
+UUID = re.compile(r"([0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}|[0-9a-f]{32})$", re.IGNORECASE)
 EPOCH = datetime.datetime(1970, 1, 1, tzinfo=datetime.timezone.utc)
 MILLISECOND = datetime.timedelta(milliseconds=1)
 DAY_OF_EPOCH = 2**31
@@ -45,13 +45,15 @@ class Type:
     parse      Maps an SQL value to a Python value or raises ValueError; `show` maps that to the canonical value.
     order      Maps text to a sort key, for the types that are TEXT in SQL but do not sort as text.
     family     Columns are compared with each other only within a family.
+    stored_as  The name of the CQL type, if `name` is valid only in CREATE VIRTUAL TABLE.
     """
 
     def __init__(self, name, affinity, values, parse, show=None, *, spellings=(), aliases=(), outliers=(), order=None,
-                 family=None, can_be_key=True):
+                 family=None, can_be_key=True, stored_as=None):
         self.name, self.affinity, self.values, self.outliers = name, affinity, values, list(outliers)
         self.parse, self.show, self.order = parse, show or (lambda parsed: parsed), order
         self.family, self.can_be_key = family or name, can_be_key
+        self.stored_as = stored_as
         self.identifier = re.sub(r"\W+", "_", name).strip("_")
         self.convert = functools.lru_cache(4096, typed=True)(self._convert)
         self.sort_key = functools.lru_cache(4096)(self._sort_key)
@@ -79,6 +81,11 @@ class Type:
     def collate(self, left, right):
         left, right = self.sort_key(left), self.sort_key(right)
         return (left > right) - (left < right)
+
+
+def empty_as_null(value):
+    """Maps the value that an INSERT supplies for a column whose type is not text."""
+    return None if value == "" else value
 
 
 def require(condition):
@@ -138,6 +145,10 @@ def parse_timestamp(value):
 
 def show_timestamp(milliseconds):
     return (EPOCH + milliseconds * MILLISECOND).isoformat(timespec="milliseconds").replace("+00:00", "Z")
+
+
+def show_datetime(milliseconds):
+    return show_timestamp(milliseconds).replace("T", " ").rstrip("Z")
 
 
 def parse_date(value):
@@ -224,7 +235,8 @@ UUIDS = ["00000002-0000-1000-8000-00000000000a", "00000001-0001-1000-8000-000000
          "ffffffff-0000-1000-8000-00000000000a", "00000002-0000-1000-8000-0000000000fa",
          "00000000-0000-1001-8000-00000000000a", "00000002-0000-1000-9f00-00000000000a",
          "00000000-0000-4000-8000-00000000000b", "f0000000-0000-4000-8000-00000000000c"]
-UUID_FORMS = dict(spellings=[text.upper() for text in UUIDS], aliases=[parse_uuid(text) for text in UUIDS])
+UUID_FORMS = dict(spellings=[text.upper() for text in UUIDS] + [text.replace("-", "") for text in UUIDS],
+                  aliases=[parse_uuid(text) for text in UUIDS])
 TEXTS = ["a", "A", "1", "ab", "01", "b", "2", "a ", "10", "1.0", "B", "", "a%", "it's"]
 TEXT_FORMS = dict(spellings=[1, 2, 10, 1.0], outliers=[b"a", 1.5, "aa", "é", "Ab"], family="number")
 PLACES = ['{"room": "a", "floor": 1}', '{"room": "b", "floor": null}', '{"room": null, "floor": 2}']
@@ -258,6 +270,16 @@ TYPES = [
          spellings=["2026-01-01", "2026-01-02", 1767225600000, 1767225600001, "2026-01-01T01:00:00+01:00", 0, -1,
                     "2026-01-01 10:30:00", "2026-01-01T05:30:00-05:00"],
          outliers=["2025-06-01", 5, "abc", b"1"], order=parse_timestamp),
+    # Milliseconds are only an alias, because the declared type DATETIME has NUMERIC affinity.
+    Type("datetime", "NUMERIC",
+         ["2026-01-01 00:00:00.000", "2026-01-02 00:00:00.000", "2026-01-01 00:00:00.001", "1970-01-01 00:00:00.000",
+          "1969-12-31 23:59:59.999", "2026-01-01 10:30:00.000"],
+         parse_timestamp, show_datetime,
+         spellings=["2026-01-01", "2026-01-02", "2026-01-01 00:00:00.000999", "2026-01-01 00:00:00.001500",
+                    "2026-01-01T01:00:00+01:00", "1969-12-31 23:59:59.999999", "2026-01-01 10:30",
+                    "2026-01-01T10:30:00.000Z", "2026-01-01 05:30:00.000001-05:00"],
+         aliases=[1767225600000, 1767225600001, 0, -1], outliers=["2025-06-01", "abc", b"1"], order=parse_timestamp,
+         stored_as="timestamp"),
     Type("date", "TEXT", ["2026-01-01", "2026-01-02", "1970-01-01", "1969-12-31", "2024-02-29", "2026-10-01"],
          parse_date, show_date, spellings=[DAY_OF_EPOCH, DAY_OF_EPOCH - 1, DAY_OF_EPOCH + 20454],
          outliers=["2025-06-01", "abc", b"1"], order=parse_date),
@@ -285,3 +307,12 @@ TYPES = [
                 can_be_key=True),
     listed_type("vector<float,2>", ["[1.0, 2.5]", "[0.0, -1.0]"], {"[1,2.5]": "[1.0, 2.5]"}),
 ]
+
+# The names that CREATE VIRTUAL TABLE accepts for a CQL type besides its own.
+SQLITE_TYPE_NAMES = {
+    "bigint": ["INTEGER", "INT8", "UNSIGNED BIG INT"],
+    "double": ["REAL", "DOUBLE PRECISION", "NUMERIC(10,2)"],
+    "text": ["VARCHAR(1)", "CHARACTER(20)", "CLOB"],
+    "boolean": ["BOOL"],
+    "decimal": ["DECIMAL(10,2)"],
+}

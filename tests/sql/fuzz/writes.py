@@ -27,11 +27,21 @@ def convert(column, expression):
     return f"{reference_only(f'as_{column.type.identifier}(')}{expression}{reference_only(')')}"
 
 
+def convert_inserted(column, expression):
+    """Like convert(), for an INSERT: empty text is NULL unless the type is text, and NULL takes the default."""
+    if column.type.name not in ("text", "ascii"):
+        expression = f"{reference_only('empty_as_null(')}{expression}{reference_only(')')}"
+    if column.default is not None:
+        expression = f"{reference_only('coalesce(')}{expression}{reference_only(f', {literal(column.default)})')}"
+    return convert(column, expression)
+
+
 def upsert_clause(table, columns):
     """Returns the clause that gives a reference INSERT Ringlet's meaning: NULL leaves a column, and counters add."""
     form = "{0} = coalesce(excluded.{0} + {0}, excluded.{0}, {0})" if table.kind == COUNTERS else \
         "{0} = coalesce(excluded.{0}, {0})"
-    assignments = [form.format(column.name) for column in columns if column in table.regular] + ["marker = 1"]
+    written = [column for column in table.regular if column in columns or column.default is not None]
+    assignments = [form.format(column.name) for column in written] + ["marker = 1"]
     return reference_only(f" ON CONFLICT ({names(table.key)}) DO UPDATE SET {', '.join(assignments)}")
 
 
@@ -51,11 +61,11 @@ class WriteBuilder(QueryBuilder):
             return self.pick(column.type.outliers[2:] + [None]) if column.type.can_be_empty else None
         return value
 
-    def value(self, table, column, outlier_rate=0.0):
+    def value(self, table, column, outlier_rate=0.0, conversion=convert):
         if self.trigger_row and self.random() < 0.7:
             if partner := self.find_partner(column, [self.trigger_row], same_type=True):
-                return convert(column, partner)
-        return convert(column, self.emit(lambda: self.draw_value(table, column, outlier_rate)))
+                return conversion(column, partner)
+        return conversion(column, self.emit(lambda: self.draw_value(table, column, outlier_rate)))
 
     def target(self, table):
         return Source(table, table.name)  # A trigger cannot give its target an alias.
@@ -73,7 +83,8 @@ class WriteBuilder(QueryBuilder):
         conflict = "" if table.kind == COUNTERS else self.pick(INSERT_CONFLICTS)
         columns = table.key + (table.regular if self.random() < 0.6 else self.pick_some(table.regular, 3))
         head = f"INSERT{conflict} INTO {table.name}({names(columns)}"
-        return columns, head, upsert_clause(table, columns) if conflict in ("", " OR ABORT") else ""
+        is_upsert = conflict in ("", " OR ABORT") and not table.rejects_duplicates
+        return columns, head, upsert_clause(table, columns) if is_upsert else ""
 
     def insert_values(self, table, row_count=None):
         columns, head, tail = self.begin_insert(table)
@@ -82,7 +93,8 @@ class WriteBuilder(QueryBuilder):
         for _ in range(row_count or self.pick([1, 1, 1, 2, 3, 6])):
             # A row has at most one invalid value, because it is unspecified which of two errors is reported.
             suspect = self.pick(columns) if self.random() < 0.06 and not row_count else None
-            values = ", ".join([self.value(table, column, 0.7 * (column is suspect)) for column in columns])
+            values = ", ".join([self.value(table, column, 0.7 * (column is suspect), convert_inserted)
+                                for column in columns])
             rows.append(f"({values}{ringlet_only(', 86400') * ttl})")
         text = "".join(optional(row + ", ") for row in rows[:-1]) + rows[-1]
         return WRITE, f"{head}{ringlet_only(', ttl') * ttl}) VALUES {text}{tail}"
@@ -96,7 +108,8 @@ class WriteBuilder(QueryBuilder):
             if partner and (table.kind == COUNTERS or column in table.key and (
                     table.kind == STATIC or column is not table.key[-1])):
                 required.append(f"{partner} IS NOT NULL")
-            values.append(convert(column, partner) if partner else self.value(table, column))
+            values.append(convert_inserted(column, partner) if partner else
+                          self.value(table, column, conversion=convert_inserted))
         return WRITE, (f"{head}) SELECT {', '.join(values)} FROM {source.clause} WHERE"
                        f" {self.where(source, required=required)} ORDER BY {self.total_order(source)}"
                        f" LIMIT {self.pick([2, 5, 20])}{tail}")
@@ -216,7 +229,8 @@ class WriteBuilder(QueryBuilder):
         return [self.pick([value for value in column.values if value not in ("", b"")]) for column in columns]
 
     def update_in_cql(self, table):
-        if not self.can_use_cql(table):
+        # CQL ignores NOT NULL and DEFAULT, but the reference table would apply them.
+        if not self.can_use_cql(table) or any(c.not_null or c.default is not None for c in table.regular):
             return self.update(table)
         column = self.pick(table.regular)
         value, key = self.pick(column.values + [None]), self.draw_key(table.key)

@@ -1,0 +1,35 @@
+-- DATETIME: a timestamp in SQLite's format, which compares alike as a key, as a filter and in SQLite.
+SELECT ringlet_cql('CREATE KEYSPACE lab WITH replication = {''class'': ''SimpleStrategy'', ''replication_factor'': 1}');
+CREATE VIRTUAL TABLE t USING ringlet(keyspace='lab', p INT, ts DATETIME, v DATETIME, PRIMARY KEY (p, ts DESC));
+CREATE TABLE forms(x);
+INSERT INTO forms VALUES ('2026-12-01'), ('2026-12-01 10:00:00.123456'), ('2026-12-01T11:30+01:00'),
+  ('1969-12-31 23:59:59.9999'), (1796169600000);
+INSERT INTO t SELECT 1, x, x FROM forms;
+.reopen
+SELECT ts, v, date(ts), strftime('%H:%M:%f', v) FROM t WHERE p = 1;
+SELECT ringlet_cql('SELECT ts FROM lab.t WHERE p = 1 LIMIT 1');
+-- Each operand selects the same rows in all three ways.
+CREATE TABLE operands(x);
+INSERT INTO operands VALUES ('2026-12-01 10:00:00.123'), ('2026-12-01 10:00:00.123999'), ('2026-12-01T05:00:00.1234-05:00'),
+  ('2026-12-01'), ('2026-12-01 10:30Z'), ('later');
+SELECT '=', group_concat((SELECT count(*) FROM t WHERE p = 1 AND ts = x) || (SELECT count(*) FROM t WHERE p = 1 AND v = x)
+  || (SELECT sum(ts = x) FROM t WHERE p = 1), ' ') FROM operands;
+SELECT '<', group_concat((SELECT count(*) FROM t WHERE p = 1 AND ts < x) || (SELECT count(*) FROM t WHERE p = 1 AND v < x)
+  || (SELECT sum(ts < x) FROM t WHERE p = 1), ' ') FROM operands;
+SELECT '>=', group_concat((SELECT count(*) FROM t WHERE p = 1 AND ts >= x) || (SELECT count(*) FROM t WHERE p = 1 AND v >= x)
+  || (SELECT sum(ts >= x) FROM t WHERE p = 1), ' ') FROM operands;
+.plan
+SELECT v FROM t WHERE p = 1 AND ts > '2026-12-01' ORDER BY ts;
+SELECT count(*) FROM t WHERE p = 1 AND ts LIKE '2026-12-01 10:%';
+SELECT count(*) FROM t WHERE p = 1 AND ts GLOB '2026-12-01*';
+SELECT min(v), max(v) FROM t WHERE p = 1;
+-- Integers are milliseconds.
+SELECT ts FROM t WHERE p = 1 AND ts = 1796169600000;
+SELECT count(*) FROM t WHERE p = 1 AND v BETWEEN 0 AND 1796169599999;
+SELECT count(*) FROM t WHERE p = 1 AND v <> -1;
+SELECT count(*) FROM t WHERE p = 1 AND v IN (-1, 1796169600000);
+-- As the only key.
+CREATE VIRTUAL TABLE k USING ringlet(keyspace='lab', at DATETIME PRIMARY KEY, n INTEGER);
+INSERT INTO k VALUES ('2026-12-01 10:00:00.123456', 1);
+UPDATE k SET n = 2, at = datetime(at, '+1 day') WHERE at = '2026-12-01 10:00:00.123456';
+SELECT * FROM k WHERE allow_filtering = 1;

@@ -1,0 +1,270 @@
+/* Columns, constraints and the primary key.
+ *
+ * Every name is quoted in the CQL text, after folding if it was unquoted, so the words that only
+ * CQL reserves are valid names. The primary key is translated last, because it may name columns
+ * that follow it. */
+#include "base/container/arena_array.h"
+#include "vtab/definition/parser.h"
+
+#define COLUMNS_MAX 32767 /* the hard limit of SQLite */
+
+/* The constraints that cannot be enforced. `phrase` starts a column constraint, and `table_phrase`
+ * a table constraint. */
+static const struct refusal {
+    const char *phrase, *table_phrase, *name, *alternative;
+} refusals[] = {
+    {"check", "check (", "CHECK", "validate the value before writing it"},
+    {"unique", "unique (", "UNIQUE",
+     "only the primary key is unique: make the value the key of a table with PRIMARY KEY (…) ON "
+     "CONFLICT ABORT"},
+    {"references", "foreign key (", "a foreign key",
+     "remove it, and maintain the reference in the application"},
+    {"autoincrement", NULL, "AUTOINCREMENT",
+     "supply the key in the INSERT, for example from ringlet_uuid() or ringlet_timeuuid()"},
+    {"collate", NULL, "COLLATE",
+     "write COLLATE in the query, or store a normalized value such as lower(…)"},
+    {"generated", NULL, "a generated column", "compute the value in a view or in the INSERT"},
+    {"as", NULL, "a generated column", "compute the value in a view or in the INSERT"},
+};
+
+/* Fails if an unsupported constraint starts at the current token. `column` is the name of the
+ * column to which it would apply, or is empty for a table constraint. */
+static void refuse_constraint(struct vtabi_parser *p, struct base_slice column)
+{
+    for (size_t i = 0; i < BASE_COUNT(refusals); i++) {
+        const char *phrase = column.len ? refusals[i].phrase : refusals[i].table_phrase;
+        if (phrase && vtabi_parser_is_at(p, phrase))
+            vtabi_parser_fail(p, BASE_E_INVALID, "%s%.*s%s%s is not supported; %s",
+                              column.len ? "column " : "", BASE_SLICE_ARG(column),
+                              column.len ? ": " : "", refusals[i].name, refusals[i].alternative);
+    }
+}
+
+/* Parses an optional conflict clause. Returns true for ON CONFLICT ABORT. */
+static bool parse_conflict_clause(struct vtabi_parser *p)
+{
+    if (!vtabi_parser_accept(p, "on conflict"))
+        return false;
+    if (vtabi_parser_accept(p, "abort"))
+        return true;
+    if (vtabi_parser_is_at(p, "rollback") || vtabi_parser_is_at(p, "fail") ||
+        vtabi_parser_is_at(p, "ignore") || vtabi_parser_is_at(p, "replace"))
+        vtabi_parser_fail(p, BASE_E_INVALID,
+                          "ON CONFLICT %.*s is not supported in a definition, only ON CONFLICT "
+                          "ABORT; write INSERT OR %.*s in the statement",
+                          BASE_SLICE_ARG(p->token), BASE_SLICE_ARG(p->token));
+    vtabi_parser_fail_syntax(p, "ABORT");
+    return false;
+}
+
+/* The primary key. */
+
+static void begin_key(struct vtabi_parser *p)
+{
+    if (p->key_count)
+        vtabi_parser_fail(p, BASE_E_INVALID,
+                          "the definition has more than one PRIMARY KEY; list the columns in one "
+                          "clause, PRIMARY KEY (a, b)");
+}
+
+/* Adds a column to the key, and parses its optional direction. */
+static void add_key_part(struct vtabi_parser *p, struct base_slice name)
+{
+    const bool descending = !vtabi_parser_accept(p, "asc") && vtabi_parser_accept(p, "desc");
+    if (vtabi_parser_check(p, base_arena_array_reserve(p->arena, (void **)&p->key, &p->key_cap,
+                                                       p->key_count + 1, sizeof *p->key)))
+        p->key[p->key_count++] = (struct vtabi_key_part){name, descending};
+}
+
+static void parse_key_part(struct vtabi_parser *p)
+{
+    if (!vtabi_is_name(p->token))
+        vtabi_parser_fail_syntax(p, "the name of a key column");
+    const struct base_slice name = vtabi_parser_unquote(p, vtabi_parser_take(p), true);
+    add_key_part(p, name);
+    refuse_constraint(p, name);
+}
+
+/* Parses what follows "PRIMARY KEY (". */
+static void parse_key(struct vtabi_parser *p)
+{
+    begin_key(p);
+    const bool is_composite = vtabi_parser_accept(p, "(");
+    do
+        parse_key_part(p);
+    while (is_composite && vtabi_parser_accept(p, ","));
+    if (is_composite)
+        vtabi_parser_expect(p, ")");
+    p->partition_key_count = p->key_count;
+    while (vtabi_parser_accept(p, ","))
+        parse_key_part(p);
+    vtabi_parser_expect(p, ")");
+    p->out->rejects_duplicates = parse_conflict_clause(p);
+}
+
+/* Returns the column that a key part names, ignoring case as SQLite does, or NULL. */
+static struct vtabi_declared_column *find_column(const struct vtabi_parser *p,
+                                                 struct base_slice name)
+{
+    struct vtabi_declared_column *found = NULL;
+    for (int i = 0; i < p->out->column_count; i++) {
+        struct vtabi_declared_column *column = &p->out->declared[i];
+        if (base_slice_equal(column->name, name) ||
+            (!found && base_slice_equal_nocase(column->name, name)))
+            found = column;
+    }
+    return found;
+}
+
+static void put_key_part(struct vtabi_parser *p, size_t index, struct base_buf *out)
+{
+    const struct vtabi_declared_column *column = find_column(p, p->key[index].name);
+    vtabi_parser_check(p, base_put_quoted(out, column ? column->name : p->key[index].name));
+}
+
+/* Adds CLUSTERING ORDER BY to the table's options if a clustering column is descending. */
+static void put_clustering_order(struct vtabi_parser *p)
+{
+    size_t end = p->key_count;
+    while (end > p->partition_key_count && !p->key[end - 1].descending)
+        end--;
+    if (end == p->partition_key_count)
+        return;
+    VTABI_PARSER_PRINT(p, &p->options, "%sCLUSTERING ORDER BY (", p->options.len ? " AND " : "");
+    for (size_t i = p->partition_key_count; i < p->key_count; i++) {
+        put_key_part(p, i, &p->options);
+        VTABI_PARSER_PRINT(p, &p->options, " %s%s", p->key[i].descending ? "DESC" : "ASC",
+                           i + 1 < p->key_count ? ", " : ")");
+    }
+}
+
+void vtabi_finish_primary_key(struct vtabi_parser *p)
+{
+    if (p->out->rejects_duplicates && p->has_counters)
+        vtabi_parser_fail(p, BASE_E_INVALID,
+                          "ON CONFLICT ABORT is not supported on counter tables, where INSERT adds "
+                          "to the current value; remove it");
+    if (p->rc != BASE_OK)
+        return;
+    /* ringlet_key identifies the rows of a counter table, because it also carries their values. */
+    const struct vtabi_declared_column *only =
+        p->key_count == 1 && !p->has_counters ? find_column(p, p->key[0].name) : NULL;
+    for (int i = 0; i < p->out->column_count; i++)
+        p->out->declared[i].is_sql_key &= &p->out->declared[i] == only;
+    if (p->key_count == 0)
+        return;
+    VTABI_PARSER_PRINT(p, &p->columns, "%sPRIMARY KEY ((", p->columns.len ? ", " : "");
+    for (size_t i = 0; i < p->key_count; i++) {
+        put_key_part(p, i, &p->columns);
+        VTABI_PARSER_PRINT(p, &p->columns, "%s%s", i + 1 == p->partition_key_count ? ")" : "",
+                           i + 1 < p->key_count ? ", " : ")");
+    }
+    put_clustering_order(p);
+}
+
+/* Columns. */
+
+/* Returns the text of CQL's MASKED WITH DEFAULT or MASKED WITH function(…), and advances past
+ * it. */
+static struct base_slice parse_mask(struct vtabi_parser *p)
+{
+    const uint8_t *from = p->token.data;
+    vtabi_parser_expect(p, "masked with");
+    struct base_slice last = vtabi_parser_take(p);
+    const bool is_call = !vtabi_token_is(last, "default") || vtabi_parser_is_at(p, ".") ||
+                         vtabi_parser_is_at(p, "(");
+    for (int depth = 0; is_call && p->token.len && (depth > 0 || !vtabi_token_is(last, ")"));) {
+        last = vtabi_parser_take(p);
+        depth += vtabi_token_is(last, "(") - vtabi_token_is(last, ")");
+    }
+    return base_slice(from, (size_t)(last.data + last.len - from));
+}
+
+/* Parses what follows a column's type, and appends the parts that belong to CQL. */
+static void parse_column_constraints(struct vtabi_parser *p, struct vtabi_declared_column *column,
+                                     const struct base_type *type)
+{
+    struct base_slice mask = BASE_SLICE_LIT("");
+    bool is_static = false;
+    while (!vtabi_parser_is_at_end(p)) {
+        if (vtabi_parser_accept(p, "constraint")) {
+            vtabi_parser_take(p); /* its name */
+        } else if (vtabi_parser_accept(p, "primary key")) {
+            begin_key(p);
+            add_key_part(p, column->name);
+            p->partition_key_count = 1;
+            p->out->rejects_duplicates = parse_conflict_clause(p);
+        } else if (vtabi_parser_accept(p, "not null")) {
+            column->is_not_null = true;
+            parse_conflict_clause(p);
+        } else if (vtabi_parser_accept(p, "default")) {
+            vtabi_parse_default(p, column, type);
+        } else if (vtabi_parser_accept(p, "static")) {
+            is_static = true;
+        } else if (vtabi_parser_is_at(p, "masked")) {
+            mask = parse_mask(p);
+        } else if (!vtabi_parser_accept(p, "null")) {
+            refuse_constraint(p, column->written_name);
+            vtabi_parser_fail_syntax(p, "PRIMARY KEY, NOT NULL, DEFAULT, STATIC or a comma");
+        }
+    }
+    VTABI_PARSER_PRINT(p, &p->columns, "%s %.*s", is_static ? " STATIC" : "", BASE_SLICE_ARG(mask));
+}
+
+static void parse_column(struct vtabi_parser *p)
+{
+    struct vtabi_definition *out = p->out;
+    if (!vtabi_is_name(p->token))
+        vtabi_parser_fail_syntax(p, "a column, an option or PRIMARY KEY");
+    if (out->column_count == COLUMNS_MAX)
+        vtabi_parser_fail(p, BASE_E_LIMIT, "a definition can have at most %d columns", COLUMNS_MAX);
+    const struct base_slice name = vtabi_parser_take(p);
+    struct vtabi_declared_column column = {.name = vtabi_parser_unquote(p, name, true),
+                                           .written_name = vtabi_parser_unquote(p, name, false)};
+    if (!vtabi_is_name(p->token) || vtabi_parser_is_at(p, "primary key") ||
+        vtabi_parser_is_at(p, "not null"))
+        vtabi_parser_fail(p, BASE_E_SYNTAX,
+                          "column %.*s requires a type, such as TEXT, INTEGER, REAL or BLOB",
+                          BASE_SLICE_ARG(column.written_name));
+    if (vtabi_parser_is_at(p, "as ("))
+        refuse_constraint(p, column.written_name);
+    VTABI_PARSER_PRINT(p, &p->columns, "%s", p->columns.len ? ", " : "");
+    vtabi_parser_check(p, base_put_quoted(&p->columns, column.name));
+    VTABI_PARSER_PRINT(p, &p->columns, " ");
+    const struct base_type *type = vtabi_parse_type(p, &column);
+    p->has_counters |= type && type->kind == BASE_TYPE_COUNTER;
+    column.is_sql_key = type && vtabi_can_identify_row(type); /* until the key is known */
+    parse_column_constraints(p, &column, type);
+    if (vtabi_parser_check(
+            p, base_arena_array_reserve(p->arena, (void **)&out->declared, &p->column_cap,
+                                        (size_t)out->column_count + 1, sizeof column)))
+        out->declared[out->column_count++] = column;
+}
+
+/* Advances past "CONSTRAINT name" if a table constraint follows. Otherwise these words are a column
+ * named constraint and its type. */
+static void skip_constraint_name(struct vtabi_parser *p)
+{
+    struct vtabi_parser ahead = *p;
+    if (!vtabi_parser_accept(&ahead, "constraint"))
+        return;
+    vtabi_parser_take(&ahead);
+    bool is_constraint = vtabi_parser_is_at(&ahead, "primary key (");
+    for (size_t i = 0; i < BASE_COUNT(refusals); i++)
+        is_constraint |=
+            refusals[i].table_phrase && vtabi_parser_is_at(&ahead, refusals[i].table_phrase);
+    if (is_constraint)
+        *p = ahead;
+}
+
+void vtabi_parse_table_element(struct vtabi_parser *p)
+{
+    skip_constraint_name(p);
+    refuse_constraint(p, BASE_SLICE_LIT(""));
+    if (vtabi_parser_accept(p, "primary key")) {
+        vtabi_parser_expect(p, "(");
+        parse_key(p);
+    } else {
+        parse_column(p);
+    }
+}

@@ -1,0 +1,171 @@
+/* Parses the arguments of CREATE VIRTUAL TABLE (definition.h).
+ *
+ * SQLite splits arguments at every comma outside parentheses and quotes, including those inside <>.
+ * The arguments are therefore joined and parsed as one text. Each argument is an option (name =
+ * value), the name of an existing table to attach (lab.readings), a column or a constraint. */
+#include "base/schema/schema.h"
+#include "vtab/definition/parser.h"
+#include "vtab/sqlite/value.h"
+
+/* Joins the module's arguments with commas. The first three, which name the module, database and
+ * table, are skipped. */
+static int join_arguments(struct base_arena *arena, int argc, const char *const *argv,
+                          struct base_slice *out, struct base_err *err)
+{
+    struct base_buf joined;
+    base_buf_init(&joined, VTABI_BUF_MAX);
+    int rc = BASE_OK;
+    for (int i = 3; i < argc && rc == BASE_OK; i++) {
+        if (i > 3)
+            rc = base_buf_put_u8(&joined, ',');
+        if (rc == BASE_OK)
+            rc = base_buf_put_str(&joined, argv[i]);
+    }
+    if (rc == BASE_OK)
+        rc = base_arena_copy(arena, base_buf_view(&joined), out);
+    base_buf_fini(&joined);
+    return rc == BASE_OK ? rc : base_err_set(err, rc, "arguments: %s", base_err_describe(rc));
+}
+
+/* Parses an argument that consists only of a table name, such as "lab.readings" or "readings".
+ * Returns false, having consumed nothing, for any other argument. */
+static bool parse_attach(struct vtabi_parser *p)
+{
+    const bool is_qualified = vtabi_token_is(vtabi_parser_peek(p, 1), ".");
+    const struct base_slice table = vtabi_parser_peek(p, is_qualified ? 2 : 0),
+                            after = vtabi_parser_peek(p, is_qualified ? 3 : 1);
+    if (!vtabi_is_name(p->token) || !vtabi_is_name(table) ||
+        (after.len && !vtabi_token_is(after, ",")))
+        return false;
+    if (is_qualified) {
+        p->out->keyspace = vtabi_parser_unquote(p, vtabi_parser_take(p), true);
+        vtabi_parser_expect(p, ".");
+    }
+    p->out->table = vtabi_parser_unquote(p, vtabi_parser_take(p), true);
+    p->out->attach = true;
+    p->out->names_table = true;
+    return true;
+}
+
+/* Parses all arguments and completes the CQL text. */
+static void parse_arguments(struct vtabi_parser *p)
+{
+    while (p->token.len) {
+        if (vtabi_parser_accept(p, ","))
+            continue;
+        if (vtabi_token_is(vtabi_parser_peek(p, 1), "="))
+            vtabi_parse_option(p);
+        else if (!parse_attach(p))
+            vtabi_parse_table_element(p);
+        if (!vtabi_parser_is_at_end(p))
+            vtabi_parser_fail_syntax(p, "a comma");
+    }
+    vtabi_finish_primary_key(p);
+    if (p->options.len && !p->columns.len)
+        vtabi_parser_fail(p, BASE_E_INVALID,
+                          "a definition without columns attaches an existing table and cannot set "
+                          "its options; use ringlet_cql('ALTER TABLE … WITH …')");
+    if (p->with.len)
+        VTABI_PARSER_PRINT(p, &p->options, "%s%.*s", p->options.len ? " AND " : "",
+                           BASE_SLICE_ARG(p->with));
+    p->out->columns = base_buf_view(&p->columns);
+    p->out->with = base_buf_view(&p->options);
+}
+
+/* Fills in the names that the definition omits from SQLite's table and database names. They are
+ * converted to lower case, as CQL does for unquoted names. */
+static void apply_default_names(struct vtabi_parser *p, const char *const *argv)
+{
+    struct vtabi_definition *out = p->out;
+    if (out->table.len == 0)
+        out->table = vtabi_parser_unquote(p, base_slice_str(argv[2]), true);
+    if (out->keyspace.len)
+        return;
+    if (strcmp(argv[1], "main") != 0 && strcmp(argv[1], "temp") != 0)
+        out->keyspace = vtabi_parser_unquote(p, base_slice_str(argv[1]), true);
+    else
+        vtabi_parser_fail(
+            p, BASE_E_INVALID,
+            "no keyspace specified; use ringlet(keyspace='…', …) or ringlet(keyspace.%s)", argv[2]);
+}
+
+int vtabi_definition_parse(struct base_arena *arena, int argc, const char *const *argv,
+                           struct vtabi_definition *out, struct base_err *err)
+{
+    struct vtabi_parser p;
+    *out = (struct vtabi_definition){0};
+    const int rc = join_arguments(arena, argc, argv, &out->arguments, err);
+    if (rc != BASE_OK)
+        return rc;
+    vtabi_parser_init(&p, arena, out->arguments, out, err);
+    parse_arguments(&p);
+    apply_default_names(&p, argv);
+    if (out->attach && out->columns.len)
+        vtabi_parser_fail(&p, BASE_E_SYNTAX,
+                          "%.*s: a name without a type attaches an existing table and cannot be "
+                          "combined with columns; a column requires a type",
+                          BASE_SLICE_ARG(out->table));
+    out->attach = out->columns.len == 0;
+    return p.rc;
+}
+
+int vtabi_definition_resolve_types(struct base_arena *arena,
+                                   const struct vtabi_definition *definition,
+                                   const struct base_schema *schema, struct base_slice *columns,
+                                   struct base_err *err)
+{
+    struct vtabi_definition resolved = {0};
+    struct vtabi_parser p;
+    vtabi_parser_init(&p, arena, definition->arguments, &resolved, err);
+    p.schema = schema;
+    p.keyspace = definition->keyspace;
+    parse_arguments(&p);
+    *columns = resolved.columns;
+    return p.rc;
+}
+
+/* Spelling suggestions. */
+
+/* Offers the names of all columns, keyspaces, types and table options, and of the tables in the
+ * definition's keyspace, as corrections for the misspelled word in `n`. */
+static void offer_spelling_candidates(struct base_nearest *n,
+                                      const struct vtabi_definition *definition,
+                                      const struct base_schema *schema)
+{
+    for (int i = 0; i < definition->column_count; i++)
+        base_nearest_offer(n, definition->declared[i].written_name);
+    for (size_t k = 0; schema && k < schema->keyspace_count; k++) {
+        const struct base_keyspace *keyspace = &schema->keyspaces[k];
+        base_nearest_offer(n, keyspace->name);
+        for (size_t t = 0; t < keyspace->table_count; t++)
+            if (base_slice_equal(keyspace->name, definition->keyspace))
+                base_nearest_offer(n, keyspace->tables[t]->name);
+    }
+    for (size_t i = 0; i < BASE_TYPE_KINDS; i++)
+        if (base_type_traits[i] && base_type_traits[i]->name)
+            base_nearest_offer(n, base_slice_str(base_type_traits[i]->name));
+    for (size_t i = 0; i < base_table_option_count; i++)
+        base_nearest_offer(n, base_slice_str(base_table_option_list[i].name));
+}
+
+void vtabi_definition_suggest_spelling(const struct vtabi_definition *definition,
+                                       const struct base_schema *schema, struct base_err *err)
+{
+    const char *text = base_err_text(err);
+    const uint8_t *p = (const uint8_t *)text, *end = p + strlen(text);
+    for (uint8_t before = 0; p < end; before = *p++) {
+        const uint8_t *word = p;
+        while (p < end && vtabi_is_word_byte(*p))
+            p++;
+        struct base_nearest n = base_nearest_begin(base_slice(word, (size_t)(p - word)));
+        if ((before == '\'' || before == '.') && n.word.len > 1)
+            offer_spelling_candidates(&n, definition, schema);
+        if (n.found.len && n.distance > 0) {
+            base_err_set(err, base_err_code(err), "%s: did you mean %.*s?", text,
+                         BASE_SLICE_ARG(n.found));
+            return;
+        }
+        if (p == end)
+            return;
+    }
+}

@@ -1,0 +1,97 @@
+/* Table definitions: the arguments of CREATE VIRTUAL TABLE, translated to CQL text and to the
+ * properties that exist only in SQL.
+ *
+ * A definition with columns is in the definition form, and one that only names an existing CQL
+ * table is in the attach form. */
+#ifndef VTAB_DEFINITION_DEFINITION_H
+#define VTAB_DEFINITION_DEFINITION_H
+
+#include "base/arena.h"
+#include "base/type/type.h"
+
+struct base_schema;
+
+enum vtabi_default_kind {
+    VTABI_DEFAULT_NONE,
+    VTABI_DEFAULT_CONSTANT,
+    VTABI_DEFAULT_CURRENT_TIMESTAMP,
+    VTABI_DEFAULT_CURRENT_DATE,
+    VTABI_DEFAULT_CURRENT_TIME,
+};
+/* A column's DEFAULT clause. */
+struct vtabi_default {
+    enum vtabi_default_kind kind;
+    struct base_sql_value constant; /* for VTABI_DEFAULT_CONSTANT; never NULL */
+};
+
+/* A user column as it is declared to SQLite. */
+struct vtabi_declared_column {
+    struct base_slice name; /* in CQL */
+    const char *sql_type;   /* the storage class of its values, as vtabi_sql_type() returns it */
+    const char *collation;
+    /* The remaining members come from a definition. They are zero for other columns. */
+    struct base_slice written_name; /* `name` in the case in which it was written */
+    struct base_slice written_type; /* the type to declare instead of `sql_type`, or empty */
+    bool is_datetime;               /* a timestamp that has SQLite's format and precision */
+    bool is_sql_key; /* SQLite knows this column, instead of ringlet_key, as the primary key */
+    bool is_not_null;
+    struct vtabi_default default_value;
+};
+
+/* Returns the name by which SQL knows the column. */
+static inline struct base_slice vtabi_get_sql_name(const struct vtabi_declared_column *column)
+{
+    return column->written_name.len ? column->written_name : column->name;
+}
+
+/* The parsed arguments of CREATE VIRTUAL TABLE. */
+struct vtabi_definition {
+    struct base_slice arguments;       /* the text that was parsed */
+    struct base_slice keyspace, table; /* the CQL names */
+    struct base_slice node_spec;       /* the option node=; empty if absent */
+    /* The column definitions and the table options in CQL. */
+    struct base_slice columns, with;
+    struct vtabi_declared_column *declared; /* the columns in the order of the definition */
+    int column_count;
+    bool attach;             /* attach form, as in ringlet(lab.readings) */
+    bool names_table;        /* `table` was specified, not taken from the virtual table's name */
+    bool long_names_only;    /* hidden columns have only their long names */
+    bool allows_filtering;   /* allow_filtering=1 */
+    bool rejects_duplicates; /* the primary key has ON CONFLICT ABORT */
+};
+
+/* Parses the arguments of xCreate or xConnect. Everything in *out is allocated in `arena`. Returns
+ * SYNTAX for malformed text, and INVALID for an option or constraint that is not supported. */
+BASE_MUST int vtabi_definition_parse(struct base_arena *arena, int argc, const char *const *argv,
+                                     struct vtabi_definition *out, struct base_err *err);
+/* Sets *columns to the definition's columns in CQL, allocated in `arena`. Unlike in
+ * definition->columns, the user-defined types of its keyspace take precedence over SQLite's type
+ * names. Use this text to create the CQL table. */
+BASE_MUST int vtabi_definition_resolve_types(struct base_arena *arena,
+                                             const struct vtabi_definition *definition,
+                                             const struct base_schema *schema,
+                                             struct base_slice *columns, struct base_err *err);
+/* Appends a "did you mean" suggestion to an error about a misspelled type, option, column, keyspace
+ * or table. It considers the words of the message that follow a quote or a dot. `schema` may be
+ * NULL. */
+void vtabi_definition_suggest_spelling(const struct vtabi_definition *definition,
+                                       const struct base_schema *schema, struct base_err *err);
+
+/* Returns the SQL type for a CQL type: "INTEGER", "REAL", "BLOB" or "TEXT". */
+const char *vtabi_sql_type(const struct base_type *type);
+/* Returns true if every value of the type can be restored byte for byte from its SQL value. Only
+ * such a column can be the primary key that SQLite passes to xUpdate to identify a row. */
+bool vtabi_can_identify_row(const struct base_type *type);
+
+/* The time in UTC as "YYYY-MM-DD HH:MM:SS", shared by the defaults of one row. Zero-initialize
+ * it. */
+struct vtabi_current_time {
+    char text[20];
+};
+/* Sets *out to the value of a default, which is NULL for VTABI_DEFAULT_NONE. If the default needs
+ * the time and `now` is not set yet, sets it from `now_s`, in seconds since 1970. *out borrows from
+ * `clause` or `now`. */
+void vtabi_default_evaluate(const struct vtabi_default *clause, int64_t now_s,
+                            struct vtabi_current_time *now, struct base_sql_value *out);
+
+#endif

@@ -1,0 +1,123 @@
+/* Options of a definition, which have the form name=value. An option either configures the virtual
+ * table or is translated to an option of the CQL table. */
+#include "base/schema/schema.h"
+#include "vtab/definition/parser.h"
+
+#include <ctype.h>
+
+static bool parse_boolean(struct vtabi_parser *p, struct base_slice name, struct base_slice value)
+{
+    static const char *const words[] = {"0", "1", "no", "yes", "false", "true", "off", "on"};
+    for (size_t i = 0; i < BASE_COUNT(words); i++)
+        if (vtabi_token_is(value, words[i]))
+            return i % 2;
+    vtabi_parser_fail(p, BASE_E_INVALID, "option %.*s must be 1, 0, 'yes' or 'no'",
+                      BASE_SLICE_ARG(name));
+    return false;
+}
+
+/* Parses a number of seconds, or a duration such as "30d" or "1h30m". Returns -1 if the text is
+ * malformed or the result exceeds INT32_MAX. */
+static int64_t parse_seconds(struct base_slice text)
+{
+    static const char units[] = "smhdw";
+    static const int64_t unit_s[] = {1, 60, 3600, 86400, 7 * 86400};
+    int64_t total_s = 0;
+    size_t at = 0;
+    do {
+        const size_t from = at;
+        int64_t count = 0;
+        while (at < text.len && isdigit(text.data[at]) && count <= INT32_MAX)
+            count = count * 10 + (text.data[at++] - '0');
+        const char *unit = at < text.len ? strchr(units, tolower(text.data[at]))
+                           : from == 0   ? units
+                                         : NULL;
+        if (at == from || !unit)
+            return -1;
+        total_s += count * unit_s[unit - units];
+    } while (++at < text.len && total_s <= INT32_MAX);
+    return total_s <= INT32_MAX ? total_s : -1;
+}
+
+static void set_ttl(struct vtabi_parser *p, struct base_slice value)
+{
+    const int64_t ttl_s = parse_seconds(value);
+    if (ttl_s < 0)
+        vtabi_parser_fail(p, BASE_E_INVALID,
+                          "option ttl must be a number of seconds or a duration such as '30d' (the "
+                          "units are s, m, h, d and w), and at most 20 years");
+    VTABI_PARSER_PRINT(p, &p->options, "%sdefault_time_to_live = %lld",
+                       p->options.len ? " AND " : "", (long long)ttl_s);
+}
+
+/* Sets an option of the CQL table. CQL accepts a string for every option that is not a map. */
+static void set_table_option(struct vtabi_parser *p, struct base_slice name,
+                             struct base_slice value)
+{
+    const struct base_table_option *option = NULL;
+    for (size_t i = 0; i < base_table_option_count; i++)
+        if (vtabi_token_is(name, base_table_option_list[i].name))
+            option = &base_table_option_list[i];
+    if (!option) {
+        vtabi_parser_fail(p, BASE_E_INVALID,
+                          "unknown option %.*s; valid options: keyspace, table, with, node, ttl, "
+                          "allow_filtering, short_names and the options of a CQL table",
+                          BASE_SLICE_ARG(name));
+        return;
+    }
+    if (option->kind == BASE_OPTION_MAP)
+        vtabi_parser_fail(p, BASE_E_INVALID, "option %s is a map; write with='%s = {…}'",
+                          option->name, option->name);
+    VTABI_PARSER_PRINT(p, &p->options, "%s%s = '", p->options.len ? " AND " : "", option->name);
+    for (size_t i = 0; i < value.len; i++)
+        VTABI_PARSER_PRINT(p, &p->options, "%s%c", value.data[i] == '\'' ? "'" : "", value.data[i]);
+    VTABI_PARSER_PRINT(p, &p->options, "'");
+}
+
+/* Sets one of the options that release 0.2.0 had. Returns false for any other name. */
+static bool set_original_option(struct vtabi_parser *p, struct base_slice name,
+                                struct base_slice value)
+{
+    if (vtabi_token_is(name, "keyspace")) {
+        p->out->keyspace = value;
+    } else if (vtabi_token_is(name, "table")) {
+        p->out->table = value;
+        p->out->names_table = true;
+    } else if (vtabi_token_is(name, "with")) {
+        p->with = value;
+    } else if (vtabi_token_is(name, "short_names")) {
+        p->out->long_names_only = !parse_boolean(p, name, value);
+    } else if (vtabi_token_is(name, "node")) {
+        p->out->node_spec = value;
+        if (value.len == 0)
+            vtabi_parser_fail(p, BASE_E_INVALID,
+                              "option node is empty; specify a directory or a cluster URL, "
+                              "http://HOST:PORT[,HOST:PORT…]");
+    } else {
+        return false;
+    }
+    return true;
+}
+
+void vtabi_parse_option(struct vtabi_parser *p)
+{
+    const struct base_slice name = vtabi_parser_take(p);
+    vtabi_parser_expect(p, "=");
+    const bool quoted = vtabi_is_quoted(p->token);
+    const struct base_slice token = quoted ? vtabi_parser_take(p) : vtabi_parser_take_number(p);
+    if (!quoted && (!token.len || !vtabi_parser_is_at_end(p) || vtabi_token_is(name, "node")))
+        vtabi_parser_fail(p, BASE_E_INVALID, "option %.*s requires a quoted value",
+                          BASE_SLICE_ARG(name));
+    const struct base_slice value = vtabi_parser_unquote(p, token, true);
+    if (set_original_option(p, name, value)) {
+        /* Stored definitions may have text after such a value, which has always been ignored. */
+        while (!vtabi_parser_is_at_end(p))
+            vtabi_parser_take(p);
+    } else if (vtabi_token_is(name, "allow_filtering")) {
+        p->out->allows_filtering = parse_boolean(p, name, value);
+    } else if (vtabi_token_is(name, "ttl")) {
+        set_ttl(p, value);
+    } else {
+        set_table_option(p, name, value);
+    }
+}

@@ -1,0 +1,139 @@
+/* The definition parser's operations on tokens (parser.h). */
+#include "vtab/definition/parser.h"
+
+#include <ctype.h>
+#include <stdarg.h>
+#include <stdio.h>
+
+#define TEXT_LEN_MAX ((size_t)1 << 30)
+
+/* Works like vtabi_next_token(), but also skips CQL's comments that start with two slashes. */
+static struct base_slice next_token(struct base_slice *text)
+{
+    struct base_slice token = vtabi_next_token(text);
+    while (vtabi_token_is(token, "/") && text->len && text->data[0] == '/') {
+        const uint8_t *newline = memchr(text->data, '\n', text->len);
+        const size_t len = newline ? (size_t)(newline - text->data) : text->len;
+        *text = base_slice(text->data + len, text->len - len);
+        token = vtabi_next_token(text);
+    }
+    return token;
+}
+
+void vtabi_parser_init(struct vtabi_parser *p, struct base_arena *arena, struct base_slice text,
+                       struct vtabi_definition *out, struct base_err *err)
+{
+    *p = (struct vtabi_parser){.arena = arena, .err = err, .rest = text, .out = out};
+    base_buf_init_in_arena(&p->columns, arena, TEXT_LEN_MAX);
+    base_buf_init_in_arena(&p->options, arena, TEXT_LEN_MAX);
+    p->token = next_token(&p->rest);
+}
+
+void vtabi_parser_fail(struct vtabi_parser *p, int code, const char *format, ...)
+{
+    char text[sizeof p->err->text];
+    va_list arguments;
+    if (p->rc != BASE_OK)
+        return;
+    va_start(arguments, format);
+    vsnprintf(text, sizeof text, format, arguments);
+    va_end(arguments);
+    p->rc = base_err_set(p->err, code, "%s", text);
+    p->token.len = p->rest.len = 0;
+}
+
+void vtabi_parser_fail_syntax(struct vtabi_parser *p, const char *expected)
+{
+    const struct base_slice found = p->token.len ? p->token : BASE_SLICE_LIT("its end");
+    vtabi_parser_fail(p, BASE_E_SYNTAX, "syntax error in the definition at %.*s: expected %s",
+                      BASE_SLICE_ARG(found), expected);
+}
+
+bool vtabi_parser_check(struct vtabi_parser *p, int rc)
+{
+    if (rc != BASE_OK)
+        vtabi_parser_fail(p, rc, "cannot parse the definition: %s", base_err_describe(rc));
+    return p->rc == BASE_OK;
+}
+
+struct base_slice vtabi_parser_take(struct vtabi_parser *p)
+{
+    const struct base_slice token = p->token;
+    p->token = next_token(&p->rest);
+    return token;
+}
+
+struct base_slice vtabi_parser_peek(const struct vtabi_parser *p, int distance)
+{
+    struct base_slice token = p->token, rest = p->rest;
+    while (distance-- > 0)
+        token = next_token(&rest);
+    return token;
+}
+
+bool vtabi_parser_is_at(const struct vtabi_parser *p, const char *phrase)
+{
+    struct base_slice words = base_slice_str(phrase), token = p->token, rest = p->rest;
+    for (; words.len; token = next_token(&rest))
+        if (!base_slice_equal_nocase(token, vtabi_next_token(&words)))
+            return false;
+    return true;
+}
+
+bool vtabi_parser_accept(struct vtabi_parser *p, const char *phrase)
+{
+    if (!vtabi_parser_is_at(p, phrase))
+        return false;
+    for (struct base_slice words = base_slice_str(phrase); vtabi_next_token(&words).len;)
+        vtabi_parser_take(p);
+    return true;
+}
+
+void vtabi_parser_expect(struct vtabi_parser *p, const char *phrase)
+{
+    if (!vtabi_parser_accept(p, phrase))
+        vtabi_parser_fail_syntax(p, phrase);
+}
+
+bool vtabi_parser_is_at_end(const struct vtabi_parser *p)
+{
+    return p->token.len == 0 || vtabi_token_is(p->token, ",");
+}
+
+struct base_slice vtabi_parser_take_number(struct vtabi_parser *p)
+{
+    struct base_slice text = base_slice(p->token.data, 0);
+    while (p->token.len && p->token.data == text.data + text.len &&
+           (vtabi_is_word_byte(p->token.data[0]) || strchr("+-.", p->token.data[0])))
+        text.len += vtabi_parser_take(p).len;
+    return text;
+}
+
+bool vtabi_is_quoted(struct base_slice token)
+{
+    return token.len >= 2 && strchr("'\"`[", token.data[0]);
+}
+
+bool vtabi_is_name(struct base_slice token)
+{
+    return vtabi_is_quoted(token) ||
+           (token.len && vtabi_is_word_byte(token.data[0]) && !isdigit(token.data[0]));
+}
+
+struct base_slice vtabi_parser_unquote(struct vtabi_parser *p, struct base_slice token, bool fold)
+{
+    const bool quoted = vtabi_is_quoted(token);
+    uint8_t *text = base_arena_alloc(p->arena, token.len + 1);
+    size_t len = 0;
+    if (!text) {
+        vtabi_parser_check(p, BASE_E_NOMEM);
+        return BASE_SLICE_LIT("");
+    }
+    for (size_t i = quoted; i < token.len - quoted; i++) {
+        const uint8_t c = token.data[i];
+        text[len++] = fold && !quoted && c >= 'A' && c <= 'Z' ? (uint8_t)(c - 'A' + 'a') : c;
+        i += quoted && c == token.data[0] && c != '[';
+    }
+    text[len] = 0;
+    return base_slice(text, len);
+}

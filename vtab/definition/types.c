@@ -1,0 +1,200 @@
+/* Column types: translates SQLite's type names to CQL, and chooses the type to declare to SQLite.
+ *
+ * SQLite derives a column's affinity from its declared type, and converts the operands of
+ * comparisons accordingly. A type is therefore declared as written only if that gives the affinity
+ * of its values; a UUID, for example, is declared as TEXT. DATETIME is the exception. It has
+ * NUMERIC affinity, but drivers recognize a time by exactly that name. */
+#include "base/schema/schema.h"
+#include "vtab/definition/parser.h"
+#include "vtab/sqlite/collation.h"
+
+#include <ctype.h>
+
+/* The type names of SQLite and its tools that CQL lacks. A name precedes those that are a prefix of
+ * it. */
+static const struct alias {
+    const char *phrase, *cql_name;
+} aliases[] = {
+    {"integer unsigned", "bigint"},
+    {"bigint unsigned", "bigint"},
+    {"smallint unsigned", "bigint"},
+    {"unsigned big int", "bigint"},
+    {"integer", "bigint"},
+    {"mediumint", "bigint"},
+    {"int2", "bigint"},
+    {"int4", "bigint"},
+    {"int8", "bigint"},
+    {"double precision", "double"},
+    {"real", "double"},
+    {"numeric", "double"},
+    {"character varying", "text"},
+    {"varying character", "text"},
+    {"native character", "text"},
+    {"character", "text"},
+    {"char", "text"},
+    {"nchar", "text"},
+    {"nvarchar", "text"},
+    {"clob", "text"},
+    {"json", "text"},
+    {"bool", "boolean"},
+    {"datetime", "timestamp"},
+};
+
+const char *vtabi_sql_type(const struct base_type *type)
+{
+    const enum base_sql_kind sql = base_type_traits[type->kind]->sql;
+    return sql == BASE_SQL_INTEGER ? "INTEGER"
+           : sql == BASE_SQL_REAL  ? "REAL"
+           : sql == BASE_SQL_BLOB  ? "BLOB"
+                                   : "TEXT";
+}
+
+bool vtabi_can_identify_row(const struct base_type *type)
+{
+    switch (type->kind) {
+    case BASE_TYPE_TINYINT:
+    case BASE_TYPE_SMALLINT:
+    case BASE_TYPE_INT:
+    case BASE_TYPE_BIGINT:
+    case BASE_TYPE_ASCII:
+    case BASE_TYPE_TEXT:
+    case BASE_TYPE_BLOB:
+    case BASE_TYPE_UUID:
+    case BASE_TYPE_TIMEUUID:
+    case BASE_TYPE_TIMESTAMP:
+    case BASE_TYPE_DATE:
+    case BASE_TYPE_TIME:
+        return true;
+    default:
+        return false;
+    }
+}
+
+static bool contains_word(struct base_slice text, const char *word)
+{
+    const size_t len = strlen(word);
+    for (size_t i = 0; i + len <= text.len; i++)
+        if (vtabi_token_is(base_slice(text.data + i, len), word))
+            return true;
+    return false;
+}
+
+/* Returns the affinity that SQLite derives from a declared type. NUMERIC compares like INTEGER, and
+ * is reported as such. */
+static enum base_sql_kind derive_affinity(struct base_slice type)
+{
+    if (contains_word(type, "int"))
+        return BASE_SQL_INTEGER;
+    if (contains_word(type, "char") || contains_word(type, "clob") || contains_word(type, "text"))
+        return BASE_SQL_TEXT;
+    if (contains_word(type, "blob"))
+        return BASE_SQL_BLOB;
+    if (contains_word(type, "real") || contains_word(type, "floa") || contains_word(type, "doub"))
+        return BASE_SQL_REAL;
+    return BASE_SQL_INTEGER;
+}
+
+/* Returns the SQLite type name at the current token, or NULL if there is none or the token names a
+ * keyspace or a user-defined type. */
+static const struct alias *find_alias(const struct vtabi_parser *p)
+{
+    if (vtabi_token_is(vtabi_parser_peek(p, 1), "."))
+        return NULL;
+    for (size_t i = 0; i < BASE_COUNT(aliases); i++)
+        if (vtabi_parser_is_at(p, aliases[i].phrase))
+            return p->schema && base_schema_type(p->schema, p->keyspace,
+                                                 base_slice_str(aliases[i].phrase))
+                       ? NULL
+                       : &aliases[i];
+    return NULL;
+}
+
+/* Copies the current token to `out` and advances. */
+static void copy_token(struct vtabi_parser *p, struct base_buf *out)
+{
+    vtabi_parser_check(p, base_buf_put_slice(out, vtabi_parser_take(p)));
+}
+
+/* Translates the name of a type, without parameters. Appends it as written to `written`. */
+static void parse_type_name(struct vtabi_parser *p, struct base_buf *written)
+{
+    const struct alias *alias = find_alias(p);
+    if (alias) {
+        VTABI_PARSER_PRINT(p, &p->columns, "%s", alias->cql_name);
+        struct base_slice words = base_slice_str(alias->phrase);
+        while (vtabi_next_token(&words).len) {
+            copy_token(p, written);
+            VTABI_PARSER_PRINT(p, written, "%s", words.len ? " " : "");
+        }
+        return;
+    }
+    vtabi_parser_check(p, base_buf_put_slice(written, p->token));
+    copy_token(p, &p->columns);
+    if (vtabi_parser_is_at(p, ".")) {
+        copy_token(p, &p->columns);
+        copy_token(p, &p->columns);
+    }
+}
+
+/* Translates the parameters of a collection, from "<" to the matching ">". */
+static void parse_parameters(struct vtabi_parser *p, struct base_buf *written)
+{
+    int depth = 0;
+    do {
+        depth += vtabi_parser_is_at(p, "<") - vtabi_parser_is_at(p, ">");
+        if (!p->token.len)
+            vtabi_parser_fail_syntax(p, ">");
+        else if (vtabi_parser_is_at(p, "datetime") && find_alias(p))
+            copy_token(p, &p->columns); /* elements have only the format of TIMESTAMP */
+        else
+            parse_type_name(p, written);
+        if (vtabi_is_name(p->token))
+            VTABI_PARSER_PRINT(p, &p->columns, " ");
+    } while (depth > 0 && p->rc == BASE_OK);
+}
+
+/* Copies a size such as (20) or (10,2) to `written`. As in SQLite, it has no effect. */
+static void parse_size(struct vtabi_parser *p, struct base_buf *written)
+{
+    for (int i = 0; i < 2 && vtabi_parser_is_at(p, i ? "," : "("); i++) {
+        copy_token(p, written);
+        if (!p->token.len || !isdigit(p->token.data[0]))
+            vtabi_parser_fail_syntax(p, "the size of the type");
+        copy_token(p, written);
+    }
+    vtabi_parser_expect(p, ")");
+    VTABI_PARSER_PRINT(p, written, ")");
+}
+
+const struct base_type *vtabi_parse_type(struct vtabi_parser *p,
+                                         struct vtabi_declared_column *column)
+{
+    const struct base_type *type;
+    struct base_buf written;
+    const size_t from = p->columns.len;
+    base_buf_init_in_arena(&written, p->arena, p->columns.len_max);
+    column->is_datetime = vtabi_parser_is_at(p, "datetime") && find_alias(p);
+    parse_type_name(p, &written);
+    if (vtabi_parser_is_at(p, "<"))
+        parse_parameters(p, &written);
+    else if (vtabi_parser_is_at(p, "("))
+        parse_size(p, &written);
+    column->sql_type = "TEXT";
+    column->collation = "BINARY";
+    if (p->rc != BASE_OK)
+        return NULL;
+    const struct base_slice cql = base_slice(p->columns.data + from, p->columns.len - from);
+    const int rc = base_type_parse(p->arena, cql, NULL, &type, NULL);
+    if (rc != BASE_OK) {
+        vtabi_parser_check(p, rc == BASE_E_NOMEM ? rc : BASE_OK);
+        return NULL;
+    }
+    column->sql_type = vtabi_sql_type(type);
+    column->collation = column->is_datetime ? VTABI_DATETIME_COLLATION : vtabi_collation_name(type);
+    if (column->is_datetime)
+        column->written_type = BASE_SLICE_LIT("DATETIME");
+    else if (type->kind < BASE_TYPE_LIST &&
+             derive_affinity(base_buf_view(&written)) == base_type_traits[type->kind]->sql)
+        column->written_type = base_buf_view(&written);
+    return type;
+}
