@@ -490,7 +490,6 @@ static void start_fetch(struct repli_repair_job *job, const struct job_range *jo
         .keyspace = job->job_keyspaces[job_range->job_keyspace].name,
         .after = job_range->after,
         .upto = job_range->upto,
-        .fence = job->fence,
         .done = finish_range,
         .ctx = job,
     };

@@ -46,13 +46,21 @@ static void finish(struct repli_range_fetch *fetch, int rc, const char *text)
     fetch->request.done(fetch->request.ctx, rc, text);
 }
 
-/* Returns whether range ownership is unchanged since the rebuild was planned. Otherwise it ends the
- * fetch. */
+/* Returns whether this node is still a replica of all tokens of the fetch. Otherwise it ends the
+ * fetch. A keyspace without a placement is left to the read, which reports the cause. */
 static bool check_ownership(struct repli_range_fetch *fetch)
 {
-    if (fetch->scan.repl->ring->fence == fetch->request.fence)
+    const struct repli_keyspace_scan *scan = &fetch->scan;
+    const struct base_keyspace *keyspace = base_schema_keyspace(scan->repl->schema, scan->keyspace);
+    const struct ring_placement *placement = keyspace ? repl_placement(scan->repl, keyspace) : NULL;
+    const int self = repli_self_index(scan->repl);
+    if (!placement)
         return true;
-    finish(fetch, BASE_E_STALE, "token ranges have moved; run the command again");
+    for (const struct ring_range *range = ring_placement_find(placement, scan->after + 1);
+         self >= 0 && ring_set_has(&range->write, self); range++)
+        if (range->upto >= scan->upto)
+            return true;
+    finish(fetch, BASE_E_STALE, "a token range has moved to another node; run the command again");
     return false;
 }
 

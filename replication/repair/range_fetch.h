@@ -11,7 +11,6 @@ struct repli_range_fetch_request {
     struct repl_repair *rebuild; /* selects tables and sources; `bytes_compared` is increased */
     struct base_slice keyspace;
     int64_t after, upto; /* the tokens (after, upto], within one range of the placement */
-    uint64_t fence;      /* ring_state.fence at planning; the fetch fails if ownership changes */
     /* Called once, from a later event. On success the rows are durable; otherwise `text` describes
      * the failure. It must not close the fetch. */
     void (*done)(void *ctx, int rc, const char *text);
