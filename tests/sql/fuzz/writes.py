@@ -53,7 +53,10 @@ class WriteBuilder(QueryBuilder):
     def draw_value(self, table, column, outlier_rate):
         value, chance = self.pick(column.values), self.random()
         if chance < outlier_rate:
-            # Ringlet gives a NULL clustering key a meaning of its own in a table with static columns.
+            # Ringlet gives a NULL clustering key a meaning of its own in a table with static columns, and an
+            # INSERT takes empty text for NULL.
+            if table.kind == STATIC:
+                return self.pick([outlier for outlier in column.type.outliers if outlier != ""])
             return self.pick(column.type.outliers + [None] * 3 * (table.kind in (PLAIN, TRANSACTIONAL)))
         if chance < 0.2:
             return self.pick(column.type.spellings.get(value, []) + column.type.aliases.get(value, []) or [value])
@@ -107,7 +110,7 @@ class WriteBuilder(QueryBuilder):
             partner = self.find_partner(column, [source], same_type=True) if self.random() < 0.8 else None
             if partner and (table.kind == COUNTERS or column in table.key and (
                     table.kind == STATIC or column is not table.key[-1])):
-                required.append(f"{partner} IS NOT NULL")
+                required.append(f"length({partner}) > 0")  # Neither NULL nor empty.
             values.append(convert_inserted(column, partner) if partner else
                           self.value(table, column, conversion=convert_inserted))
         return WRITE, (f"{head}) SELECT {', '.join(values)} FROM {source.clause} WHERE"
