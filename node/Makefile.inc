@@ -145,6 +145,7 @@ libnode_la_SOURCES = \
 	node/query/internal.h \
 	node/query/otlp.c \
 	node/query/otlp.h \
+	node/query/owned_tables.c \
 	node/query/query.h \
 	node/query/repair_history.c \
 	node/query/scan.c \

@@ -109,6 +109,33 @@ BASE_MUST int node_create_table(struct node_session *session, struct base_slice 
                                 struct base_slice name, struct base_slice definitions,
                                 struct base_slice with, bool *attached, struct base_err *err);
 
+/* Makes unqualified names in the session's CQL statements refer to the default keyspace until a USE
+ * selects another. */
+void node_session_use_default_keyspace(struct node_session *session);
+/* Returns true if the node is a store that is not running as part of a cluster. */
+bool node_is_standalone(const struct node *node);
+
+/* Owned tables (docs/decisions/0057) are tables of the default keyspace of a standalone store that
+ * record an owner, which is an arbitrary string. */
+
+/* Creates a table with the ID `id`, like node_create_table(). Returns EXISTS if the name is
+ * taken. */
+BASE_MUST int node_create_owned_table(struct node_session *session, struct base_uuid id,
+                                      const char *owner, struct base_slice name,
+                                      struct base_slice definitions, struct base_slice with,
+                                      struct base_err *err);
+bool node_is_table_owner(const struct base_table *table, const char *owner);
+/* These drop a table with its materialized views, and rename a table. They succeed without effect
+ * if the table does not exist or has another owner, if the node is not standalone, or if the new
+ * name is taken. The caller must have checked that it may write. */
+BASE_MUST int node_drop_owned_table(struct node *node, struct base_uuid id, const char *owner,
+                                    struct base_err *err);
+BASE_MUST int node_rename_owned_table(struct node *node, struct base_uuid id, const char *owner,
+                                      struct base_slice name, struct base_err *err);
+/* Sets *is_empty if a table of a standalone store has no committed rows. */
+BASE_MUST int node_test_table_empty(struct node *node, const struct base_table *table,
+                                    bool *is_empty, struct base_err *err);
+
 /* CQL statements. */
 
 /* A prepared statement of one session. It is bound to the schema snapshot that was current when it

@@ -348,6 +348,7 @@ static int open_as_owner(struct node *node, const struct nodei_daemon *daemon, s
         rc = nodei_schema_open(node, err);
     /* The previous owner may have died after recording a schema change but before publishing it. */
     atomic_store(&node->shared_state->schema_epoch, atomic_load(&node->schema_epoch));
+    atomic_store(&node->shared_state->is_cluster_member, node->settings.is_cluster_member);
     if (rc == BASE_OK)
         rc = replay_log(node, err);
     if (rc == BASE_OK)

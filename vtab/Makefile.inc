@@ -23,8 +23,12 @@ libvtab_la_SOURCES = \
 	vtab/filter.c \
 	vtab/functions.c \
 	vtab/host.c \
-	vtab/import.c \
 	vtab/key_search.c \
+	vtab/owned.c \
+	vtab/owned/reconcile.c \
+	vtab/owned/reconcile.h \
+	vtab/owned/registry.c \
+	vtab/owned/registry.h \
 	vtab/plan.c \
 	vtab/plan.h \
 	vtab/query.c \
@@ -48,7 +52,7 @@ libvtab_la_SOURCES = \
 	vtab/sqlite/value.c \
 	vtab/sqlite/value.h \
 	vtab/vtab_private.h
-EXTRA_DIST += vtab/README.md vtab/definition/README.md vtab/sqlite/README.md
+EXTRA_DIST += vtab/README.md vtab/definition/README.md vtab/owned/README.md vtab/sqlite/README.md
 
 pkglib_LTLIBRARIES = ringlet.la
 ringlet_la_SOURCES =

@@ -36,9 +36,7 @@ static const struct vtabi_link *find_grant(const struct vtabi_link *link)
     return found;
 }
 
-/* Tests whether the link is the directory beside the database file. A symbolic link at that path
- * does not qualify, because it points to some other directory. */
-static bool is_own_directory(const struct vtabi_link *link, const char *schema)
+bool vtabi_is_own_directory(const struct vtabi_link *link, const char *schema)
 {
     const char *file = vtabi_host_get_database_file(link->host, schema);
     char path[VTABI_PATH_SIZE];
@@ -56,7 +54,7 @@ enum vtabi_access vtabi_get_access(const struct vtabi_link *link, const char *sc
         return node_location_is_loopback(link->location) ? VTABI_ACCESS_DIRECT : VTABI_ACCESS_NONE;
     }
     if (link->temporary || link->origin == VTABI_ORIGIN_FUNCTION ||
-        is_own_directory(link, schema) || node_allow_list_has_directory(link->dir))
+        vtabi_is_own_directory(link, schema) || node_allow_list_has_directory(link->dir))
         return VTABI_ACCESS_FULL;
     return link->origin == VTABI_ORIGIN_CREATE ? VTABI_ACCESS_DIRECT : VTABI_ACCESS_NONE;
 }
@@ -220,14 +218,9 @@ static bool has_outdated_flags(const struct vtabi_table *table)
 void vtabi_reconnect_tables(struct vtabi_host *host)
 {
     const struct vtabi_table *table = host->tables;
-    int writable = 0;
     while (table && !has_outdated_flags(table))
         table = table->next;
     /* Reloading the schema under a statement that uses it would not be safe. */
-    if (!table || sqlite3_txn_state(host->db, NULL) != SQLITE_TXN_NONE)
-        return;
-    sqlite3_db_config(host->db, SQLITE_DBCONFIG_WRITABLE_SCHEMA, -1, &writable);
-    /* If this fails, the tables merely stay restricted. */
-    (void)!vtabi_exec(host->db, NULL, "PRAGMA writable_schema = RESET");
-    sqlite3_db_config(host->db, SQLITE_DBCONFIG_WRITABLE_SCHEMA, writable, NULL);
+    if (table && sqlite3_txn_state(host->db, NULL) == SQLITE_TXN_NONE)
+        vtabi_host_reload_tables(host); /* if this fails, the tables merely stay restricted */
 }

@@ -31,6 +31,8 @@ struct vtabi_host *vtabi_host_new(sqlite3 *db)
                                     .refs = 1,
                                     .consistency = BASE_CL_LOCAL_QUORUM,
                                     .serial_consistency = BASE_CL_SERIAL};
+    if (host)
+        node_random(&host->random_id, sizeof host->random_id);
     return host;
 }
 
@@ -55,12 +57,15 @@ static void link_close(struct vtabi_link *link)
     link->spare_read = NULL;
     link->session = NULL;
     link->node = NULL;
+    link->is_recovered = false;
 }
 
 static void link_free(struct vtabi_link *link)
 {
     for (int i = 0; i < VTABI_CONNECT_OPTIONS; i++)
         sqlite3_free(link->options[i]);
+    vtabi_owned_free(link);
+    sqlite3_free(link->participant);
     sqlite3_free(link->location);
     sqlite3_free(link->dir);
     sqlite3_free(link);
@@ -112,6 +117,26 @@ void vtabi_host_expire_plans(struct vtabi_host *host)
     sqlite3_db_config(host->db, SQLITE_DBCONFIG_TRIGGER_EQP, -1, &flag);
     sqlite3_db_config(host->db, SQLITE_DBCONFIG_TRIGGER_EQP, !flag, NULL);
     sqlite3_db_config(host->db, SQLITE_DBCONFIG_TRIGGER_EQP, flag, NULL);
+}
+
+/* SQLite has no call that reloads its schema, but two statements have that effect. The pragma makes
+ * SQLite forget that the transaction has changed the schema, which ROLLBACK needs to know. A write
+ * transaction therefore undoes a schema change of its own instead. */
+void vtabi_host_reload_tables(struct vtabi_host *host)
+{
+    sqlite3 *db = host->db;
+    const int state = sqlite3_txn_state(db, NULL);
+    int writable = 0;
+    if (!host->tables || (state != SQLITE_TXN_NONE && !vtabi_is_select_without_table(db)))
+        return;
+    if (state != SQLITE_TXN_WRITE) {
+        sqlite3_db_config(db, SQLITE_DBCONFIG_WRITABLE_SCHEMA, -1, &writable);
+        (void)!vtabi_exec(db, NULL, "PRAGMA writable_schema = RESET");
+        sqlite3_db_config(db, SQLITE_DBCONFIG_WRITABLE_SCHEMA, writable, NULL);
+    } else if (vtabi_exec(db, NULL, "SAVEPOINT ringlet_reload") == BASE_OK) {
+        (void)!vtabi_exec(db, NULL, "CREATE TEMP VIEW ringlet_reload AS SELECT 1");
+        (void)!vtabi_exec(db, NULL, "ROLLBACK TO ringlet_reload; RELEASE ringlet_reload");
+    }
 }
 
 /* Finding links. */
@@ -234,6 +259,14 @@ int vtabi_host_resolve_link(struct vtabi_host *host, const char *schema,
     const int rc = path ? find_directory_link(host, path, out, err) : base_err_no_memory(err, NULL);
     sqlite3_free(path);
     return rc;
+}
+
+int vtabi_host_resolve_table_link(const struct vtabi_table *table, struct vtabi_link **out,
+                                  struct base_err *err)
+{
+    if (table->is_temporary && !table->node_spec.len && !table->host->default_link)
+        return find_temporary_link(table->host, out, err);
+    return vtabi_host_resolve_link(table->host, table->schema, table->node_spec, out, err);
 }
 
 /* Returns true if the connection was interrupted. SQLite checks that only between rows, so a long
@@ -427,6 +460,7 @@ int vtabi_link_open(struct vtabi_link *link, const struct node_option *options, 
     node_session_on_interrupt(session, is_interrupted, link->host);
     node_session_on_transactional_access(session, vtabi_txn_prepare_access, link);
     node_session_on_write(session, check_write, link);
+    node_session_use_default_keyspace(session);
     rc = wait_until_ready(link, session, err);
     if (rc != BASE_OK) {
         node_session_free(session);
@@ -557,10 +591,13 @@ int vtabi_host_connect(struct vtabi_host *host, const struct node_location *loca
 int vtabi_host_open_default_link(struct vtabi_host *host, bool create, struct vtabi_link **out,
                                  struct base_err *err)
 {
-    const int rc = vtabi_host_resolve_link(host, "main", (struct base_slice){0}, out, err);
+    int rc = vtabi_host_resolve_link(host, "main", (struct base_slice){0}, out, err);
     if (rc != BASE_OK)
         return rc;
     if (vtabi_get_access(*out, "main") != VTABI_ACCESS_FULL)
         return vtabi_refuse_access(*out, err);
-    return vtabi_link_open(*out, NULL, 0, create, err);
+    rc = vtabi_link_open(*out, NULL, 0, create, err);
+    if (rc == BASE_OK && !(*out)->is_recovered)
+        vtabi_owned_recover(*out, "main");
+    return rc;
 }

@@ -74,6 +74,13 @@ static bool writes_rows(const struct node_query *query)
     return kind == CQL_INSERT || kind == CQL_UPDATE || kind == CQL_DELETE || kind == CQL_BATCH;
 }
 
+/* Returns true if the statement changes the columns or the plans of a virtual table. */
+static bool alters_table(const struct node_query *query)
+{
+    const enum cql_statement_kind kind = cql_prepared_kind(node_query_prepared(query));
+    return kind == CQL_ALTER_TABLE || kind == CQL_CREATE_INDEX || kind == CQL_DROP_INDEX;
+}
+
 /* Executes the CQL text in argv[0] with the remaining arguments as bind values. Appends the result
  * to `out`, and sets *rows if it consists of rows in JSON. */
 static int run_statement(struct vtabi_host *host, int argc, sqlite3_value **argv,
@@ -88,6 +95,8 @@ static int run_statement(struct vtabi_host *host, int argc, sqlite3_value **argv
     host->write_count++; /* the statement may write */
     int rc = vtabi_host_open_default_link(host, true, &link, err);
     if (rc == BASE_OK)
+        rc = vtabi_owned_check_cql(link, text_of(argv[0]), err);
+    if (rc == BASE_OK)
         rc = node_query_prepare(link->session, text_of(argv[0]), &query, err);
     if (rc != BASE_OK)
         return rc;
@@ -101,6 +110,8 @@ static int run_statement(struct vtabi_host *host, int argc, sqlite3_value **argv
         *rows = result->kind == CQL_RESULT_ROWS;
         rc = node_query_text(query, result, out, err);
     }
+    if (rc == BASE_OK && alters_table(query))
+        vtabi_host_reload_tables(host);
     values_fini(&values);
     node_query_free(query);
     return rc;
@@ -296,6 +307,8 @@ static int start_query(struct query_cursor *c, int argc, sqlite3_value **argv, s
     const struct query_table *table = (const struct query_table *)c->base.pVtab;
     struct vtabi_link *link;
     int rc = vtabi_host_open_default_link(table->host, true, &link, err);
+    if (rc == BASE_OK)
+        rc = vtabi_owned_check_cql(link, text_of(argv[0]), err);
     if (rc == BASE_OK)
         rc = node_query_prepare(link->session, text_of(argv[0]), &c->query, err);
     if (rc == BASE_OK && !returns_rows(node_query_prepared(c->query)))

@@ -9,8 +9,8 @@
  * 1. xConnect never fails because the data is unavailable. The columns then come from the
  *    definition's text or the shadow table, and the first use reports the error. DROP, RENAME and
  *    .schema work without the node.
- * 2. DROP TABLE only detaches the table. It never removes data, because a ROLLBACK may restore the
- *    table.
+ * 2. xDestroy never removes data, because a ROLLBACK may restore the table. An owned table is
+ *    removed after the commit (owned.c), and any other is only detached.
  * 3. Columns are declared in the order that they had when the table was created, which the
  *    definition or the shadow table records. Columns that were added later follow by id.
  * 4. No row is read or written through a declaration whose types or collations differ from the
@@ -20,6 +20,7 @@
  *    that fails with another plan is prepared again for its next run. */
 #include "base/checksum.h"
 #include "base/schema/schema.h"
+#include "vtab/owned/reconcile.h"
 #include "vtab/plan.h"
 #include "vtab/sqlite/collation.h"
 #include "vtab/vtab_private.h"
@@ -95,10 +96,11 @@ static int check_declaration(const struct vtabi_table *table,
                *collation = vtabi_collation_name(column->type);
     return base_err_set(err, BASE_E_STALE,
                         "column %s.%.*s is declared as %s COLLATE %s, but %.*s.%.*s needs %s "
-                        "COLLATE %s: DROP TABLE %s, which keeps its data, and create it again",
+                        "COLLATE %s: DROP TABLE %s, which %s its data, and create it again",
                         table->name, BASE_SLICE_ARG(column->name), declared->sql_type,
                         declared->collation, BASE_SLICE_ARG(table->keyspace),
-                        BASE_SLICE_ARG(table->cql_name), sql_type, collation, table->name);
+                        BASE_SLICE_ARG(table->cql_name), sql_type, collation, table->name,
+                        table->is_owned ? "deletes" : "keeps");
 }
 
 /* Returns a fingerprint of the primary key. The high half is a hash of the key columns. The low
@@ -163,9 +165,21 @@ static int binding_fill(struct vtabi_binding *b, const struct vtabi_table *table
 
 static int fail_table_not_found(const struct vtabi_table *table, struct base_err *err)
 {
+    if (table->is_owned)
+        return base_err_set(err, BASE_E_NOTFOUND,
+                            "the data of table %s are not in %s; use the data directory that "
+                            "belongs to this database file, or DROP the table and create it again",
+                            table->name, table->link->dir);
     return base_err_set(err, BASE_E_NOTFOUND, "table %.*s.%.*s does not exist in %s",
                         BASE_SLICE_ARG(table->keyspace), BASE_SLICE_ARG(table->cql_name),
                         table->link->dir);
+}
+
+static const struct base_table *find_in_schema(const struct vtabi_table *table,
+                                               const struct base_schema *schema)
+{
+    return table->is_owned ? base_schema_table_by_id(schema, table->id)
+                           : base_schema_table(schema, table->keyspace, table->cql_name);
 }
 
 /* Looks the table up in the node's current schema, and refreshes the schema from the cluster before
@@ -174,7 +188,7 @@ static int look_up_table(const struct vtabi_table *table, struct base_schema **s
                          const struct base_table **found, struct base_err *err)
 {
     *schema = node_schema(table->link->node);
-    *found = base_schema_table(*schema, table->keyspace, table->cql_name);
+    *found = find_in_schema(table, *schema);
     if (*found)
         return BASE_OK;
     int rc = node_refresh_schema(table->link->session, true, err);
@@ -182,7 +196,7 @@ static int look_up_table(const struct vtabi_table *table, struct base_schema **s
         return rc;
     base_schema_release(*schema);
     *schema = node_schema(table->link->node);
-    *found = base_schema_table(*schema, table->keyspace, table->cql_name);
+    *found = find_in_schema(table, *schema);
     return *found ? BASE_OK : fail_table_not_found(table, err);
 }
 
@@ -195,7 +209,7 @@ static int resolve_link(struct vtabi_table *table, struct base_err *err)
 {
     struct vtabi_link *link;
     int trusted = 0;
-    int rc = vtabi_host_resolve_link(table->host, table->schema, table->node_spec, &link, err);
+    int rc = vtabi_host_resolve_table_link(table, &link, err);
     if (rc == BASE_OK)
         rc = vtabi_check_access(table, link, err);
     if (rc != BASE_OK)
@@ -386,6 +400,12 @@ static int translate_columns(struct vtabi_table *table, const struct vtabi_defin
     return rc;
 }
 
+/* Returns true if the definition lists columns and names neither a keyspace nor a table. */
+static bool is_anonymous(const struct vtabi_definition *definition)
+{
+    return definition->omits_keyspace && !definition->names_table && !definition->attach;
+}
+
 /* Opens the link. In the definition form, also creates the CQL table or checks that the existing
  * one matches the definition. */
 static int create_in_node(struct vtabi_table *table, const struct vtabi_definition *definition,
@@ -397,6 +417,14 @@ static int create_in_node(struct vtabi_table *table, const struct vtabi_definiti
         return rc;
     struct base_slice columns;
     rc = translate_columns(table, definition, &columns, err);
+    if (rc != BASE_OK)
+        return rc;
+    /* In an attached database, the keyspace defaults to that database's name. */
+    if (is_anonymous(definition) && node_is_standalone(table->link->node) &&
+        (strcmp(table->schema, "main") == 0 || table->is_temporary))
+        return vtabi_owned_create(table, columns, definition->with, err);
+    if (is_anonymous(definition))
+        rc = vtabi_registry_forget(table->host->db, table->schema, table->name, err);
     if (rc != BASE_OK)
         return rc;
     return node_create_table(table->link->session, table->keyspace, table->cql_name, columns,
@@ -412,7 +440,17 @@ static int connect_to_node(struct vtabi_table *table, const struct vtabi_shadow 
 {
     if (table->link->location && !table->link->node && shadow->count && !shadow->lacks_collations)
         return base_err_set(err, BASE_E_CLOSED, "%s is not connected yet", table->link->dir);
-    return vtabi_link_open(table->link, NULL, 0, false, err);
+    const int rc = vtabi_link_open(table->link, NULL, 0, false, err);
+    if (rc != BASE_OK || !table->is_owned)
+        return rc;
+    struct base_schema *schema = node_schema(table->link->node);
+    const struct base_table *found = find_in_schema(table, schema);
+    const struct vtabi_cql_name name = vtabi_make_preferred_name(table->name, table->id);
+    const bool is_misnamed = found && !base_slice_equal(found->name, base_slice_str(name.text));
+    base_schema_release(schema);
+    if (is_misnamed || !table->link->is_recovered)
+        vtabi_owned_recover(table->link, table->schema);
+    return BASE_OK;
 }
 
 /* Returns the columns in the node's schema, ordered by id and allocated in the table's arena. */
@@ -485,7 +523,7 @@ static void append_spelling_suggestion(const struct vtabi_table *table,
 static int resolve_initial_link(struct vtabi_table *table, bool create, struct base_err *err)
 {
     struct vtabi_link *link;
-    int rc = vtabi_host_resolve_link(table->host, table->schema, table->node_spec, &link, err);
+    int rc = vtabi_host_resolve_table_link(table, &link, err);
     if (rc != BASE_OK)
         return rc;
     if (create && table->node_spec.len && link->origin < VTABI_ORIGIN_CREATE)
@@ -526,6 +564,16 @@ static int find_columns(struct vtabi_table *table, const struct vtabi_definition
         *columns = recorded.columns;
         *count = recorded.count;
         rc = BASE_OK;
+    } else if (rc == BASE_E_NOTFOUND && table->link && table->link->node) {
+        /* The CQL table was dropped, and a database without a file has no shadow table. SQLite
+         * cannot drop a table that it cannot connect, so a placeholder is declared. */
+        *count = 1;
+        *columns = base_arena_alloc(&table->arena, sizeof **columns);
+        if (!*columns)
+            return base_err_no_memory(err, NULL);
+        **columns = (struct vtabi_declared_column){
+            .name = BASE_SLICE_LIT("missing_table"), .sql_type = "TEXT", .collation = "BINARY"};
+        rc = BASE_OK;
     }
     return rc;
 }
@@ -551,6 +599,8 @@ static int table_setup(struct vtabi_table *table, int argc, const char *const *a
     int rc = vtabi_definition_parse(&table->arena, argc, argv, &definition, err);
     if (rc != BASE_OK)
         return rc;
+    if (!definition.keyspace.len)
+        definition.keyspace = BASE_SLICE_LIT(NODE_DEFAULT_KEYSPACE);
     table->keyspace = definition.keyspace;
     table->cql_name = definition.table;
     table->node_spec = definition.node_spec;
@@ -559,7 +609,12 @@ static int table_setup(struct vtabi_table *table, int argc, const char *const *a
     table->long_names_only = definition.long_names_only;
     table->allows_filtering = definition.allows_filtering;
     table->rejects_duplicates = definition.rejects_duplicates;
-    rc = find_columns(table, &definition, create, &columns, &count, err);
+    table->is_temporary = is_anonymous(&definition) && strcmp(table->schema, "temp") == 0;
+    if (!create && is_anonymous(&definition))
+        rc = vtabi_registry_find(table->host->db, table->schema, table->name, &table->is_owned,
+                                 &table->id, err);
+    if (rc == BASE_OK)
+        rc = find_columns(table, &definition, create, &columns, &count, err);
     if (rc == BASE_OK)
         rc = store_declared_columns(table, columns, count);
     if (rc == BASE_OK)
@@ -582,8 +637,11 @@ static int create_or_connect(sqlite3 *db, void *aux, int argc, const char *const
     int rc = table_setup(table, argc, argv, create, &err);
     if (rc != BASE_OK) {
         *message = sqlite3_mprintf("%s", err.text[0] ? err.text : base_err_describe(rc));
+        if (create && table->is_owned)
+            vtabi_owned_cancel_create(table);
         table_free(table);
-        return vtabi_sqlite_code(rc);
+        /* If another connection has changed the database's schema, SQLite must load it again. */
+        return !create && rc == BASE_E_STALE ? SQLITE_SCHEMA : vtabi_sqlite_code(rc);
     }
     (void)sqlite3_vtab_config(db, SQLITE_VTAB_CONSTRAINT_SUPPORT, 1);
     if (table->is_direct_only) {
@@ -614,16 +672,38 @@ static int module_disconnect(sqlite3_vtab *vtab)
     return SQLITE_OK;
 }
 
-/* Implements xDestroy. It refuses to drop a table that the current transaction has written. SQLite
- * calls neither xSync nor xRollback for a dropped table, so those writes would be lost or would
- * survive a ROLLBACK. */
+/* Renames an owned table, or drops it if `name` is NULL. This works without the store. In a cluster
+ * it changes only the registry, so that DROP TABLE detaches the table like any other. */
+static int change_owned_table(struct vtabi_table *table, const char *name, struct base_err *err)
+{
+    struct vtabi_link *link;
+    const int rc = vtabi_host_resolve_table_link(table, &link, err);
+    if (rc != BASE_OK)
+        return rc;
+    const bool is_open = !link->location &&
+                         vtabi_get_access(link, table->schema) != VTABI_ACCESS_NONE &&
+                         vtabi_link_open(link, NULL, 0, false, NULL) == BASE_OK;
+    const bool is_cluster = link->location || (is_open && !node_is_standalone(link->node));
+    if (is_cluster && !name)
+        return vtabi_registry_forget(table->host->db, table->schema, table->name, err);
+    const bool may_change =
+        is_open && !is_cluster && vtabi_check_files_writable(link, NULL) == BASE_OK;
+    return vtabi_owned_change(table, may_change ? link : NULL, name, err);
+}
+
+/* Implements xDestroy. It refuses to detach a table that the current transaction has written.
+ * SQLite calls neither xSync nor xRollback for a dropped table, so those writes would be lost or
+ * would survive a ROLLBACK. */
 static int module_destroy(sqlite3_vtab *vtab)
 {
     struct vtabi_table *table = (struct vtabi_table *)vtab;
     struct base_err err = {0};
-    if (table->joined && table->wrote)
+    if (table->joined && table->wrote &&
+        !(table->is_owned && node_is_standalone(table->link->node)))
         return SQLITE_LOCKED;
     int rc = vtabi_txn_prepare_drop(table, &err);
+    if (rc == BASE_OK && table->is_owned)
+        rc = change_owned_table(table, NULL, &err);
     if (rc == BASE_OK)
         rc = vtabi_shadow_drop(table, &err);
     if (rc != BASE_OK) {
@@ -639,7 +719,7 @@ static int module_rename(sqlite3_vtab *vtab, const char *name)
 {
     struct vtabi_table *table = (struct vtabi_table *)vtab;
     struct base_err err = {0};
-    if (!table->is_renamable) {
+    if (!table->is_renamable && !table->is_owned) {
         base_err_set(&err, BASE_E_INVALID,
                      "%s is named after %.*s.%.*s: to use another name, create it with "
                      "table='%.*s' or attach "
@@ -652,7 +732,8 @@ static int module_rename(sqlite3_vtab *vtab, const char *name)
     char *copy = sqlite3_mprintf("%s", name);
     if (!copy)
         return SQLITE_NOMEM;
-    int rc = vtabi_shadow_rename(table, name, &err);
+    int rc = table->is_owned ? change_owned_table(table, name, &err)
+                             : vtabi_shadow_rename(table, name, &err);
     if (rc != BASE_OK) {
         sqlite3_free(copy);
         return vtabi_report_status(vtab, rc, &err);

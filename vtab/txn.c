@@ -136,16 +136,33 @@ void vtabi_txn_leave(struct vtabi_table *table)
     }
 }
 
-/* Joins the link to SQLite's transaction although none of its tables is written, so that it
- * receives xSync and xCommit. It does so with an INSERT of no rows into the internal table
- * ringlet_enlist. This locks the main database and resets changes(), so it is the last resort. */
-static int enlist_link(struct vtabi_link *link, struct base_err *err)
+static bool is_enlisted(const struct vtabi_link *link)
 {
-    const unsigned joined_before = link->joined_count;
+    return link->participant && link->participant->joined;
+}
+
+static int join_participant(struct vtabi_link *link, struct base_err *err)
+{
+    if (!link->participant) {
+        link->participant = sqlite3_malloc64(sizeof *link->participant);
+        if (!link->participant)
+            return base_err_no_memory(err, NULL);
+        *link->participant = (struct vtabi_table){.host = link->host, .link = link};
+    }
+    return vtabi_txn_join(link->participant, err);
+}
+
+/* An INSERT of no rows brings the internal table ringlet_enlist into SQLite's transaction. That
+ * table passes SQLite's calls on to the participant of every enlisted link. */
+int vtabi_txn_enlist(struct vtabi_link *link, struct base_err *err)
+{
+    for (const struct vtabi_link *other = link->host->links; other; other = other->next)
+        if (is_enlisted(other))
+            return join_participant(link, err);
     link->host->enlisting_link = link;
     int rc = vtabi_exec(link->host->db, err, "INSERT INTO main.ringlet_enlist SELECT 0 WHERE 0");
     link->host->enlisting_link = NULL;
-    if (rc == BASE_OK && link->joined_count == joined_before)
+    if (rc == BASE_OK && !is_enlisted(link))
         rc = base_err_set(
             err, BASE_E_EXISTS,
             "a table named ringlet_enlist hides Ringlet's internal table of that name; rename it");
@@ -172,13 +189,13 @@ int vtabi_txn_prepare_access(void *arg, bool writes, struct base_err *err)
     vtabi_txn_end_statement(link);
     int rc = check_single_store(link, true, err);
     if (rc == BASE_OK && !link->joined_count && writes)
-        rc = enlist_link(link, err); /* a write by ringlet_cql must wait for COMMIT */
+        rc = vtabi_txn_enlist(link, err); /* a write by ringlet_cql must wait for COMMIT */
     if (rc != BASE_OK)
         return rc;
     if (!link->joined_count && vtabi_txn_marker_is_ambiguous(host->db))
         /* After BEGIN IMMEDIATE, SQLite locks every database, so a marker cannot tell this
          * transaction from the next. Join instead. If that fails, an inexact marker is used. */
-        (void)!enlist_link(link, NULL);
+        (void)!vtabi_txn_enlist(link, NULL);
     if (!link->joined_count)
         vtabi_txn_marker_set(&host->marker, host->db);
     link->recorded_scope = link->joined_count || host->marker.is_exact ? NODE_READS_TRANSACTION
@@ -205,7 +222,7 @@ int vtabi_txn_prepare_drop(const struct vtabi_table *table, struct base_err *err
     if (!table->joined || link->joined_count > 1 ||
         !(link->has_cql_write || vtabi_txn_has_reads(link)))
         return BASE_OK;
-    return enlist_link(link, err);
+    return vtabi_txn_enlist(link, err);
 }
 
 int vtabi_txn_begin(sqlite3_vtab *vtab)
@@ -252,12 +269,24 @@ int vtabi_txn_sync(sqlite3_vtab *vtab)
         return vtabi_report_status(
             vtab, base_err_set(&err, BASE_E_CLOSED, "this connection was opened before fork()"),
             &err);
-    return vtabi_report_status(vtab, node_txn_apply(link->session, &err), &err);
+    int rc = vtabi_owned_prepare_commit(link, &err);
+    if (rc == BASE_OK)
+        rc = node_txn_apply(link->session, &err);
+    return vtabi_report_status(vtab, rc, &err);
+}
+
+/* Removes the table from a transaction that has ended. The last table completes its DDL. */
+static void leave_ended_transaction(struct vtabi_table *table, bool is_committed)
+{
+    const bool is_last = table->joined && table->link->joined_count == 1;
+    vtabi_txn_leave(table);
+    if (is_last)
+        vtabi_owned_end_transaction(table->link, is_committed);
 }
 
 int vtabi_txn_commit(sqlite3_vtab *vtab)
 {
-    vtabi_txn_leave((struct vtabi_table *)vtab);
+    leave_ended_transaction((struct vtabi_table *)vtab, true);
     return SQLITE_OK;
 }
 
@@ -271,7 +300,7 @@ int vtabi_txn_rollback(sqlite3_vtab *vtab)
     table->host->write_count++;
     if (table->joined && link->session && !node_is_forked(link->node))
         node_txn_end(link->session);
-    vtabi_txn_leave(table);
+    leave_ended_transaction(table, false);
     return SQLITE_OK;
 }
 
@@ -314,7 +343,12 @@ int vtabi_txn_rollback_to(sqlite3_vtab *vtab, int level)
 }
 
 /* ringlet_enlist: an empty eponymous table. A write to it joins host->enlisting_link to the
- * transaction. It uses only the transaction fields of its struct vtabi_table. */
+ * transaction. A link's participant uses only the transaction fields of struct vtabi_table. */
+
+struct enlist_table {
+    sqlite3_vtab base; /* must be first */
+    struct vtabi_host *host;
+};
 
 static int enlist_connect(sqlite3 *db, void *host, int argc, const char *const *argv,
                           sqlite3_vtab **out, char **message)
@@ -323,32 +357,79 @@ static int enlist_connect(sqlite3 *db, void *host, int argc, const char *const *
     int rc = sqlite3_declare_vtab(db, "CREATE TABLE x(unused)");
     if (rc == SQLITE_OK)
         rc = sqlite3_vtab_config(db, SQLITE_VTAB_DIRECTONLY);
-    struct vtabi_table *table = rc == SQLITE_OK ? sqlite3_malloc64(sizeof *table) : NULL;
+    struct enlist_table *table = rc == SQLITE_OK ? sqlite3_malloc64(sizeof *table) : NULL;
     if (!table)
         return rc == SQLITE_OK ? SQLITE_NOMEM : rc;
-    *table = (struct vtabi_table){.host = host};
+    *table = (struct enlist_table){.host = host};
     vtabi_host_acquire(host);
     *out = &table->base;
     return SQLITE_OK;
 }
 
+/* Calls `end`, or `mark` with `level`, for each enlisted link, until one call fails. */
+static int call_participants(sqlite3_vtab *vtab, int (*end)(sqlite3_vtab *),
+                             int (*mark)(sqlite3_vtab *, int), int level)
+{
+    const struct vtabi_host *host = ((struct enlist_table *)vtab)->host;
+    for (struct vtabi_link *link = host->links; link; link = link->next) {
+        if (!is_enlisted(link))
+            continue;
+        sqlite3_vtab *participant = &link->participant->base;
+        const int rc = end ? end(participant) : mark(participant, level);
+        if (rc != SQLITE_OK) {
+            sqlite3_free(vtab->zErrMsg);
+            vtab->zErrMsg = participant->zErrMsg;
+            participant->zErrMsg = NULL;
+            return rc;
+        }
+    }
+    return SQLITE_OK;
+}
+
+static int enlist_sync(sqlite3_vtab *vtab)
+{
+    return call_participants(vtab, vtabi_txn_sync, NULL, 0);
+}
+
+static int enlist_commit(sqlite3_vtab *vtab)
+{
+    return call_participants(vtab, vtabi_txn_commit, NULL, 0);
+}
+
+static int enlist_rollback(sqlite3_vtab *vtab)
+{
+    return call_participants(vtab, vtabi_txn_rollback, NULL, 0);
+}
+
+static int enlist_savepoint(sqlite3_vtab *vtab, int level)
+{
+    return call_participants(vtab, NULL, vtabi_txn_savepoint, level);
+}
+
+static int enlist_release(sqlite3_vtab *vtab, int level)
+{
+    return call_participants(vtab, NULL, vtabi_txn_release, level);
+}
+
+static int enlist_rollback_to(sqlite3_vtab *vtab, int level)
+{
+    return call_participants(vtab, NULL, vtabi_txn_rollback_to, level);
+}
+
 static int enlist_disconnect(sqlite3_vtab *vtab)
 {
-    struct vtabi_table *table = (struct vtabi_table *)vtab;
-    vtabi_txn_leave(table);
-    vtabi_host_release(table->host);
-    sqlite3_free(table);
+    (void)enlist_rollback(vtab);
+    vtabi_host_release(((struct enlist_table *)vtab)->host);
+    sqlite3_free(vtab);
     return SQLITE_OK;
 }
 
 static int enlist_begin(sqlite3_vtab *vtab)
 {
-    struct vtabi_table *table = (struct vtabi_table *)vtab;
+    struct vtabi_link *link = ((struct enlist_table *)vtab)->host->enlisting_link;
     struct base_err err = {0};
-    table->link = table->host->enlisting_link;
-    int rc = table->link
-                 ? vtabi_txn_join(table, &err)
-                 : base_err_set(&err, BASE_E_INVALID, "ringlet_enlist is for internal use only");
+    int rc = link ? join_participant(link, &err)
+                  : base_err_set(&err, BASE_E_INVALID, "ringlet_enlist is for internal use only");
     return vtabi_report_status(vtab, rc, &err);
 }
 
@@ -358,7 +439,7 @@ static int enlist_best_index(sqlite3_vtab *vtab, sqlite3_index_info *info)
     return SQLITE_OK;
 }
 
-/* The statement in enlist_link() neither reads nor changes a row, and no other is supported. */
+/* The statement in vtabi_txn_enlist() reads and changes no row, and no other is supported. */
 static int enlist_open(sqlite3_vtab *vtab, sqlite3_vtab_cursor **out)
 {
     (void)vtab, (void)out;
@@ -381,12 +462,12 @@ int vtabi_txn_register_enlist_table(struct vtabi_host *host)
         .xOpen = enlist_open,
         .xUpdate = enlist_update,
         .xBegin = enlist_begin,
-        .xSync = vtabi_txn_sync,
-        .xCommit = vtabi_txn_commit,
-        .xRollback = vtabi_txn_rollback,
-        .xSavepoint = vtabi_txn_savepoint,
-        .xRelease = vtabi_txn_release,
-        .xRollbackTo = vtabi_txn_rollback_to,
+        .xSync = enlist_sync,
+        .xCommit = enlist_commit,
+        .xRollback = enlist_rollback,
+        .xSavepoint = enlist_savepoint,
+        .xRelease = enlist_release,
+        .xRollbackTo = enlist_rollback_to,
     };
     vtabi_host_acquire(host);
     return sqlite3_create_module_v2(host->db, "ringlet_enlist", &module, host, vtabi_host_release);

@@ -97,6 +97,10 @@ struct vtabi_link {
         /* how long the reads that the session has recorded for validation must be kept */
         recorded_scope;
     bool is_looking_up_rows; /* a cursor is opening a read by whole primary key */
+    /* stands for the link in the transaction of ringlet_enlist (txn.c); NULL until it is needed */
+    struct vtabi_table *participant;
+    struct vtabi_owned_changes *owned_changes; /* DDL that has yet to reach the store (owned.c) */
+    bool is_recovered;                         /* vtabi_owned_recover() has run */
 };
 
 struct vtabi_host {
@@ -117,6 +121,7 @@ struct vtabi_host {
     struct vtabi_link *enlisting_link;
     bool allows_filtering;           /* set by ringlet_allow_filtering() */
     bool prefetches_joins;           /* set by ringlet_join_prefetch() */
+    uint64_t random_id;              /* identifies the connection as an owner of tables */
     int encoding;                    /* SQLITE_UTF8 or SQLITE_UTF16; 0 until it is needed */
     uint64_t uuid_ticks;             /* timestamp of the last timeuuid, in 100 ns units */
     int64_t interrupt_checked_us;    /* time of the last check for an interrupt */
@@ -185,6 +190,10 @@ struct vtabi_table {
     struct base_slice keyspace, cql_name;
     /* the option node='…', which is a directory or a cluster's URL; empty if absent */
     struct base_slice node_spec;
+    /* An owned table belongs to its definition (owned.c), and is found by `id`. */
+    bool is_owned;
+    struct base_uuid id;
+    bool is_temporary;          /* in temp, and kept in the temporary store by default */
     bool is_renamable;          /* the definition names the CQL table, so RENAME is allowed */
     bool attached;              /* attach form; a shadow table records the columns */
     bool long_names_only;       /* short_names='no' */
@@ -242,6 +251,9 @@ bool vtabi_is_same_directory(const char *a, const char *b);
 BASE_MUST int vtabi_host_resolve_link(struct vtabi_host *host, const char *schema,
                                       struct base_slice node_spec, struct vtabi_link **out,
                                       struct base_err *err);
+/* Works like vtabi_host_resolve_link() for the definition of `table`. */
+BASE_MUST int vtabi_host_resolve_table_link(const struct vtabi_table *table,
+                                            struct vtabi_link **out, struct base_err *err);
 /* Opens the link's node; `create` allows a directory that does not exist yet. The caller must have
  * checked access. Returns CLOSED in the child of a fork that cannot use the node. */
 BASE_MUST int vtabi_link_open(struct vtabi_link *link, const struct node_option *options,
@@ -259,6 +271,9 @@ BASE_MUST int vtabi_host_connect(struct vtabi_host *host, const struct node_loca
  * could abort a running statement, so the calling statement must be about to fail or use no table,
  * and nothing is done while others run. */
 void vtabi_host_expire_plans(struct vtabi_host *host);
+/* Makes SQLite connect all tables and prepare all statements again, so that they use the current
+ * CQL schema. Call it from an SQL function. It does nothing if a running statement uses a table. */
+void vtabi_host_reload_tables(struct vtabi_host *host);
 /* Returns true if the connection stores and compares text as UTF-8. */
 bool vtabi_host_is_utf8(struct vtabi_host *host);
 /* Closes the node of every link except the temporary one, and clears the default link. Returns BUSY
@@ -277,6 +292,9 @@ enum vtabi_access {
     VTABI_ACCESS_DIRECT, /* for the application's statements, but not for views and triggers */
     VTABI_ACCESS_FULL,
 };
+/* Tests whether the link is the directory beside the database file. A symbolic link at that path
+ * does not qualify, because it points to some other directory. */
+bool vtabi_is_own_directory(const struct vtabi_link *link, const char *schema);
 /* Returns the access that the tables of `schema` have to the link. It may read the allow-list. */
 enum vtabi_access vtabi_get_access(const struct vtabi_link *link, const char *schema);
 /* Returns UNAUTHORIZED with a message that explains how to grant access to the link. */
@@ -363,6 +381,38 @@ const struct vtabi_declared_column *vtabi_get_declaration(const struct vtabi_tab
                                                           const struct base_column *column);
 /* Returns the SQL name of the user column with this declared index, without the table's name. */
 struct base_slice vtabi_column_name(const struct vtabi_table *table, int column);
+
+/* owned.c: the CQL tables that belong to a definition, and are created, renamed and dropped with it
+ * (docs/decisions/0057). */
+
+/* Creates the CQL table for a definition that names neither a keyspace nor a table, in the
+ * standalone store of the table's open link. Sets table->is_owned and table->id. Returns EXISTS if
+ * a table that must be kept has the name. */
+BASE_MUST int vtabi_owned_create(struct vtabi_table *table, struct base_slice columns,
+                                 struct base_slice with, struct base_err *err);
+/* Undoes vtabi_owned_create() in the store after a later step of xCreate has failed. */
+void vtabi_owned_cancel_create(struct vtabi_table *table);
+/* Records the new name of an owned table, or its removal if `name` is NULL. `link` is the table's
+ * open link if that is a standalone store, which is then changed when the transaction commits. If
+ * it is NULL, a later connection changes the store. */
+BASE_MUST int vtabi_owned_change(struct vtabi_table *table, struct vtabi_link *link,
+                                 const char *name, struct base_err *err);
+/* Completes the committed changes of the database `schema` that have not reached the store of the
+ * open link, as after a crash. Does nothing within a transaction or on a read-only connection.
+ * Failures are only logged, because SQL finds its tables by ID in any case. */
+void vtabi_owned_recover(struct vtabi_link *link, const char *schema);
+
+/* Reads the registries that the transaction is about to commit. Call it from the last xSync. */
+BASE_MUST int vtabi_owned_prepare_commit(struct vtabi_link *link, struct base_err *err);
+/* Changes the store according to the outcome. Call it from the last xCommit or xRollback. It runs
+ * no SQL, and only logs failures. */
+void vtabi_owned_end_transaction(struct vtabi_link *link, bool is_committed);
+/* Returns INVALID if the CQL text contains a name that the open transaction has dropped or
+ * reassigned. Until COMMIT, that name would mean different tables in CQL and in SQL. */
+BASE_MUST int vtabi_owned_check_cql(const struct vtabi_link *link, struct base_slice text,
+                                    struct base_err *err);
+/* Frees the link's state. The store is not changed. */
+void vtabi_owned_free(struct vtabi_link *link);
 
 /* filter.c: terms that are not part of the key lookup and that the cursor evaluates on each row. */
 
@@ -643,6 +693,9 @@ int vtabi_update(sqlite3_vtab *vtab, int argc, sqlite3_value **argv, sqlite3_int
 /* Adds the table to its link's transaction, starting one if necessary. Does nothing if the table
  * has already joined. */
 BASE_MUST int vtabi_txn_join(struct vtabi_table *table, struct base_err *err);
+/* Adds the open link to SQLite's transaction independently of its tables, so that it receives xSync
+ * and xCommit. This locks the main database and resets changes(). */
+BASE_MUST int vtabi_txn_enlist(struct vtabi_link *link, struct base_err *err);
 /* Removes the table from its link's transaction. When the last table leaves, the transaction ends,
  * and any writes that were not applied are discarded. */
 void vtabi_txn_leave(struct vtabi_table *table);
@@ -682,7 +735,7 @@ int vtabi_txn_savepoint(sqlite3_vtab *vtab, int level);
 int vtabi_txn_release(sqlite3_vtab *vtab, int level);
 int vtabi_txn_rollback_to(sqlite3_vtab *vtab, int level);
 
-/* functions.c, import.c, eponymous.c. */
+/* functions.c, eponymous.c. */
 
 /* Returns the host on which one of the extension's SQL functions is being called. */
 struct vtabi_host *vtabi_function_host(sqlite3_context *context);
@@ -690,8 +743,6 @@ int vtabi_functions_register(struct vtabi_host *host);
 /* Deletes the functions that a connection must not have after vtab_confine(). Returns an SQLite
  * result code. */
 int vtabi_functions_confine(struct vtabi_host *host);
-/* Implements the SQL function ringlet_import. */
-void vtabi_import_function(sqlite3_context *context, int argc, sqlite3_value **argv);
 /* Registers ringlet_tables and the other eponymous tables that describe the node. Returns an SQLite
  * result code. */
 int vtabi_eponymous_register(struct vtabi_host *host);

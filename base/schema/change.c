@@ -8,7 +8,8 @@
  *    object concurrently, one of them gets an error.
  * 2. An altered table keeps its id, its primary key (except for names), and the id, kind and type
  *    of every column. A removed column is recorded as dropped. Stored rows depend on all of this.
- *    Likewise, index ids are never reused.
+ *    Likewise, index ids are never reused. An ALTER under an unused name renames the table that has
+ *    its id. Only a standalone store makes such a change (docs/decisions/0057).
  * 3. Materialized views inherit column renames and truncation from their base table, and SELECT *
  *    views inherit new columns. Neither a table with views nor its columns can be dropped. Only the
  *    options of a view can be altered.
@@ -326,6 +327,30 @@ static int update_views(struct apply *a, const struct base_table *old,
     return rc;
 }
 
+/* Moves the table that an ALTER renames, if there is one, to the position of its new name. *at is
+ * the lower bound of that name, and becomes the table's position. Sets *found. */
+static int move_renamed_table(struct apply *a, size_t *at, bool *found)
+{
+    struct base_keyspace *ks = a->keyspace;
+    size_t from = 0;
+    while (from < ks->table_count &&
+           !base_uuid_equal(ks->tables[from]->id, a->change->table_new->id))
+        from++;
+    if (from == ks->table_count)
+        return BASE_OK;
+    const size_t size = sizeof *ks->tables;
+    *at -= from < *at;
+    const void *others = edit_array(a, ks->tables, ks->table_count, size, from, EDIT_REMOVE);
+    const struct base_table **tables =
+        others ? edit_array(a, others, ks->table_count - 1, size, *at, EDIT_INSERT) : NULL;
+    if (!tables)
+        return no_memory(a);
+    tables[*at] = ks->tables[from];
+    ks->tables = tables;
+    *found = true;
+    return BASE_OK;
+}
+
 static int apply_table(struct apply *a)
 {
     const struct base_change *c = a->change;
@@ -333,8 +358,12 @@ static int apply_table(struct apply *a)
     bool found, create = c->kind == BASE_CHANGE_TABLE_CREATE,
                 drop = c->kind == BASE_CHANGE_TABLE_DROP;
     size_t at = basei_table_lower_bound(ks->tables, ks->table_count, c->name, &found);
+    int rc = !found && c->kind == BASE_CHANGE_TABLE_ALTER && c->table_new
+                 ? move_renamed_table(a, &at, &found)
+                 : BASE_OK;
     const struct base_table *old = found ? ks->tables[at] : NULL;
-    int rc = check_table_change(a, old);
+    if (rc == BASE_OK)
+        rc = check_table_change(a, old);
     if (rc != BASE_OK)
         return rc;
     const struct base_table **tables =

@@ -399,8 +399,8 @@ int cql_analyze_ddl(struct base_arena *arena, const struct cql_statement *statem
                           cqli_statement_name(statement->kind));
         break;
     }
-    if (rc != BASE_OK)
-        *out = (struct cql_ddl){0};
+    if (rc != BASE_OK) /* The name remains, so that the caller can create a default keyspace. */
+        *out = (struct cql_ddl){.change.keyspace = out->change.keyspace};
     return rc;
 }
 

@@ -54,12 +54,13 @@ BASE_MUST int nodei_versions_check(struct node *node, struct base_err *err);
 
 /* State in memory shared by all processes that use the directory (node/ipc/README.md). */
 struct nodei_shared_state {
-    _Atomic int64_t last_us;       /* the latest write timestamp issued */
-    _Atomic int64_t limit_us;      /* persisted bound above all issued timestamps */
-    _Atomic uint64_t schema_epoch; /* the owner's; NODEI_EPOCH_UNKNOWN after it has left */
-    _Atomic uint64_t generation;   /* the owner's generation (start count) */
-    _Atomic int64_t reference_us;  /* see base/timestamp/trusted_time.h */
-    _Atomic uint64_t tolerance_us; /* the owner's clock_offset_fail_threshold */
+    _Atomic int64_t last_us;            /* the latest write timestamp issued */
+    _Atomic int64_t limit_us;           /* persisted bound above all issued timestamps */
+    _Atomic uint64_t schema_epoch;      /* the owner's; NODEI_EPOCH_UNKNOWN after it has left */
+    _Atomic uint64_t generation;        /* the owner's generation (start count) */
+    _Atomic int64_t reference_us;       /* see base/timestamp/trusted_time.h */
+    _Atomic uint64_t tolerance_us;      /* the owner's clock_offset_fail_threshold */
+    _Atomic uint64_t is_cluster_member; /* 1 if the owner runs as a member of a cluster */
 };
 #define NODEI_EPOCH_UNKNOWN UINT64_MAX
 /* Operations that are forwarded when another process owns the directory (node/ipc/client.c). The
@@ -356,6 +357,7 @@ struct node_session {
     _Atomic uint64_t entered_epoch;
     struct nodei_table_ref refs[NODEI_TABLE_REFS];
     char keyspace[BASE_NAME_LEN_MAX + 1]; /* set by USE */
+    bool uses_default_keyspace;           /* applies while `keyspace` is empty */
     bool (*interrupted)(void *ctx); /* returns true to cancel the current operation; may be NULL */
     void *interrupt_ctx;
     int (*check_write)(void *ctx, struct base_err *err); /* may be NULL */

@@ -91,4 +91,8 @@ enum node_read_scope {
 };
 enum { NODE_STATEMENT_READS_MAX = 16 };
 
+/* The default keyspace. A standalone store creates it, with one replica, when a schema change first
+ * needs it. In a cluster that change fails with an error that shows how to create it. */
+#define NODE_DEFAULT_KEYSPACE "public"
+
 #endif

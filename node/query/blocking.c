@@ -167,18 +167,25 @@ static enum cql_progress session_transact(struct cql_ports *ports, struct cql_tr
 
 /* Schema changes and roles. */
 
+/* Returns the keyspace of unqualified names, which may be empty. */
+static const char *get_keyspace(const struct node_session *session)
+{
+    return !session->keyspace[0] && session->uses_default_keyspace ? NODE_DEFAULT_KEYSPACE
+                                                                   : session->keyspace;
+}
+
 /* Implements nodei_ddl_fn for the CQL statement in `ctx`, a struct cql_admin. */
 static int analyze_change(struct node_session *session, struct base_arena *arena,
                           const struct base_schema *schema, void *ctx, struct base_change *change,
                           bool *nothing, struct base_err *err)
 {
     struct cql_admin *admin = ctx;
-    struct cql_context context = nodei_cql_context(session->node, session->keyspace, schema);
+    struct cql_context context = nodei_cql_context(session->node, get_keyspace(session), schema);
     struct cql_ddl ddl;
     int rc = nodei_admin_analyze(session->node, admin, &context, arena, &ddl, err);
+    *change = ddl.change;
     if (rc != BASE_OK)
         return rc;
-    *change = ddl.change;
     *nothing = ddl.nothing;
     return ddl.nothing ? BASE_OK : nodei_admin_set_change_result(admin, change, err);
 }
@@ -303,7 +310,7 @@ static int prepare(struct node_query *query, struct base_slice text, struct base
         return base_err_no_memory(err, NULL);
     query->schema = node_schema(session->node);
     const struct cql_context context =
-        nodei_cql_context(session->node, session->keyspace, query->schema);
+        nodei_cql_context(session->node, get_keyspace(session), query->schema);
     const struct nodei_backend *backend = session->node->backend;
     rc = cql_parse(&query->arena, query->text, &statement, err);
     if (rc == BASE_OK)
@@ -399,6 +406,10 @@ static void init_execution(struct node_query *query, const struct cql_value *val
                            size_t value_count, const struct node_query_options *options)
 {
     struct cql_exec *exec = &query->exec;
+    const struct node_session *session = query->client.session;
+    /* Without USE, DESCRIBE TABLES lists all keyspaces unless the default one is in use. */
+    const bool has_default =
+        base_schema_keyspace(query->schema, BASE_SLICE_LIT(NODE_DEFAULT_KEYSPACE)) != NULL;
     if (query->executed)
         cql_result_fini(&exec->result);
     base_arena_reset(&query->exec_arena);
@@ -412,7 +423,7 @@ static void init_execution(struct node_query *query, const struct cql_value *val
         .serial_consistency = options->serial_consistency,
         .page_size = options->page_size,
         .paging_state = options->paging_state,
-        .keyspace = base_slice_str(query->client.session->keyspace),
+        .keyspace = base_slice_str(has_default ? get_keyspace(session) : session->keyspace),
     };
     cql_result_init(&exec->result, RESULT_BYTES_MAX);
     query->executed = true;

@@ -178,11 +178,9 @@ static int analyze_create_or_attach(struct node_session *session, struct base_ar
     struct cql_ddl ddl = {0};
     int rc =
         cql_analyze_table(arena, d->keyspace, d->name, d->columns, d->with, &context, &ddl, err);
-    if (rc != BASE_OK)
-        return rc;
-    BASE_ASSERT(!ddl.nothing && ddl.change.kind == BASE_CHANGE_TABLE_CREATE);
     *change = ddl.change;
-    return BASE_OK;
+    BASE_ASSERT(rc != BASE_OK || (!ddl.nothing && change->kind == BASE_CHANGE_TABLE_CREATE));
+    return rc;
 }
 
 int node_create_table(struct node_session *session, struct base_slice keyspace,

@@ -669,6 +669,11 @@ static int change_schema(struct node *node, const struct base_change *change, st
             ? base_err_set(err, BASE_E_STALE, "ownership of the store has changed")
             : base_change_check_guardrails(node->schema, change,
                                            nodei_settings_forbidden_changes(&node->settings), err);
+    /* A migration copies rows to a new owned table and then drops the old one. The DROP is durable
+     * at once, so the copies must be too. */
+    if (rc == BASE_OK && change->kind == BASE_CHANGE_TABLE_DROP && !node->temporary &&
+        base_slice_equal(change->keyspace, BASE_SLICE_LIT(NODE_DEFAULT_KEYSPACE)))
+        rc = lsm_sync(node->store, err);
     if (rc == BASE_OK)
         rc = base_schema_apply(node->schema, change, &after, err);
     if (rc == BASE_OK) {

@@ -8,6 +8,44 @@
 
 #define DDL_TRIES_MAX 1000 /* limit on retries after concurrent schema changes */
 
+/* Creates the default keyspace, and returns STALE so that the change that needs it is analyzed
+ * again. The replication of a cluster is for its operator to choose. */
+static int create_default_keyspace(struct node_session *session, const struct base_schema *schema,
+                                   struct base_err *err)
+{
+    struct node *node = session->node;
+    if (!node_is_standalone(node))
+        return base_err_set(err, BASE_E_NOTFOUND,
+                            "Keyspace '" NODE_DEFAULT_KEYSPACE "' doesn't exist in this cluster; "
+                            "name another keyspace, or create it: SELECT ringlet_cql('CREATE "
+                            "KEYSPACE " NODE_DEFAULT_KEYSPACE " WITH replication = {''class'': "
+                            "''NetworkTopologyStrategy'', ''replication_factor'': 3}')");
+    const struct base_option replication[] = {
+        {BASE_SLICE_LIT("class"), BASE_SLICE_LIT("SimpleStrategy")},
+        {BASE_SLICE_LIT("replication_factor"), BASE_SLICE_LIT("1")}};
+    const struct base_keyspace keyspace = {.name = BASE_SLICE_LIT(NODE_DEFAULT_KEYSPACE),
+                                           .replication = {replication, BASE_COUNT(replication)},
+                                           .durable_writes = true};
+    const struct base_change change = {.kind = BASE_CHANGE_KEYSPACE_CREATE,
+                                       .expected_epoch = schema->epoch,
+                                       .keyspace = keyspace.name,
+                                       .keyspace_new = &keyspace};
+    base_err_clear(err);
+    int rc = node_prepare_write(session, err);
+    if (rc == BASE_OK)
+        rc = node->backend->change(node, &change, err);
+    return rc == BASE_OK ? BASE_E_STALE : rc;
+}
+
+static bool lacks_default_keyspace(const struct node_session *session,
+                                   const struct base_schema *schema,
+                                   const struct base_change *change)
+{
+    return (session->uses_default_keyspace || session->node->foreign) &&
+           base_slice_equal(change->keyspace, BASE_SLICE_LIT(NODE_DEFAULT_KEYSPACE)) &&
+           !base_schema_keyspace(schema, change->keyspace);
+}
+
 int nodei_run_ddl(struct node_session *session, nodei_ddl_fn *analyze, void *ctx,
                   struct base_err *err)
 {
@@ -20,6 +58,8 @@ int nodei_run_ddl(struct node_session *session, nodei_ddl_fn *analyze, void *ctx
         base_arena_init(&arena);
         struct base_schema *schema = node_schema(node);
         rc = analyze(session, &arena, schema, ctx, &change, &nothing, err);
+        if (rc == BASE_E_NOTFOUND && lacks_default_keyspace(session, schema, &change))
+            rc = create_default_keyspace(session, schema, err);
         if (rc == BASE_OK && !nothing)
             rc = node_prepare_write(session, err);
         if (rc == BASE_OK && !nothing)

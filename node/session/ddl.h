@@ -14,7 +14,7 @@ struct base_schema;
 struct node_session;
 
 /* Builds *change from the snapshot `schema`, allocating in `arena`. Sets *nothing if no change is
- * needed. */
+ * needed. If it fails because a keyspace does not exist, change->keyspace names that keyspace. */
 typedef int nodei_ddl_fn(struct node_session *session, struct base_arena *arena,
                          const struct base_schema *schema, void *ctx, struct base_change *change,
                          bool *nothing, struct base_err *err);

@@ -62,6 +62,17 @@ struct node *node_session_node(struct node_session *session)
     return session->node;
 }
 
+bool node_is_standalone(const struct node *node)
+{
+    return !node->coordinator_only && !node->settings.is_cluster_member &&
+           !atomic_load(&node->shared_state->is_cluster_member);
+}
+
+void node_session_use_default_keyspace(struct node_session *session)
+{
+    session->uses_default_keyspace = !session->node->foreign; /* the server resolves the names */
+}
+
 void node_session_on_interrupt(struct node_session *session, bool (*interrupted)(void *ctx),
                                void *ctx)
 {

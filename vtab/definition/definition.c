@@ -81,12 +81,9 @@ static void apply_default_names(struct vtabi_parser *p, const char *const *argv)
         out->table = vtabi_parser_unquote(p, base_slice_str(argv[2]), true);
     if (out->keyspace.len)
         return;
+    out->omits_keyspace = true;
     if (strcmp(argv[1], "main") != 0 && strcmp(argv[1], "temp") != 0)
         out->keyspace = vtabi_parser_unquote(p, base_slice_str(argv[1]), true);
-    else
-        vtabi_parser_fail(
-            p, BASE_E_INVALID,
-            "no keyspace specified; use ringlet(keyspace='…', …) or ringlet(keyspace.%s)", argv[2]);
 }
 
 int vtabi_definition_parse(struct base_arena *arena, int argc, const char *const *argv,

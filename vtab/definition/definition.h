@@ -55,6 +55,7 @@ struct vtabi_definition {
     int column_count;
     bool attach;             /* attach form, as in ringlet(lab.readings) */
     bool names_table;        /* `table` was specified, not taken from the virtual table's name */
+    bool omits_keyspace;     /* `keyspace` is an attached database's name, or empty */
     bool long_names_only;    /* hidden columns have only their long names */
     bool allows_filtering;   /* allow_filtering=1 */
     bool rejects_duplicates; /* the primary key has ON CONFLICT ABORT */

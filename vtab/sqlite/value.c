@@ -188,6 +188,7 @@ static int convert_error(sqlite3 *db, struct base_err *err)
     const int code = sqlite3_errcode(db) & 0xff;
     const int rc = code == SQLITE_READONLY    ? BASE_E_READONLY
                    : code == SQLITE_BUSY      ? BASE_E_BUSY
+                   : code == SQLITE_SCHEMA    ? BASE_E_STALE
                    : code == SQLITE_NOMEM     ? BASE_E_NOMEM
                    : code == SQLITE_INTERRUPT ? BASE_E_INTERRUPTED
                                               : BASE_E_INVALID;

@@ -10,7 +10,6 @@ CREATE VIRTUAL TABLE r4 USING ringlet(keyspace='lab', table='r', a TEXT, c INT, 
 CREATE VIRTUAL TABLE none USING ringlet(lab.none);
 CREATE VIRTUAL TABLE none USING ringlet(nowhere.none);
 CREATE VIRTUAL TABLE none USING ringlet(keyspace='lab', a TEXT, v INT);
-CREATE VIRTUAL TABLE none USING ringlet(a TEXT PRIMARY KEY, v INT);
 CREATE VIRTUAL TABLE none USING ringlet(keyspace='lab', a NOTYPE PRIMARY KEY);
 CREATE VIRTUAL TABLE none USING ringlet(keyspace='lab', colour='red', a TEXT PRIMARY KEY);
 CREATE VIRTUAL TABLE none USING ringlet(lab.r, node='http://192.0.2.1:7000');
@@ -19,7 +18,9 @@ INSERT INTO r(a, c, v) VALUES ('x', 2, 20);
 .reopen
 SELECT * FROM r WHERE a = 'x';
 INSERT INTO r(a, c, w) VALUES ('x', 1, 'new');
+.connect other
 SELECT ringlet_cql('ALTER TABLE lab.r DROP v');
+.connect main
 SELECT * FROM r WHERE a = 'x';
 INSERT INTO r(a, c, v) VALUES ('x', 3, 1);
 UPDATE r SET v = 5 WHERE a = 'x' AND c = 1;

@@ -77,7 +77,6 @@ START_TEST(test_refused)
     ck_fails(PARSE(&d, "keyspace=lab"), BASE_E_INVALID, err);
     ck_fails(PARSE(&d, "lab.r", "node=''"), BASE_E_INVALID, err);
     ck_fails(PARSE(&d, "lab.r", "a TEXT"), BASE_E_SYNTAX, err);
-    ck_fails(PARSE(&d, "a TEXT PRIMARY KEY"), BASE_E_INVALID, err); /* main has no keyspace */
     ck_assert_int_ne(PARSE(&d, "a TEXT", "''", "'"), BASE_OK);
 }
 END_TEST

@@ -1,0 +1,207 @@
+/* Owned tables: tables of the default keyspace that belong to a definition in an SQLite database
+ * (docs/decisions/0057). This file has the operations on the store. vtab/owned.c decides when to
+ * call them.
+ *
+ * A table's owner is recorded in its `extensions` option, after the table's ID. A table that is
+ * created from the output of DESCRIBE has another ID, and so has no owner. Every change here tests
+ * the owner against the snapshot on which the change is based, so it cannot affect any other table.
+ */
+#include "base/consistency.h"
+#include "base/row/read.h"
+#include "cql/cql.h"
+#include "node/client.h"
+#include "node/core/core.h"
+#include "node/query/administer.h"
+#include "node/session/ddl.h"
+
+#define OWNER_KEY "sqlite_owner"
+#define PREFIX_LEN 37 /* of the option's value: the table's ID and a space */
+
+static void format_prefix(struct base_uuid id, char *text)
+{
+    base_uuid_print(id, text);
+    text[PREFIX_LEN - 1] = ' ';
+}
+
+bool node_is_table_owner(const struct base_table *table, const char *owner)
+{
+    const struct base_slice recorded = base_options_get(&table->options.extensions, OWNER_KEY);
+    char prefix[PREFIX_LEN];
+    if (recorded.len != PREFIX_LEN + strlen(owner))
+        return false;
+    format_prefix(table->id, prefix);
+    return memcmp(recorded.data, prefix, PREFIX_LEN) == 0 &&
+           memcmp(recorded.data + PREFIX_LEN, owner, strlen(owner)) == 0;
+}
+
+/* The arguments of a schema change. Each change uses only some of them. */
+struct request {
+    struct base_uuid id;
+    const char *owner;
+    struct base_slice name, definitions, with;
+};
+
+/* Creating. */
+
+/* Records the owner in the map, which stays sorted by key. */
+static int set_owner(struct base_arena *arena, struct base_table *table, const char *owner)
+{
+    struct base_options *extensions = &table->options.extensions;
+    char *value = base_arena_alloc(arena, PREFIX_LEN + strlen(owner) + 1);
+    struct base_option *items = base_arena_alloc(arena, (extensions->count + 1) * sizeof *items);
+    size_t count = 0;
+    if (!value || !items)
+        return BASE_E_NOMEM;
+    format_prefix(table->id, value);
+    memcpy(value + PREFIX_LEN, owner, strlen(owner) + 1);
+    const struct base_option entry = {BASE_SLICE_LIT(OWNER_KEY), base_slice_str(value)};
+    for (size_t i = 0; i < extensions->count; i++)
+        if (base_slice_compare(extensions->items[i].key, entry.key) < 0)
+            items[count++] = extensions->items[i];
+    items[count++] = entry;
+    for (size_t i = 0; i < extensions->count; i++)
+        if (base_slice_compare(extensions->items[i].key, entry.key) > 0)
+            items[count++] = extensions->items[i];
+    *extensions = (struct base_options){items, count};
+    return BASE_OK;
+}
+
+static int analyze_create(struct node_session *session, struct base_arena *arena,
+                          const struct base_schema *schema, void *ctx, struct base_change *change,
+                          bool *nothing, struct base_err *err)
+{
+    const struct request *request = ctx;
+    const struct cql_context context = nodei_cql_context(session->node, "", schema);
+    struct cql_ddl ddl = {0};
+    const int rc = cql_analyze_table(arena, BASE_SLICE_LIT(NODE_DEFAULT_KEYSPACE), request->name,
+                                     request->definitions, request->with, &context, &ddl, err);
+    *change = ddl.change;
+    *nothing = false;
+    if (rc != BASE_OK)
+        return rc;
+    struct base_table *table = base_arena_alloc(arena, sizeof *table);
+    if (!table)
+        return base_err_no_memory(err, NULL);
+    *table = *change->table_new;
+    table->id = request->id;
+    change->table_new = table;
+    return set_owner(arena, table, request->owner) == BASE_OK ? BASE_OK
+                                                              : base_err_no_memory(err, NULL);
+}
+
+int node_create_owned_table(struct node_session *session, struct base_uuid id, const char *owner,
+                            struct base_slice name, struct base_slice definitions,
+                            struct base_slice with, struct base_err *err)
+{
+    struct request request = {id, owner, name, definitions, with};
+    const int rc = nodei_check_usable(session->node, err);
+    return rc == BASE_OK ? nodei_run_ddl(session, analyze_create, &request, err) : rc;
+}
+
+/* Dropping and renaming. */
+
+/* Returns the table that the request may change, or NULL. */
+static const struct base_table *find_table(const struct node_session *session,
+                                           const struct base_schema *schema,
+                                           const struct request *request)
+{
+    const struct base_table *table = base_schema_table_by_id(schema, request->id);
+    return table && node_is_table_owner(table, request->owner) && node_is_standalone(session->node)
+               ? table
+               : NULL;
+}
+
+/* Drops one view of the table, or the table if it has none. */
+static int analyze_drop(struct node_session *session, struct base_arena *arena,
+                        const struct base_schema *schema, void *ctx, struct base_change *change,
+                        bool *nothing, struct base_err *err)
+{
+    const struct base_table *table = find_table(session, schema, ctx);
+    (void)arena, (void)err;
+    *nothing = !table;
+    if (table && table->view_count)
+        table = table->views[0];
+    if (table)
+        *change = (struct base_change){.kind = BASE_CHANGE_TABLE_DROP,
+                                       .expected_epoch = schema->epoch,
+                                       .keyspace = table->keyspace,
+                                       .name = table->name,
+                                       .table_id = table->id};
+    return BASE_OK;
+}
+
+static int analyze_rename(struct node_session *session, struct base_arena *arena,
+                          const struct base_schema *schema, void *ctx, struct base_change *change,
+                          bool *nothing, struct base_err *err)
+{
+    const struct request *request = ctx;
+    const struct base_table *table = find_table(session, schema, request);
+    *nothing = !table || base_schema_table(schema, table->keyspace, request->name);
+    if (*nothing)
+        return BASE_OK;
+    struct base_table *renamed = base_arena_alloc(arena, sizeof *renamed);
+    if (!renamed)
+        return base_err_no_memory(err, NULL);
+    *renamed = *table;
+    renamed->name = request->name;
+    *change = (struct base_change){.kind = BASE_CHANGE_TABLE_ALTER,
+                                   .expected_epoch = schema->epoch,
+                                   .keyspace = table->keyspace,
+                                   .name = request->name,
+                                   .table_new = renamed};
+    return BASE_OK;
+}
+
+/* Runs a change in a session of its own, which calls none of the application's callbacks. */
+static int run_change(struct node *node, nodei_ddl_fn *analyze, struct request *request,
+                      struct base_err *err)
+{
+    struct node_session *session;
+    int rc = node_session_new(node, &session, err);
+    if (rc == BASE_OK)
+        rc = nodei_run_ddl(session, analyze, request, err);
+    node_session_free(session);
+    return rc;
+}
+
+int node_drop_owned_table(struct node *node, struct base_uuid id, const char *owner,
+                          struct base_err *err)
+{
+    struct request request = {.id = id, .owner = owner};
+    struct base_schema *schema = node_schema(node);
+    const struct base_table *table = base_schema_table_by_id(schema, id);
+    const size_t change_count = table ? table->view_count + 1 : 0;
+    base_schema_release(schema);
+    int rc = BASE_OK;
+    for (size_t i = 0; rc == BASE_OK && i < change_count; i++)
+        rc = run_change(node, analyze_drop, &request, err);
+    return rc;
+}
+
+int node_rename_owned_table(struct node *node, struct base_uuid id, const char *owner,
+                            struct base_slice name, struct base_err *err)
+{
+    struct request request = {.id = id, .owner = owner, .name = name};
+    return run_change(node, analyze_rename, &request, err);
+}
+
+int node_test_table_empty(struct node *node, const struct base_table *table, bool *is_empty,
+                          struct base_err *err)
+{
+    struct node_session *session;
+    struct node_read *read = NULL;
+    struct base_live_row row;
+    struct base_read command = BASE_READ_INIT;
+    command.table_id = table->id;
+    command.slices = base_slices_all;
+    command.row_limit = 1;
+    int rc = node_session_new(node, &session, err);
+    if (rc == BASE_OK)
+        rc = node_read_open(session, table, &command, BASE_CL_ONE, &read, err);
+    if (rc == BASE_OK)
+        rc = node_read_next(read, &row, err);
+    *is_empty = rc == BASE_OK && row.pkey.len == 0;
+    node_read_free(read);
+    node_session_free(session);
+    return rc;
+}

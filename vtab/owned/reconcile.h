@@ -1,0 +1,31 @@
+/* Makes a store agree with a committed registry. These functions run no SQL. */
+#ifndef VTAB_OWNED_RECONCILE_H
+#define VTAB_OWNED_RECONCILE_H
+
+#include "base/schema/schema.h"
+#include "vtab/owned/registry.h"
+
+struct node;
+
+struct vtabi_cql_name {
+    char text[BASE_NAME_LEN_MAX + 1];
+};
+
+/* Returns the CQL name that an owned table should have: its SQL name in lower case, or the
+ * provisional name if that is not a valid CQL name. */
+struct vtabi_cql_name vtabi_make_preferred_name(const char *sql_name, struct base_uuid id);
+/* Returns the CQL name that an owned table has while the preferred one is taken. It consists of the
+ * start of the SQL name and a part of the ID. */
+struct vtabi_cql_name vtabi_make_provisional_name(const char *sql_name, struct base_uuid id);
+
+/* Returns true if the record's table is in `schema`, belongs to `owner`, and has yet to be dropped
+ * or given its preferred name. */
+bool vtabi_needs_reconciling(const struct base_schema *schema, const struct vtabi_record *record,
+                             const char *owner);
+/* Drops the tables that `records` lists as dropped and renames the others. The caller must know
+ * that the records are committed. Tables that do not belong to `owner` are ignored. The call is
+ * idempotent, and may be interrupted by a crash at any point. */
+BASE_MUST int vtabi_reconcile(struct node *node, const struct vtabi_records *records,
+                              const char *owner, struct base_err *err);
+
+#endif

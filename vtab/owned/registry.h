@@ -1,0 +1,45 @@
+/* The registry: the table ringlet_owned_tables in an SQLite database, which maps each owned virtual
+ * table to its table ID and lists the IDs of dropped ones. It is written by ordinary statements, so
+ * it commits and rolls back with the definitions. Its contents are untrusted.
+ *
+ * These functions run SQL on `db`, in its database `schema`. They must not be called from xCommit
+ * or xRollback. */
+#ifndef VTAB_OWNED_REGISTRY_H
+#define VTAB_OWNED_REGISTRY_H
+
+#include <sqlite3ext.h>
+
+#include "base/arena.h"
+
+struct vtabi_record {
+    struct base_uuid id;
+    const char *name; /* of the virtual table; NULL if it has been dropped */
+};
+struct vtabi_records {
+    struct vtabi_record *items;
+    size_t count;
+};
+
+/* Reads all records into `arena`. A database without a registry has none. Returns CORRUPT if a
+ * record is malformed, and LIMIT if there are too many. */
+BASE_MUST int vtabi_registry_read(sqlite3 *db, const char *schema, struct base_arena *arena,
+                                  struct vtabi_records *out, struct base_err *err);
+/* Sets *found, and *id if the virtual table `name` has a record. */
+BASE_MUST int vtabi_registry_find(sqlite3 *db, const char *schema, const char *name, bool *found,
+                                  struct base_uuid *id, struct base_err *err);
+/* Adds a record, and creates the registry if necessary. `node_spec` is the definition's node=
+ * option. It fails if another object has the name of the registry. */
+BASE_MUST int vtabi_registry_add(sqlite3 *db, const char *schema, const char *name,
+                                 struct base_uuid id, struct base_slice node_spec,
+                                 struct base_err *err);
+/* Changes the name in the record of `id`, or marks it as dropped if `name` is NULL. */
+BASE_MUST int vtabi_registry_update(sqlite3 *db, const char *schema, struct base_uuid id,
+                                    const char *name, struct base_err *err);
+/* Removes the record of the virtual table `name`, if there is one. This deletes no data. */
+BASE_MUST int vtabi_registry_forget(sqlite3 *db, const char *schema, const char *name,
+                                    struct base_err *err);
+/* Removes the record of the dropped table `id` if its definition had the option `node_spec`. */
+BASE_MUST int vtabi_registry_purge(sqlite3 *db, const char *schema, struct base_uuid id,
+                                   struct base_slice node_spec, struct base_err *err);
+
+#endif
