@@ -46,8 +46,8 @@ START_TEST(test_definition)
     ck_slice(d.table, "readings");
     ck_slice(d.with, "CLUSTERING ORDER BY (ts DESC) AND comment = 'x,y'");
     ck_slice(d.node_spec, "/data/dir");
-    ck_slice(d.columns,
-             "sensor TEXT, tags MAP<TEXT,TEXT>, note text, PRIMARY KEY ((sensor, day), ts)");
+    ck_slice(d.columns, "\"sensor\" TEXT , \"tags\" MAP< TEXT, TEXT> , \"note\" text , PRIMARY KEY "
+                        "((\"sensor\", \"day\"), \"ts\")");
     ck_assert(!d.attach && !d.names_table);
 }
 END_TEST
@@ -74,7 +74,6 @@ START_TEST(test_refused)
 {
     struct vtabi_definition d;
     ck_fails(PARSE(&d, "colour='red'"), BASE_E_INVALID, err);
-    ck_fails(PARSE(&d, "keyspace=lab"), BASE_E_INVALID, err);
     ck_fails(PARSE(&d, "lab.r", "node=''"), BASE_E_INVALID, err);
     ck_fails(PARSE(&d, "lab.r", "a TEXT"), BASE_E_SYNTAX, err);
     ck_assert_int_ne(PARSE(&d, "a TEXT", "''", "'"), BASE_OK);
@@ -83,12 +82,13 @@ END_TEST
 
 START_TEST(test_columns_from_text)
 {
-    struct vtabi_declared_column *columns;
-    int count;
-    struct base_slice text = base_slice_str("Id INT PRIMARY KEY, \"My Col\" frozen<list<int>>, s "
-                                            "double STATIC, place my_type, primary_colour blob, "
-                                            "d decimal, PRIMARY KEY (id)");
-    ck_ok(vtabi_definition_parse_columns(&arena, text, &columns, &count, &err), err);
+    struct vtabi_definition d;
+    ck_ok(PARSE(&d, "Id INT PRIMARY KEY", "\"My Col\" frozen<list<int>>", "s double STATIC",
+                "place my_type", "primary_colour blob", "d decimal"),
+          err);
+    const struct vtabi_declared_column *columns = d.declared;
+    const int count = d.column_count;
+    ck_assert(d.omits_keyspace);
     static const char *const expected[][2] = {
         {"id", "INTEGER"}, {"My Col", "TEXT"},         {"s", "REAL"},
         {"place", "TEXT"}, {"primary_colour", "BLOB"}, {"d", "TEXT"}};
