@@ -15,20 +15,16 @@ static void require(bool holds)
         abort();
 }
 
-static void check_definition(struct base_arena *arena, const struct vtabi_definition *definition)
+static void check_definition(const struct vtabi_definition *definition)
 {
     const struct base_slice node = definition->node_spec;
     struct node_location location;
-    struct vtabi_declared_column *columns;
-    int count;
     require(definition->attach == (definition->columns.len == 0));
     require(node.len == 0 || strlen((const char *)node.data) == node.len);
     if (node_is_url(node) && node_location_parse(node, &location, NULL) == BASE_OK)
         require(location.endpoint_count > 0);
-    if (vtabi_definition_parse_columns(arena, definition->columns, &columns, &count, NULL) ==
-        BASE_OK)
-        for (int i = 0; i < count; i++)
-            require(columns[i].sql_type[0] && columns[i].collation[0]);
+    for (int i = 0; i < definition->column_count; i++)
+        require(definition->declared[i].sql_type[0] && definition->declared[i].collation[0]);
 }
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
@@ -43,7 +39,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
         argv[argc++] = strsep(&rest, "\n");
     base_arena_init(&arena);
     if (vtabi_definition_parse(&arena, argc, argv, &definition, NULL) == BASE_OK)
-        check_definition(&arena, &definition);
+        check_definition(&definition);
     base_arena_fini(&arena);
     free(text);
     return 0;
