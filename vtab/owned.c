@@ -3,7 +3,9 @@
  * A table is removed from the store in exactly three cases, and only if it has this database as its
  * owner:
  *  1. A committed record says that it was dropped.
- *  2. This connection created it, and its record was rolled back.
+ *  2. This connection created it, and its record was rolled back. If a COMMIT had failed before
+ *     that, the table must also be empty: xSync has applied the transaction's writes, which may
+ *     have moved the only copy of some rows to it.
  *  3. It has no record and no rows, and a statement that holds the database's write lock finds it.
  *
  * SQLite calls xCommit only after the database has committed, but SQL must not run there. The
@@ -26,7 +28,7 @@ struct vtabi_owned_changes {
     struct base_buf unsettled_names;
     struct vtabi_records records; /* the registry at the latest xSync */
     bool is_prepared;             /* `records` is set */
-    bool is_in_doubt; /* `created` has tables of an earlier transaction, whose COMMIT failed */
+    bool is_in_doubt; /* a COMMIT has failed after xSync since a table in `created` was created */
 };
 
 /* Returns the string that identifies a database as the owner of tables in the link's store, or NULL
@@ -146,6 +148,18 @@ int vtabi_owned_check_cql(const struct vtabi_link *link, struct base_slice text,
 
 /* DDL statements. */
 
+/* Returns true only if the table is known to exist and to have no rows. */
+static bool is_empty_table(const struct vtabi_link *link, struct base_uuid id)
+{
+    struct base_schema *schema = node_schema(link->node);
+    const struct base_table *table = base_schema_table_by_id(schema, id);
+    bool is_empty = false;
+    const bool is_known =
+        table && node_test_table_empty(link->node, table, &is_empty, NULL) == BASE_OK;
+    base_schema_release(schema);
+    return is_known && is_empty;
+}
+
 /* Removes the tables of case 3, which a crash has left, and the records of dropped tables that the
  * store no longer has. */
 static int remove_leftovers(const struct vtabi_table *table, struct vtabi_link *link,
@@ -160,10 +174,8 @@ static int remove_leftovers(const struct vtabi_table *table, struct vtabi_link *
                                       table->node_spec, err);
     for (size_t i = 0; rc == BASE_OK && i < schema->table_count; i++) {
         const struct base_table *orphan = schema->tables_by_id[i];
-        bool is_empty;
         if (node_is_table_owner(orphan, changes->owner) && !has_record(records, orphan->id) &&
-            !was_created(changes, orphan->id) &&
-            node_test_table_empty(link->node, orphan, &is_empty, NULL) == BASE_OK && is_empty)
+            !was_created(changes, orphan->id) && is_empty_table(link, orphan->id))
             rc = node_drop_owned_table(link->node, orphan->id, changes->owner, err);
     }
     base_schema_release(schema);
@@ -289,6 +301,7 @@ int vtabi_owned_prepare_commit(struct vtabi_link *link, struct base_err *err)
         /* An entry may be left from an earlier transaction. */
         if (sqlite3_txn_state(db, c->schema) != SQLITE_TXN_WRITE)
             continue;
+        c->is_in_doubt |= c->is_prepared; /* COMMIT is being retried */
         rc = vtabi_registry_read(db, c->schema, &c->arena, &c->records, err);
         c->is_prepared = rc == BASE_OK;
     }
@@ -306,7 +319,7 @@ static void apply_changes(const struct vtabi_link *link, const struct vtabi_owne
         return;
     for (size_t at = 0; rc == BASE_OK && at < changes->created.len; at += sizeof id) {
         memcpy(&id, changes->created.data + at, sizeof id);
-        if (!has_record(records, id))
+        if (!has_record(records, id) && (!changes->is_in_doubt || is_empty_table(link, id)))
             rc = node_drop_owned_table(link->node, id, changes->owner, &err);
     }
     if (rc == BASE_OK)

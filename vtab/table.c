@@ -167,8 +167,9 @@ static int fail_table_not_found(const struct vtabi_table *table, struct base_err
 {
     if (table->is_owned)
         return base_err_set(err, BASE_E_NOTFOUND,
-                            "the data of table %s are not in %s; use the data directory that "
-                            "belongs to this database file, or DROP the table and create it again",
+                            "the data of table %s are not in %s; if another connection has "
+                            "replaced the table, retry in a new transaction; otherwise open the "
+                            "data directory that belongs to this database file",
                             table->name, table->link->dir);
     return base_err_set(err, BASE_E_NOTFOUND, "table %.*s.%.*s does not exist in %s",
                         BASE_SLICE_ARG(table->keyspace), BASE_SLICE_ARG(table->cql_name),
