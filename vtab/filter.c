@@ -3,6 +3,7 @@
  *
  * A declared index is a column's position in the table as it is declared to SQLite. */
 #include "base/schema/schema.h"
+#include "vtab/sqlite/collation.h"
 #include "vtab/sqlite/statement.h"
 #include "vtab/vtab_private.h"
 
@@ -121,16 +122,15 @@ int vtabi_convert_operand(const struct vtabi_table *table, const struct base_col
 {
     struct base_sql_value sql;
     apply_affinity(column->type, in, &sql);
-    int rc = base_operand_from_sql(column->type, &sql, operand, out, err);
+    int rc = sqlite3_value_type(in) == SQLITE_TEXT && is_datetime(table, column)
+                 ? vtabi_convert_datetime_operand(sql.bytes, operand, out, err)
+                 : base_operand_from_sql(column->type, &sql, operand, out, err);
     if (rc == BASE_OK && *operand == BASE_OPERAND_ABOVE_ALL &&
         sqlite3_value_type(in) == SQLITE_TEXT &&
         base_type_traits[column->type->kind]->sql == BASE_SQL_REAL)
         rc = convert_text_for_float_column(column->type, sql.bytes, operand, out, err);
     if (rc != BASE_OK)
         return vtabi_wrap_column_error(table, column, rc, err);
-    if (*operand == BASE_OPERAND_ROUNDED_DOWN && sqlite3_value_type(in) == SQLITE_TEXT &&
-        is_datetime(table, column))
-        *operand = BASE_OPERAND_EXACT; /* truncated to milliseconds, as in a write */
     if (*operand == BASE_OPERAND_ABOVE_ALL && column->type->kind == BASE_TYPE_BLOB)
         *operand = BASE_OPERAND_BELOW_ALL; /* numbers and text sort before every blob */
     return BASE_OK;

@@ -5,6 +5,7 @@
  * 2. Decoded data is tagged with the row number, so moving to the next row only increments that
  *    number.
  * 3. Static and regular columns share the slot array, because no column is both. */
+#include "vtab/sqlite/collation.h"
 #include "vtab/vtab_private.h"
 
 #include "base/row/multicell.h"
@@ -390,8 +391,7 @@ int vtabi_row_get_datetime(struct vtabi_row *row, const struct base_column *colu
     if (rc != BASE_OK || out->kind == BASE_SQL_NULL)
         return rc;
     BASE_ASSERT(column->type->kind == BASE_TYPE_TIMESTAMP && out->bytes.data == row->scratch.data);
-    row->scratch.data[out->bytes.len - strlen("THH:MM:SS.SSSZ")] = ' ';
-    out->bytes.len -= strlen("Z");
+    out->bytes.len = vtabi_rewrite_as_datetime(row->scratch.data, out->bytes.len);
     return BASE_OK;
 }
 

@@ -9,14 +9,16 @@
  * milliseconds for a timestamp, by storage class, without calling a collation. */
 #include "vtab/sqlite/collation.h"
 
-#include "base/type/type.h"
-
 SQLITE_EXTENSION_INIT3
+
+/* The beginnings of the years 0 and 10000, in milliseconds since 1970. */
+#define YEAR_0_MS INT64_C(-62167219200000)
+#define YEAR_10000_MS INT64_C(253402300800000)
 
 /* The state of one collation on one connection. SQLite calls it under the connection's mutex. */
 struct collation {
     const struct base_type *type;
-    bool truncates;       /* text that lies between two values equals the lower one */
+    bool for_datetime;
     struct base_buf a, b; /* scratch buffers for the two serialized operands */
 };
 
@@ -37,6 +39,60 @@ const char *vtabi_collation_name(const struct base_type *type)
     return vtabi_has_collation(type) ? collation_names[type->kind] : "BINARY";
 }
 
+size_t vtabi_rewrite_as_datetime(uint8_t *text, size_t len)
+{
+    text[len - strlen("THH:MM:SS.SSSZ")] = ' ';
+    return len - strlen("Z");
+}
+
+/* Sets *ms to the last time whose DATETIME text sorts before `text`, by binary search. Text order
+ * equals time order only for four-digit years, so the result is limited to these, and is
+ * YEAR_0_MS - 1 if there is no such time. */
+static int find_last_time_before(struct base_slice text, int64_t *ms, struct base_err *err)
+{
+    struct base_buf scratch;
+    int64_t before = YEAR_0_MS - 1, after = YEAR_10000_MS;
+    int rc = BASE_OK;
+    base_buf_init(&scratch, SIZE_MAX / 2);
+    while (after - before > 1) {
+        const int64_t middle = before + (after - before) / 2;
+        struct base_sql_value iso;
+        uint8_t value[8];
+        base_put_be64(value, (uint64_t)middle);
+        base_buf_reset(&scratch);
+        rc = base_value_to_sql(base_type_scalar(BASE_TYPE_TIMESTAMP),
+                               base_slice(value, sizeof value), &iso, &scratch, err);
+        if (rc != BASE_OK)
+            break;
+        const size_t len = vtabi_rewrite_as_datetime(scratch.data, iso.bytes.len);
+        if (base_slice_compare(base_slice(scratch.data, len), text) < 0)
+            before = middle;
+        else
+            after = middle;
+    }
+    base_buf_fini(&scratch);
+    *ms = before;
+    return rc;
+}
+
+int vtabi_convert_datetime_operand(struct base_slice text, enum base_operand *operand,
+                                   struct base_buf *out, struct base_err *err)
+{
+    const struct base_type *type = base_type_scalar(BASE_TYPE_TIMESTAMP);
+    struct base_sql_value sql = {.kind = BASE_SQL_TEXT, .bytes = text};
+    int rc = base_operand_from_sql(type, &sql, operand, out, err);
+    if (rc == BASE_OK && *operand == BASE_OPERAND_ROUNDED_DOWN)
+        *operand = BASE_OPERAND_EXACT;
+    if (rc != BASE_OK || *operand != BASE_OPERAND_ABOVE_ALL)
+        return rc;
+    sql = (struct base_sql_value){.kind = BASE_SQL_INTEGER};
+    rc = find_last_time_before(text, &sql.integer, err);
+    if (rc != BASE_OK || sql.integer == YEAR_10000_MS - 1)
+        return rc;
+    *operand = sql.integer < YEAR_0_MS ? BASE_OPERAND_BELOW_ALL : BASE_OPERAND_ROUNDED_DOWN;
+    return sql.integer < YEAR_0_MS ? BASE_OK : base_value_from_sql(type, &sql, out, err);
+}
+
 /* Converts the text to a serialized value in `out`. Returns BASE_OPERAND_EXACT if the text is a
  * value of the type, BASE_OPERAND_ROUNDED_DOWN if `out` holds the greatest value below it, and
  * BASE_OPERAND_BELOW_ALL or BASE_OPERAND_ABOVE_ALL if it sorts before or after all values. */
@@ -46,10 +102,10 @@ static enum base_operand convert_text_operand(const struct collation *collation,
     const struct base_sql_value sql = {.kind = BASE_SQL_TEXT, .bytes = text};
     enum base_operand operand;
     base_buf_reset(out);
-    if (base_operand_from_sql(collation->type, &sql, &operand, out, NULL) != BASE_OK)
-        return BASE_OPERAND_ABOVE_ALL;
-    return operand == BASE_OPERAND_ROUNDED_DOWN && collation->truncates ? BASE_OPERAND_EXACT
-                                                                        : operand;
+    const int rc = collation->for_datetime
+                       ? vtabi_convert_datetime_operand(text, &operand, out, NULL)
+                       : base_operand_from_sql(collation->type, &sql, &operand, out, NULL);
+    return rc == BASE_OK ? operand : BASE_OPERAND_ABOVE_ALL;
 }
 
 /* Returns -1 below all values of the type, 1 above all of them, and 0 among them. */
@@ -84,12 +140,12 @@ static void collation_free(void *arg)
 }
 
 static int register_collation(sqlite3 *db, const char *name, const struct base_type *type,
-                              bool truncates)
+                              bool for_datetime)
 {
     struct collation *collation = sqlite3_malloc64(sizeof *collation);
     if (!collation)
         return SQLITE_NOMEM;
-    *collation = (struct collation){.type = type, .truncates = truncates};
+    *collation = (struct collation){.type = type, .for_datetime = for_datetime};
     base_buf_init(&collation->a, SIZE_MAX / 2);
     base_buf_init(&collation->b, SIZE_MAX / 2);
     const int rc =

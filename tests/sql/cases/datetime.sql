@@ -11,7 +11,7 @@ SELECT ringlet_cql('SELECT ts FROM lab.t WHERE p = 1 LIMIT 1');
 -- Each operand selects the same rows in all three ways.
 CREATE TABLE operands(x);
 INSERT INTO operands VALUES ('2026-12-01 10:00:00.123'), ('2026-12-01 10:00:00.123999'), ('2026-12-01T05:00:00.1234-05:00'),
-  ('2026-12-01'), ('2026-12-01 10:30Z'), ('later');
+  ('2026-12-01'), ('2026-12-01 10:30Z'), ('later'), (''), ('2026-12'), ('2026-11-31'), ('2026-12-01 1'), ('2026-12-01 24:00:01');
 SELECT '=', group_concat((SELECT count(*) FROM t WHERE p = 1 AND ts = x) || (SELECT count(*) FROM t WHERE p = 1 AND v = x)
   || (SELECT sum(ts = x) FROM t WHERE p = 1), ' ') FROM operands;
 SELECT '<', group_concat((SELECT count(*) FROM t WHERE p = 1 AND ts < x) || (SELECT count(*) FROM t WHERE p = 1 AND v < x)
