@@ -95,7 +95,7 @@ static int report_failure(const struct arguments *a, const struct base_err *err)
     for (size_t i = 0; i < a->count; i++) {
         char text[sizeof a->names[0] + 32];
         snprintf(text, sizeof text, "unknown option \"%.63s\"", a->options[i].name);
-        if (strstr(err->text, text))
+        if (strstr(base_err_text(err), text))
             return CLI_USAGE;
     }
     return code;

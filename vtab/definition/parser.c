@@ -31,7 +31,7 @@ void vtabi_parser_init(struct vtabi_parser *p, struct base_arena *arena, struct 
 
 void vtabi_parser_fail(struct vtabi_parser *p, int code, const char *format, ...)
 {
-    char text[sizeof p->err->text];
+    char text[BASE_ERR_TEXT_SIZE];
     va_list arguments;
     if (p->rc != BASE_OK)
         return;
