@@ -65,9 +65,11 @@ START_TEST(remote_owner_is_detected_by_heartbeat)
     fclose(f);
     pid_t child = fork();
     if (child == 0) {
+        /* Like a real owner, the child overwrites the file without truncating it first. An empty
+         * file would mean that the owner has exited. */
         for (int i = 6;; i++) {
             usleep(300000);
-            f = fopen(lock_path, "w");
+            f = fopen(lock_path, "r+");
             fprintf(f, "77\nanother-kernel\n%d\n", i);
             fclose(f);
         }
