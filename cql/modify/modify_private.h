@@ -29,8 +29,6 @@ struct cqli_expr;
 /* Maximum size of one write request in bytes, which is the native protocol's frame limit. */
 #define CQLI_WRITE_LEN_MAX (256u << 20)
 
-#define CQLI_LEVEL_ONE 1 /* native protocol code of consistency level ONE */
-
 /* Prepared statements. */
 
 enum cqli_operation_kind {

@@ -12,6 +12,7 @@
  * Cassandra reads only the columns that it needs and returns null for the others, and so does this
  * file. A regular column has its value if a row is written or a condition tests the column. The
  * same applies to static columns. */
+#include "base/consistency.h"
 #include "base/row/multicell.h"
 #include "base/schema/schema.h"
 #include "base/type/key.h"
@@ -297,8 +298,8 @@ static void first_row_ready(struct cql_read *read)
         cqli_exec_finish(run->exec);
 }
 
-/* Starts reading the partition's first row at consistency ONE. A failed LWT returns that row when
- * its conditions name only the static row. */
+/* Starts reading the partition's first row, which a failed LWT returns when its conditions name
+ * only the static row. The read is serial, so that the row is no older than the conditions. */
 static enum cql_progress read_first_row(struct cqli_run *run)
 {
     const struct cqli_partition *partition = run->mutations.first;
@@ -314,11 +315,12 @@ static enum cql_progress read_first_row(struct cqli_run *run)
     run->cmd.slices = base_slices_all;
     run->cmd.row_limit = 1;
     run->cmd.now_s = run->now_s;
-    *run->read = (struct cql_read){.cmd = &run->cmd,
-                                   .table = partition->table,
-                                   .consistency = CQLI_LEVEL_ONE,
-                                   .ready = first_row_ready,
-                                   .ctx = run};
+    *run->read = (struct cql_read){
+        .cmd = &run->cmd,
+        .table = partition->table,
+        .consistency = run->write.spec.local_serial ? BASE_CL_LOCAL_SERIAL : BASE_CL_SERIAL,
+        .ready = first_row_ready,
+        .ctx = run};
     run->stage = CQLI_RUN_READING_RESULT;
     return poll_first_row(run);
 }

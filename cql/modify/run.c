@@ -11,6 +11,7 @@
  *     because the latest decision must win. Its partition and range tombstones get a separate,
  *     earlier timestamp, so rows that the same batch writes there survive. Row and column
  *     tombstones share the timestamp of the writes and therefore win over them. */
+#include "base/consistency.h"
 #include "base/row/multicell.h"
 #include "base/schema/schema.h"
 #include "cql/exec.h"
@@ -21,9 +22,6 @@ static const struct cql_limits *limits_of(const struct cql_ports *ports)
 {
     return ports->limits ? ports->limits : &cql_limits_default;
 }
-
-/* Native protocol codes of consistency levels. */
-enum { LEVEL_ANY = 0, LEVEL_SERIAL = 8, LEVEL_LOCAL_SERIAL = 9 };
 
 /* Cell paths of list elements. */
 
@@ -72,7 +70,7 @@ static int prepare_read(struct cqli_run *run)
 {
     struct cql_exec *exec = run->exec;
     size_t operation_count_max = 0;
-    if (exec->consistency == LEVEL_ANY)
+    if (exec->consistency == BASE_CL_ANY)
         return base_err_set(
             &exec->err, BASE_E_INVALID,
             "Write operation require a read but consistency ANY is not supported on reads");
@@ -325,8 +323,8 @@ static enum cql_progress write_all(struct cqli_run *run)
         .condition = conditions,
         /* A counter batch at ANY is written at ONE. */
         .consistency =
-            run->is_counter && exec->consistency == LEVEL_ANY ? CQLI_LEVEL_ONE : exec->consistency,
-        .local_serial = run->conditional && exec->serial_consistency == LEVEL_LOCAL_SERIAL,
+            run->is_counter && exec->consistency == BASE_CL_ANY ? BASE_CL_ONE : exec->consistency,
+        .local_serial = run->conditional && exec->serial_consistency == BASE_CL_LOCAL_SERIAL,
         /* Only several partitions need the batchlog. Equal keys in two tables count as two
          * partitions. */
         .logged = run->is_batch && run->kind == CQL_BATCH_LOGGED && !run->conditional &&
@@ -372,15 +370,15 @@ static int check_consistency_levels(const struct cqli_run *run)
 {
     struct cql_exec *exec = run->exec;
     int serial = exec->serial_consistency;
-    if (run->is_counter && !run->is_batch && exec->consistency == LEVEL_ANY)
+    if (run->is_counter && !run->is_batch && exec->consistency == BASE_CL_ANY)
         return base_err_set(&exec->err, BASE_E_INVALID,
                             "Consistency level ANY is not yet supported for counter table %.*s",
                             BASE_SLICE_ARG(run->items[0].m->table->name));
     if (run->is_counter &&
-        (exec->consistency == LEVEL_SERIAL || exec->consistency == LEVEL_LOCAL_SERIAL))
+        (exec->consistency == BASE_CL_SERIAL || exec->consistency == BASE_CL_LOCAL_SERIAL))
         return base_err_set(&exec->err, BASE_E_INVALID,
                             "Counter operations are inherently non-serializable");
-    if (exec->consistency == LEVEL_SERIAL || exec->consistency == LEVEL_LOCAL_SERIAL)
+    if (exec->consistency == BASE_CL_SERIAL || exec->consistency == BASE_CL_LOCAL_SERIAL)
         return base_err_set(
             &exec->err, BASE_E_INVALID,
             run->conditional
@@ -388,8 +386,9 @@ static int check_consistency_levels(const struct cqli_run *run)
                   "mean \"make sure it is "
                   "accepted but I don't care how many replicas commit it for non-SERIAL reads\""
                 : "You must use conditional updates for serializable writes",
-            exec->consistency == LEVEL_SERIAL ? "SERIAL" : "LOCAL_SERIAL");
-    if (run->conditional && serial != LEVEL_SERIAL && serial != LEVEL_LOCAL_SERIAL && serial != 0)
+            exec->consistency == BASE_CL_SERIAL ? "SERIAL" : "LOCAL_SERIAL");
+    if (run->conditional && serial != BASE_CL_SERIAL && serial != BASE_CL_LOCAL_SERIAL &&
+        serial != 0)
         return base_err_set(
             &exec->err, BASE_E_INVALID,
             "Invalid consistency for conditional update. Must be one of SERIAL or LOCAL_SERIAL");

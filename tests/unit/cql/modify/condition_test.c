@@ -8,6 +8,7 @@
 
 #include "tests/unit/cql/modify/modify_run.h"
 
+#include "base/consistency.h"
 #include "base/type/type.h"
 #include "cql/cql.h"
 #include "cql/exec.h"
@@ -140,6 +141,7 @@ START_TEST(columns)
     holds("UPDATE t SET v = 6 WHERE k = 9 AND c = 1 IF v = null");
     holds("UPDATE t SET s = 'a' WHERE k = 6 IF s = null");
     gives("UPDATE t SET s = 'b' WHERE k = 6 IF s = 'z'", "[applied]=false s=a");
+    ck_assert_int_eq(world.read_consistency, BASE_CL_SERIAL);
     gives("UPDATE t SET v = 1 WHERE k = 6 AND c = 1 IF s = 'z'", "[applied]=false s=a");
     gives("UPDATE t SET v = 1 WHERE k = 5 AND c = 1 IF s = 'z' AND v = 1",
           "[applied]=false v=5 s=null");

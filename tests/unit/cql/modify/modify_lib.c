@@ -164,6 +164,7 @@ static void do_read(struct world *w, struct cql_read *read)
 static enum cql_progress port_read_next(struct cql_ports *ports, struct cql_read *read)
 {
     struct world *w = world_of(ports);
+    w->read_consistency = read->consistency;
     if (!read->state) {
         read->state = w;
         w->read_at = 0;

@@ -39,7 +39,8 @@ struct world {
     size_t write_count, mutation_count, read_count;
     int consistency;
     bool logged;
-    int fail_write; /* result code of the next write */
+    int fail_write;       /* result code of the next write */
+    int read_consistency; /* level of the last read */
 };
 
 void world_init(struct world *world, const struct base_schema *schema);
