@@ -202,15 +202,18 @@ bool vtabi_is_assigned(const struct vtabi_write *w, int column)
 
 void vtabi_get_new_value(struct vtabi_write *w, int column, struct base_sql_value *out)
 {
-    vtabi_value_get(w->argv[column], out);
+    const struct vtabi_declared_column *declared =
+        &w->table->declared[column - w->table->first_user_column];
+    if (declared->format == VTABI_FORMAT_NUMBER)
+        vtabi_value_get_numeric(w->argv[column], out);
+    else
+        vtabi_value_get(w->argv[column], out);
     /* A CSV file has an empty field for NULL, which an import passes as empty text. */
     if (out->kind == BASE_SQL_TEXT && out->bytes.len == 0 && w->insert &&
         !base_type_is_textual(vtabi_write_get_column(w, column)->type))
         out->kind = BASE_SQL_NULL;
     if (BASE_LIKELY(out->kind != BASE_SQL_NULL))
         return;
-    const struct vtabi_declared_column *declared =
-        &w->table->declared[column - w->table->first_user_column];
     if (declared->default_value.kind != VTABI_DEFAULT_NONE &&
         (w->insert || (w->conflict == SQLITE_REPLACE && declared->is_not_null)))
         vtabi_default_evaluate(&declared->default_value, node_wall_us() / 1000000, &w->current_time,

@@ -763,9 +763,8 @@ static int get_value(struct cursor *c, int column, struct base_sql_value *out, s
     const struct vtabi_table *table = get_table(c);
     const int index = column - table->first_user_column;
     if (index >= 0 && index < table->column_count)
-        return table->declared[index].is_datetime
-                   ? vtabi_row_get_datetime(&c->row, c->binding->columns[index], out, err)
-                   : vtabi_row_get_sql_value(&c->row, c->binding->columns[index], out, err);
+        return vtabi_row_get_sql_value(&c->row, c->binding->columns[index],
+                                       table->declared[index].format, out, err);
     int kind = 0;
     while (kind < VTABI_HIDDEN_KINDS && table->hidden[kind][0] != column &&
            table->hidden[kind][1] != column)
@@ -838,7 +837,7 @@ int vtabi_cursor_column(sqlite3_vtab_cursor *cursor, sqlite3_context *context, i
         c->fetched_row_numbers[column] = c->row.number;
     }
     if (BASE_LIKELY(index >= 0 && index < table->column_count &&
-                    !table->declared[index].is_datetime &&
+                    table->declared[index].format == VTABI_FORMAT_STANDARD &&
                     vtabi_row_try_fast_result(&c->row, c->binding->columns[index], context)))
         return SQLITE_OK;
     return result_column_slow(c, context, column);

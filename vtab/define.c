@@ -21,7 +21,7 @@ bool vtabi_can_be_sql_key(const struct base_table *schema, const struct base_col
 bool vtabi_is_declared_as(const struct vtabi_declared_column *declared,
                           const struct base_type *type)
 {
-    if (declared->is_datetime)
+    if (declared->format == VTABI_FORMAT_DATETIME)
         return type->kind == BASE_TYPE_TIMESTAMP;
     return strcmp(declared->sql_type, vtabi_sql_type(type)) == 0 &&
            strcmp(declared->collation, vtabi_collation_name(type)) == 0;
@@ -44,7 +44,7 @@ struct vtabi_declared_column vtabi_describe_column(const struct base_table *sche
         declared.sql_type = vtabi_sql_type(column->type);
         declared.collation = vtabi_collation_name(column->type);
         declared.written_type.len = 0;
-        declared.is_datetime = false;
+        declared.format = VTABI_FORMAT_STANDARD;
     }
     declared.is_sql_key &= vtabi_can_be_sql_key(schema, column);
     return declared;
@@ -136,8 +136,9 @@ static int declare_user_column(const struct vtabi_declared_column *column, struc
     const struct base_slice type =
         column->written_type.len ? column->written_type : base_slice_str(column->sql_type);
     const int rc = base_put_quoted(sql, vtabi_get_sql_name(column));
+    /* The type is quoted, because SQLite's grammar allows only numbers in its parentheses. */
     return rc == BASE_OK
-               ? base_buf_printf(sql, " %.*s COLLATE %s%s, ", BASE_SLICE_ARG(type),
+               ? base_buf_printf(sql, " \"%.*s\" COLLATE %s%s, ", BASE_SLICE_ARG(type),
                                  column->collation, column->is_sql_key ? " PRIMARY KEY" : "")
                : rc;
 }

@@ -65,10 +65,12 @@ bool vtabi_may_compare_as_number(const struct vtabi_table *table, const struct b
             vtabi_is_join_column(table->host->db, column->name));
 }
 
-static bool is_datetime(const struct vtabi_table *table, const struct base_column *column)
+static enum vtabi_format get_format(const struct vtabi_table *table,
+                                    const struct base_column *column)
 {
-    return column->type->kind == BASE_TYPE_TIMESTAMP &&
-           vtabi_get_declaration(table, column)->is_datetime;
+    return column->type->kind == BASE_TYPE_TIMESTAMP || column->type->kind == BASE_TYPE_DECIMAL
+               ? vtabi_get_declaration(table, column)->format
+               : VTABI_FORMAT_STANDARD;
 }
 
 /* Returns the storage class of a second SQL form that the type accepts for its values, such as TEXT
@@ -77,7 +79,7 @@ int vtabi_alternative_storage_class(const struct vtabi_table *table,
                                     const struct base_column *column)
 {
     const struct base_type *type = column->type;
-    if (is_datetime(table, column))
+    if (get_format(table, column) == VTABI_FORMAT_DATETIME)
         return SQLITE_INTEGER; /* without TEXT affinity, milliseconds never reach the collation */
     if (type->kind == BASE_TYPE_UUID || type->kind == BASE_TYPE_TIMEUUID)
         return SQLITE_BLOB;
@@ -121,8 +123,12 @@ int vtabi_convert_operand(const struct vtabi_table *table, const struct base_col
                           struct base_err *err)
 {
     struct base_sql_value sql;
-    apply_affinity(column->type, in, &sql);
-    int rc = sqlite3_value_type(in) == SQLITE_TEXT && is_datetime(table, column)
+    const enum vtabi_format format = get_format(table, column);
+    if (format == VTABI_FORMAT_NUMBER)
+        vtabi_value_get_numeric(in, &sql);
+    else
+        apply_affinity(column->type, in, &sql);
+    int rc = sqlite3_value_type(in) == SQLITE_TEXT && format == VTABI_FORMAT_DATETIME
                  ? vtabi_convert_datetime_operand(sql.bytes, operand, out, err)
                  : base_operand_from_sql(column->type, &sql, operand, out, err);
     if (rc == BASE_OK && *operand == BASE_OPERAND_ABOVE_ALL &&

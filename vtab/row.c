@@ -365,8 +365,8 @@ bool vtabi_row_try_fast_result(struct vtabi_row *row, const struct base_column *
     return true;
 }
 
-int vtabi_row_get_sql_value(struct vtabi_row *row, const struct base_column *column,
-                            struct base_sql_value *out, struct base_err *err)
+static int get_standard_value(struct vtabi_row *row, const struct base_column *column,
+                              struct base_sql_value *out, struct base_err *err)
 {
     struct base_slice value;
     bool present;
@@ -384,12 +384,34 @@ int vtabi_row_get_sql_value(struct vtabi_row *row, const struct base_column *col
     return rc;
 }
 
-int vtabi_row_get_datetime(struct vtabi_row *row, const struct base_column *column,
-                           struct base_sql_value *out, struct base_err *err)
+/* Replaces *value, the text of a decimal, with the INTEGER that equals it or else with the nearest
+ * REAL. */
+static int convert_to_number(struct vtabi_row *row, struct base_sql_value *value,
+                             struct base_err *err)
 {
-    const int rc = vtabi_row_get_sql_value(row, column, out, err);
-    if (rc != BASE_OK || out->kind == BASE_SQL_NULL)
+    const struct base_type *type = base_type_scalar(BASE_TYPE_BIGINT);
+    enum base_operand operand;
+    base_buf_reset(&row->value);
+    int rc = base_operand_from_sql(type, value, &operand, &row->value, err);
+    if (rc == BASE_OK && operand != BASE_OPERAND_EXACT) {
+        type = base_type_scalar(BASE_TYPE_DOUBLE);
+        base_buf_reset(&row->value);
+        rc = base_value_from_sql(type, value, &row->value, err);
+    }
+    return rc == BASE_OK
+               ? base_value_to_sql(type, base_buf_view(&row->value), value, &row->scratch, err)
+               : rc;
+}
+
+int vtabi_row_get_sql_value(struct vtabi_row *row, const struct base_column *column,
+                            enum vtabi_format format, struct base_sql_value *out,
+                            struct base_err *err)
+{
+    const int rc = get_standard_value(row, column, out, err);
+    if (rc != BASE_OK || out->kind == BASE_SQL_NULL || format == VTABI_FORMAT_STANDARD)
         return rc;
+    if (format == VTABI_FORMAT_NUMBER)
+        return convert_to_number(row, out, err);
     BASE_ASSERT(column->type->kind == BASE_TYPE_TIMESTAMP && out->bytes.data == row->scratch.data);
     out->bytes.len = vtabi_rewrite_as_datetime(row->scratch.data, out->bytes.len);
     return BASE_OK;

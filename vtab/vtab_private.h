@@ -600,13 +600,10 @@ static inline void vtabi_row_invalidate(struct vtabi_row *row)
  * value is NULL, or if `column` is NULL because the column was dropped. */
 BASE_MUST int vtabi_row_get_value(struct vtabi_row *row, const struct base_column *column,
                                   struct base_slice *value, bool *present, struct base_err *err);
-/* Works like vtabi_row_get_value(), but converts the value to an SQL value. */
+/* Works like vtabi_row_get_value(), but converts the value to an SQL value in `format`. */
 BASE_MUST int vtabi_row_get_sql_value(struct vtabi_row *row, const struct base_column *column,
-                                      struct base_sql_value *out, struct base_err *err);
-/* Works like vtabi_row_get_sql_value() for a timestamp, but returns it in SQLite's format,
- * YYYY-MM-DD HH:MM:SS.SSS. */
-BASE_MUST int vtabi_row_get_datetime(struct vtabi_row *row, const struct base_column *column,
-                                     struct base_sql_value *out, struct base_err *err);
+                                      enum vtabi_format format, struct base_sql_value *out,
+                                      struct base_err *err);
 /* Sets SQLite's result directly for the most common kinds of column. Returns false, with nothing
  * set, if the caller must use vtabi_row_get_sql_value() instead. */
 bool vtabi_row_try_fast_result(struct vtabi_row *row, const struct base_column *column,

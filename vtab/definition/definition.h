@@ -24,15 +24,22 @@ struct vtabi_default {
     struct base_sql_value constant; /* for VTABI_DEFAULT_CONSTANT; never NULL */
 };
 
+/* How the values of a column appear in SQL. */
+enum vtabi_format {
+    VTABI_FORMAT_STANDARD, /* as base_value_to_sql() returns them */
+    VTABI_FORMAT_DATETIME, /* a timestamp that has SQLite's format and precision */
+    VTABI_FORMAT_NUMBER,   /* a decimal that is an INTEGER or a REAL, as under NUMERIC affinity */
+};
+
 /* A user column as it is declared to SQLite. */
 struct vtabi_declared_column {
     struct base_slice name; /* in CQL */
-    const char *sql_type;   /* the storage class of its values, as vtabi_sql_type() returns it */
+    const char *sql_type;   /* vtabi_sql_type() of its CQL type */
     const char *collation;
     /* The remaining members come from a definition. They are zero for other columns. */
     struct base_slice written_name; /* `name` in the case in which it was written */
     struct base_slice written_type; /* the type to declare instead of `sql_type`, or empty */
-    bool is_datetime;               /* a timestamp that has SQLite's format and precision */
+    enum vtabi_format format;
     bool is_sql_key; /* SQLite knows this column, instead of ringlet_key, as the primary key */
     bool is_not_null;
     struct vtabi_default default_value;

@@ -2,13 +2,18 @@
  *
  * SQLite derives a column's affinity from its declared type, and converts the operands of
  * comparisons accordingly. A type is therefore declared as written only if that gives the affinity
- * of its values; a UUID, for example, is declared as TEXT. DATETIME is the exception. It has
- * NUMERIC affinity, but drivers recognize a time by exactly that name. */
+ * of its values. Otherwise it follows the storage class in parentheses, as in TEXT(UUID). The
+ * storage class comes first because hosts choose their conversion by the first word: Python's
+ * converter for TIMESTAMP and SQLAlchemy's for DECIMAL fail on the texts of these CQL types.
+ *
+ * DATETIME and a short DECIMAL(p,s) are declared as written, and have NUMERIC affinity. Their
+ * values have the format that hosts expect of these names (enum vtabi_format). */
 #include "base/schema/schema.h"
 #include "vtab/definition/parser.h"
 #include "vtab/sqlite/collation.h"
 
 #include <ctype.h>
+#include <float.h>
 
 /* The type names of SQLite and its tools that CQL lacks. A name precedes those that are a prefix of
  * it. */
@@ -94,6 +99,11 @@ static enum base_sql_kind derive_affinity(struct base_slice type)
     return BASE_SQL_INTEGER;
 }
 
+static bool has_affinity_of(struct base_slice declared, const struct base_type *type)
+{
+    return derive_affinity(declared) == base_type_traits[type->kind]->sql;
+}
+
 /* Returns the SQLite type name at the current token, or NULL if there is none or the token names a
  * keyspace or a user-defined type. */
 static const struct alias *find_alias(const struct vtabi_parser *p)
@@ -153,7 +163,16 @@ static void parse_parameters(struct vtabi_parser *p, struct base_buf *written)
     } while (depth > 0 && p->rc == BASE_OK);
 }
 
-/* Copies a size such as (20) or (10,2) to `written`. As in SQLite, it has no effect. */
+/* Returns true if the token is a number of digits that a REAL always preserves. */
+static bool is_precision_of_real(struct base_slice token)
+{
+    int digits = 0;
+    for (size_t i = 0; i < token.len && digits <= DBL_DIG; i++)
+        digits = isdigit(token.data[i]) ? digits * 10 + (token.data[i] - '0') : DBL_DIG + 1;
+    return digits <= DBL_DIG;
+}
+
+/* Copies a size such as (20) or (10,2) to `written`. As in SQLite, it does not limit values. */
 static void parse_size(struct vtabi_parser *p, struct base_buf *written)
 {
     for (int i = 0; i < 2 && vtabi_parser_is_at(p, i ? "," : "("); i++) {
@@ -166,6 +185,20 @@ static void parse_size(struct vtabi_parser *p, struct base_buf *written)
     VTABI_PARSER_PRINT(p, written, ")");
 }
 
+/* Returns the type to declare for a scalar whose name would give the wrong affinity, such as
+ * TEXT(UUID). Returns an empty slice if even that would, as for VARINT, which contains "INT". */
+static struct base_slice qualify_type_name(struct vtabi_parser *p, const struct base_type *type,
+                                           struct base_slice name)
+{
+    struct base_buf out;
+    /* ActiveRecord would take any type that contains "time" for a time. */
+    if (type->kind == BASE_TYPE_TIMEUUID)
+        name = BASE_SLICE_LIT("UUID");
+    base_buf_init_in_arena(&out, p->arena, p->columns.len_max);
+    VTABI_PARSER_PRINT(p, &out, "%s(%.*s)", vtabi_sql_type(type), BASE_SLICE_ARG(name));
+    return has_affinity_of(base_buf_view(&out), type) ? base_buf_view(&out) : BASE_SLICE_LIT("");
+}
+
 const struct base_type *vtabi_parse_type(struct vtabi_parser *p,
                                          struct vtabi_declared_column *column)
 {
@@ -173,8 +206,11 @@ const struct base_type *vtabi_parse_type(struct vtabi_parser *p,
     struct base_buf written;
     const size_t from = p->columns.len;
     base_buf_init_in_arena(&written, p->arena, p->columns.len_max);
-    column->is_datetime = vtabi_parser_is_at(p, "datetime") && find_alias(p);
+    const bool is_datetime = vtabi_parser_is_at(p, "datetime") && find_alias(p);
     parse_type_name(p, &written);
+    const size_t name_len = written.len;
+    const bool fits_real =
+        vtabi_parser_is_at(p, "(") && is_precision_of_real(vtabi_parser_peek(p, 1));
     if (vtabi_parser_is_at(p, "<"))
         parse_parameters(p, &written);
     else if (vtabi_parser_is_at(p, "("))
@@ -190,11 +226,17 @@ const struct base_type *vtabi_parse_type(struct vtabi_parser *p,
         return NULL;
     }
     column->sql_type = vtabi_sql_type(type);
-    column->collation = column->is_datetime ? VTABI_DATETIME_COLLATION : vtabi_collation_name(type);
-    if (column->is_datetime)
+    column->collation = is_datetime ? VTABI_DATETIME_COLLATION : vtabi_collation_name(type);
+    if (is_datetime) {
+        column->format = VTABI_FORMAT_DATETIME;
         column->written_type = BASE_SLICE_LIT("DATETIME");
-    else if (type->kind < BASE_TYPE_LIST &&
-             derive_affinity(base_buf_view(&written)) == base_type_traits[type->kind]->sql)
+    } else if (type->kind == BASE_TYPE_DECIMAL && fits_real) {
+        column->format = VTABI_FORMAT_NUMBER;
         column->written_type = base_buf_view(&written);
+    } else if (type->kind < BASE_TYPE_LIST && !memchr(written.data, '"', written.len)) {
+        column->written_type = has_affinity_of(base_buf_view(&written), type)
+                                   ? base_buf_view(&written)
+                                   : qualify_type_name(p, type, base_slice(written.data, name_len));
+    }
     return type;
 }

@@ -36,6 +36,15 @@ void vtabi_value_get(sqlite3_value *in, struct base_sql_value *out)
     }
 }
 
+void vtabi_value_get_numeric(sqlite3_value *in, struct base_sql_value *out)
+{
+    (void)sqlite3_value_numeric_type(in);
+    vtabi_value_get(in, out);
+    if (out->kind == BASE_SQL_REAL && out->real > -0x1p63 && out->real < 0x1p63 &&
+        out->real == (double)(int64_t)out->real)
+        *out = (struct base_sql_value){.kind = BASE_SQL_INTEGER, .integer = (int64_t)out->real};
+}
+
 /* Results are always SQLITE_TRANSIENT, because min(), max() and GROUP BY keep a SQLITE_STATIC
  * pointer past xNext. SQLite copies the value into memory that its register already owns. */
 void vtabi_set_result(sqlite3_context *context, const struct base_sql_value *value)

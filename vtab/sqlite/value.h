@@ -13,6 +13,9 @@ struct base_table;
 
 /* Converts an SQLite value. Text and blobs in `out` are borrowed from `in`. */
 void vtabi_value_get(sqlite3_value *in, struct base_sql_value *out);
+/* Like vtabi_value_get(), but first applies NUMERIC affinity: text that is a number becomes that
+ * number, also in `in`, and a REAL without a fraction becomes an INTEGER. */
+void vtabi_value_get_numeric(sqlite3_value *in, struct base_sql_value *out);
 /* Sets the result of a function or an xColumn call to a copy of the value. */
 void vtabi_set_result(sqlite3_context *context, const struct base_sql_value *value);
 /* Returns the SQLite result code for a BASE_E_* code. */

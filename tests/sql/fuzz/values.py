@@ -314,5 +314,5 @@ SQLITE_TYPE_NAMES = {
     "double": ["REAL", "DOUBLE PRECISION", "NUMERIC(10,2)"],
     "text": ["VARCHAR(1)", "CHARACTER(20)", "CLOB"],
     "boolean": ["BOOL"],
-    "decimal": ["DECIMAL(10,2)"],
+    "decimal": ["DECIMAL(30,2)"],
 }

@@ -1,0 +1,33 @@
+-- The types that hosts see, and DECIMAL(p,s), which must behave as in an ordinary table.
+SELECT ringlet_cql('CREATE KEYSPACE lab WITH replication = {''class'': ''SimpleStrategy'', ''replication_factor'': 1}');
+CREATE VIRTUAL TABLE kinds USING ringlet(keyspace='lab', a UUID PRIMARY KEY, b TIMEUUID, c timestamp, d DATE, e TIME,
+  f DURATION, g INET, h ASCII, i JSON, j VARINT, k DECIMAL, l DECIMAL(16,2), m DECIMAL(15,2), n NUMERIC(5), o SET<INT>);
+INSERT INTO kinds(a, h, k, l, m) VALUES ('00000000000040008000000000000001', '05', '1.50', '1.50', '1.50');
+.reopen
+SELECT group_concat(type, ' ') FROM pragma_table_info('kinds');
+SELECT h = 5, h = '05', quote(k), quote(l), quote(m) FROM kinds LIMIT 1;
+CREATE VIRTUAL TABLE t USING ringlet(keyspace='lab', p DECIMAL(10,2), c DECIMAL(10,2), v DECIMAL(10,2),
+  PRIMARY KEY (p, c), allow_filtering=1);
+CREATE TABLE plain(p DECIMAL(10,2), c DECIMAL(10,2), v DECIMAL(10,2));
+CREATE TABLE forms(x);
+INSERT INTO forms VALUES ('1.50'), (0.1), (0.1 + 0.2), ('100.00'), (9), (-2.0), ('1e-7'), (9007199254740993), (1e20);
+INSERT INTO t SELECT x, x, x FROM forms;
+INSERT INTO plain SELECT x, x, x FROM forms;
+SELECT group_concat(quote(v) = (SELECT quote(v) FROM plain WHERE plain.p = t.p), ' ') FROM t;
+SELECT min(v), max(v), sum(v < 10) FROM t;
+-- Each operand selects the same rows as a partition key, as a slice, as a filter and in SQLite.
+INSERT INTO forms VALUES (1.5), ('1.500'), (100.0), ('1e2'), ('0.3'), (' 9 '), ('nine'), (''), (NULL);
+SELECT count(*) FROM forms WHERE
+  (SELECT count(*) FROM t WHERE p = x) = (SELECT count(*) FROM plain WHERE p = x) AND
+  (SELECT count(*) FROM t WHERE p = 1.5 AND c < x) = (SELECT count(*) FROM plain WHERE p = 1.5 AND c < x) AND
+  (SELECT count(*) FROM t WHERE v >= x) = (SELECT count(*) FROM plain WHERE v >= x) AND
+  (SELECT count(*) FROM t WHERE v IN (x, '9.0')) = (SELECT count(*) FROM plain WHERE v IN (x, '9.0')) AND
+  (SELECT sum(v > x) FROM t) IS (SELECT sum(v > x) FROM plain);
+UPDATE t SET v = v + '0.25', p = '2.50' WHERE p = '1.5';
+UPDATE t SET v = v * n FROM (SELECT 2 AS n) WHERE p = 2.5;
+SELECT * FROM t WHERE p = 2.5;
+UPDATE t SET v = 'nine' WHERE p = 9;
+-- CQL sees decimals, and may store more digits than SQL returns.
+SELECT ringlet_cql('SELECT v FROM lab.t WHERE p = 0.1');
+SELECT ringlet_cql('UPDATE lab.t SET v = 1.2500000000000000000001 WHERE p = 9 AND c = 9');
+SELECT v FROM t WHERE p = 9;
