@@ -216,6 +216,29 @@ static struct cursor cursor(struct base_slice text)
     return (struct cursor){text.data, text.data + text.len};
 }
 
+/* A date, a time of day and a zone, as they were written. */
+struct date_time {
+    int64_t days; /* since 1970-01-01 */
+    int64_t ns;   /* since midnight */
+    int64_t utc_offset_s;
+};
+
+/* Parses a date with an optional time and zone. */
+static bool parse_date_time(struct base_slice text, struct date_time *out)
+{
+    struct cursor c = cursor(text);
+    *out = (struct date_time){0};
+    if (!parse_civil_date(&c, &out->days))
+        return false;
+    if (c.p < c.end && (*c.p == 'T' || *c.p == 't' ||
+                        (*c.p == ' ' && c.end - c.p > 1 && basei_is_digit(c.p[1])))) {
+        c.p++;
+        if (!parse_time_of_day(&c, &out->ns))
+            return false;
+    }
+    return parse_zone(&c, &out->utc_offset_s) && c.p == c.end;
+}
+
 /* Parses milliseconds since 1970, or a date with an optional time and zone. Digits beyond the
  * millisecond are dropped, and *exact is cleared if they are not zero. */
 static bool timestamp_parse(struct base_slice text, int64_t *ms, bool *exact)
@@ -224,49 +247,48 @@ static bool timestamp_parse(struct base_slice text, int64_t *ms, bool *exact)
     *ms = 0;
     if (parse_integer(text, ms))
         return true;
-    struct cursor c = cursor(text);
-    int64_t days, ns = 0, utc_offset_s = 0;
-    if (!parse_civil_date(&c, &days))
+    struct date_time t;
+    if (!parse_date_time(text, &t))
         return false;
-    if (c.p < c.end && (*c.p == 'T' || *c.p == 't' ||
-                        (*c.p == ' ' && c.end - c.p > 1 && basei_is_digit(c.p[1])))) {
-        c.p++;
-        if (!parse_time_of_day(&c, &ns))
-            return false;
-    }
-    if (!parse_zone(&c, &utc_offset_s) || c.p != c.end)
-        return false;
-    *exact = ns % 1000000 == 0;
-    __int128 at = (__int128)days * 86400000 + ns / 1000000 - utc_offset_s * 1000;
+    *exact = t.ns % 1000000 == 0;
+    __int128 at = (__int128)t.days * 86400000 + t.ns / 1000000 - t.utc_offset_s * 1000;
     if (at < INT64_MIN || at > INT64_MAX)
         return false;
     *ms = (int64_t)at;
     return true;
 }
 
-/* Parses a date into its stored form, days since 1970-01-01 plus 2^31. */
-static bool date_parse(struct base_slice text, uint32_t *days)
+/* Parses a date into its stored form, days since 1970-01-01 plus 2^31. Hosts without a type for
+ * dates add a time and a zone. These are dropped, and *exact is cleared unless the time is
+ * midnight. */
+static bool date_parse(struct base_slice text, uint32_t *days, bool *exact)
 {
+    *exact = true;
     *days = 0;
     int64_t v;
     if (parse_integer(text, &v)) { /* as in Cassandra, an integer is the stored value */
         *days = (uint32_t)v;
         return v >= 0 && v <= UINT32_MAX;
     }
-    struct cursor c = cursor(text);
-    if (!parse_civil_date(&c, &v) || c.p != c.end || v < INT32_MIN || v > INT32_MAX)
+    struct date_time t;
+    if (!parse_date_time(text, &t) || t.days < INT32_MIN || t.days > INT32_MAX)
         return false;
-    *days = (uint32_t)v + 0x80000000u;
+    *exact = t.ns == 0;
+    *days = (uint32_t)t.days + 0x80000000u;
     return true;
 }
 
-/* Parses a time of day, or an integer, as nanoseconds since midnight. */
+/* Parses a time of day, or an integer, as nanoseconds since midnight. The time may follow the date
+ * 2000-01-01, which SQLite's functions and ActiveRecord give to a time that has none. */
 static bool time_parse(struct base_slice text, int64_t *ns)
 {
+    static const char no_date[] = "2000-01-01 ";
     *ns = 0;
     if (parse_integer(text, ns))
         return *ns >= 0 && *ns < DAY_NS;
     struct cursor c = cursor(text);
+    if (text.len > strlen(no_date) && memcmp(text.data, no_date, strlen(no_date)) == 0)
+        c.p += strlen(no_date);
     return parse_time_of_day(&c, ns) && c.p == c.end;
 }
 
@@ -470,7 +492,12 @@ static int date_from_cql(const struct basei_kind *kind, struct base_slice text,
 {
     if (is_integer_text(text))
         return integer_from_cql(kind, text, out);
-    return is_date_form(text) ? kind->from_text(kind, basei_trim(text), out) : BASE_E_INVALID;
+    /* Unlike from_text, CQL allows nothing after the date. */
+    struct cursor c = cursor(basei_trim(text));
+    int64_t days;
+    return is_date_form(text) && parse_civil_date(&c, &days) && c.p == c.end
+               ? kind->from_text(kind, basei_trim(text), out)
+               : BASE_E_INVALID;
 }
 
 /* Type descriptors (struct basei_kind in base/type/kind.h) and their callbacks. */
@@ -544,7 +571,22 @@ static int date_from_text(const struct basei_kind *kind, struct base_slice text,
                           struct base_buf *out)
 {
     uint32_t days;
-    return date_parse(text, &days) ? basei_integer_put(kind, days, out) : BASE_E_INVALID;
+    bool exact;
+    return date_parse(text, &days, &exact) && exact ? basei_integer_put(kind, days, out)
+                                                    : BASE_E_INVALID;
+}
+
+/* Converts the text operand of a SQL comparison with a date column, and appends the date. An
+ * operand with a time after midnight is rounded down. */
+static int date_convert_text_operand(struct base_slice text, enum base_operand *operand,
+                                     struct base_buf *out)
+{
+    uint32_t days;
+    bool exact;
+    if (!date_parse(basei_trim(text), &days, &exact))
+        return BASE_E_INVALID;
+    *operand = exact ? BASE_OPERAND_EXACT : BASE_OPERAND_ROUNDED_DOWN;
+    return basei_integer_put(&basei_kind_date, days, out);
 }
 
 static int date_to_text(const struct basei_kind *kind, struct base_slice value,
@@ -575,6 +617,7 @@ const struct basei_kind basei_kind_date = {
     .from_text = date_from_text,
     .from_cql = date_from_cql,
     .to_text = date_to_text,
+    .convert_text_operand = date_convert_text_operand,
     .sample_first = 1U << 31, /* 1970-01-01 */
     .sample_count = 30000,
 };

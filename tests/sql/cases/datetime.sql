@@ -33,3 +33,17 @@ CREATE VIRTUAL TABLE k USING ringlet(keyspace='lab', at DATETIME PRIMARY KEY, n 
 INSERT INTO k VALUES ('2026-12-01 10:00:00.123456', 1);
 UPDATE k SET n = 2, at = datetime(at, '+1 day') WHERE at = '2026-12-01 10:00:00.123456';
 SELECT * FROM k WHERE allow_filtering = 1;
+-- Hosts add a time to a DATE, and the date 2000-01-01 to a TIME. CQL accepts neither.
+CREATE VIRTUAL TABLE d USING ringlet(keyspace='lab', p INT, day DATE, v DATE, at TIME, PRIMARY KEY (p, day));
+INSERT INTO d VALUES (1, '2026-12-01 00:00:00+05:30', '2026-12-01T00:00Z', datetime('09:30')), (1, '2026-12-02', '2026-12-02', '10:00');
+INSERT INTO d(p, day) VALUES (1, '2026-12-03 00:00:00.000000001');
+INSERT INTO d(p, day, at) VALUES (1, '2026-12-03', '2026-12-03 09:30:00');
+SELECT ringlet_cql('INSERT INTO lab.d (p, day) VALUES (1, ''+2026-12-03-05'')');
+SELECT ringlet_cql('INSERT INTO lab.d (p, day, at) VALUES (1, ''2026-12-03'', ''2000-01-01 09:30:00'')');
+SELECT * FROM d WHERE p = 1 AND at = '2000-01-01 09:30:00';
+DELETE FROM operands;
+INSERT INTO operands VALUES ('2026-12-01 00:00:00-10:00'), ('2026-12-01 23:59:59.5'), ('2026-11-30 12:00');
+SELECT '=', group_concat((SELECT count(*) FROM d WHERE p = 1 AND day = x) || (SELECT count(*) FROM d WHERE p = 1 AND v = x)
+  || (SELECT sum(day = x) FROM d WHERE p = 1), ' ') FROM operands;
+SELECT '>=', group_concat((SELECT count(*) FROM d WHERE p = 1 AND day >= x) || (SELECT count(*) FROM d WHERE p = 1 AND v >= x)
+  || (SELECT sum(day >= x) FROM d WHERE p = 1), ' ') FROM operands;
