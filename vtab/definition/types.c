@@ -195,7 +195,10 @@ static struct base_slice qualify_type_name(struct vtabi_parser *p, const struct 
     if (type->kind == BASE_TYPE_TIMEUUID)
         name = BASE_SLICE_LIT("UUID");
     base_buf_init_in_arena(&out, p->arena, p->columns.len_max);
-    VTABI_PARSER_PRINT(p, &out, "%s(%.*s)", vtabi_sql_type(type), BASE_SLICE_ARG(name));
+    /* ActiveRecord cannot reflect a type that has "timestamp" in parentheses. */
+    const bool is_timestamp = type->kind == BASE_TYPE_TIMESTAMP;
+    VTABI_PARSER_PRINT(p, &out, "%s%s%.*s%s", vtabi_sql_type(type), is_timestamp ? " " : "(",
+                       BASE_SLICE_ARG(name), is_timestamp ? "" : ")");
     return has_affinity_of(base_buf_view(&out), type) ? base_buf_view(&out) : BASE_SLICE_LIT("");
 }
 
