@@ -6,7 +6,11 @@
  *  2. This connection created it, and its record was rolled back. If a COMMIT had failed before
  *     that, the table must also be empty: xSync has applied the transaction's writes, which may
  *     have moved the only copy of some rows to it.
- *  3. It has no record and no rows, and a statement that holds the database's write lock finds it.
+ *  3. It has no record, no definition and no rows, and a statement that holds the database's write
+ *     lock finds it.
+ *
+ * Tools that empty or drop all tables of a database do that to the registry too. A definition then
+ * finds its table by name, and DROP and RENAME write its record again.
  *
  * SQLite calls xCommit only after the database has committed, but SQL must not run there. The
  * registry is therefore read in xSync, when nothing can change it before the commit. */
@@ -14,6 +18,7 @@
 
 #include "vtab/owned/reconcile.h"
 #include "vtab/sqlite/token.h"
+#include "vtab/sqlite/value.h"
 
 #define KEYSPACE BASE_SLICE_LIT(NODE_DEFAULT_KEYSPACE)
 
@@ -160,10 +165,26 @@ static bool is_empty_table(const struct vtabi_link *link, struct base_uuid id)
     return is_known && is_empty;
 }
 
+/* Returns false only if the database is known to have no virtual table named `name`. The name
+ * `claimed` does not count, because the running statement is giving it to another table. */
+static bool may_have_definition(const struct vtabi_table *table, struct base_slice name,
+                                const char *claimed)
+{
+    sqlite3_stmt *statement;
+    if (vtabi_prepare(table->host->db, &statement, NULL,
+                      "SELECT 1 FROM \"%w\".sqlite_schema WHERE type = 'table' AND rootpage = 0 "
+                      "AND name = '%.*q' COLLATE NOCASE AND name <> %Q",
+                      table->schema, BASE_SLICE_ARG(name), claimed) != BASE_OK)
+        return true;
+    const bool is_absent = sqlite3_step(statement) == SQLITE_DONE;
+    sqlite3_finalize(statement);
+    return !is_absent;
+}
+
 /* Removes the tables of case 3, which a crash has left, and the records of dropped tables that the
- * store no longer has. */
-static int remove_leftovers(const struct vtabi_table *table, struct vtabi_link *link,
-                            const struct vtabi_owned_changes *changes,
+ * store no longer has. `claimed` is the name that `table` is about to get. */
+static int remove_leftovers(const struct vtabi_table *table, const char *claimed,
+                            struct vtabi_link *link, const struct vtabi_owned_changes *changes,
                             const struct vtabi_records *records, struct base_err *err)
 {
     struct base_schema *schema = node_schema(link->node);
@@ -175,7 +196,8 @@ static int remove_leftovers(const struct vtabi_table *table, struct vtabi_link *
     for (size_t i = 0; rc == BASE_OK && i < schema->table_count; i++) {
         const struct base_table *orphan = schema->tables_by_id[i];
         if (node_is_table_owner(orphan, changes->owner) && !has_record(records, orphan->id) &&
-            !was_created(changes, orphan->id) && is_empty_table(link, orphan->id))
+            !was_created(changes, orphan->id) &&
+            !may_have_definition(table, orphan->name, claimed) && is_empty_table(link, orphan->id))
             rc = node_drop_owned_table(link->node, orphan->id, changes->owner, err);
     }
     base_schema_release(schema);
@@ -207,7 +229,7 @@ static int claim_name(const struct vtabi_table *table, struct vtabi_link *link,
     if (rc == BASE_OK)
         rc = vtabi_registry_read(link->host->db, table->schema, &arena, &records, err);
     if (rc == BASE_OK)
-        rc = remove_leftovers(table, link, changes, &records, err);
+        rc = remove_leftovers(table, name, link, changes, &records, err);
     const struct vtabi_cql_name preferred = vtabi_make_preferred_name(name, table->id);
     struct base_schema *schema = node_schema(link->node);
     const struct base_table *holder =
@@ -272,6 +294,28 @@ void vtabi_owned_cancel_create(struct vtabi_table *table)
                 node_drop_owned_table(table->link->node, table->id, changes->owner, &err), &err);
 }
 
+int vtabi_owned_reclaim(struct vtabi_table *table, struct base_err *err)
+{
+    const struct vtabi_link *link = table->link;
+    if (!link || !link->node || !node_is_standalone(link->node))
+        return BASE_OK;
+    struct base_arena arena;
+    struct vtabi_records records;
+    base_arena_init(&arena);
+    struct base_schema *schema = node_schema(link->node);
+    const struct base_table *found = base_schema_table(schema, table->keyspace, table->cql_name);
+    const char *owner = make_owner(link, table->schema, &arena);
+    int rc = owner ? BASE_OK : base_err_no_memory(err, NULL);
+    if (rc == BASE_OK && found && node_is_table_owner(found, owner)) {
+        rc = vtabi_registry_read(link->host->db, table->schema, &arena, &records, err);
+        table->is_owned = rc == BASE_OK && !has_record(&records, found->id);
+        table->id = found->id;
+    }
+    base_schema_release(schema);
+    base_arena_fini(&arena);
+    return rc;
+}
+
 int vtabi_owned_change(struct vtabi_table *table, struct vtabi_link *link, const char *name,
                        struct base_err *err)
 {
@@ -281,6 +325,8 @@ int vtabi_owned_change(struct vtabi_table *table, struct vtabi_link *link, const
     int rc = link && !changes ? base_err_no_memory(err, NULL) : BASE_OK;
     if (rc == BASE_OK && link)
         rc = vtabi_txn_enlist(link, err); /* `table` itself will get no xSync */
+    if (rc == BASE_OK)                    /* the record may have been deleted */
+        rc = vtabi_registry_add(db, table->schema, table->name, table->id, table->node_spec, err);
     if (rc == BASE_OK && name)
         rc = link ? claim_name(table, link, changes, name, &is_free, err)
                   : vtabi_registry_forget(db, table->schema, name, err);

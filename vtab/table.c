@@ -616,6 +616,8 @@ static int table_setup(struct vtabi_table *table, int argc, const char *const *a
                                  &table->id, err);
     if (rc == BASE_OK)
         rc = find_columns(table, &definition, create, &columns, &count, err);
+    if (rc == BASE_OK && !create && is_anonymous(&definition) && !table->is_owned)
+        rc = vtabi_owned_reclaim(table, err);
     if (rc == BASE_OK)
         rc = store_declared_columns(table, columns, count);
     if (rc == BASE_OK)

@@ -392,6 +392,10 @@ BASE_MUST int vtabi_owned_create(struct vtabi_table *table, struct base_slice co
                                  struct base_slice with, struct base_err *err);
 /* Undoes vtabi_owned_create() in the store after a later step of xCreate has failed. */
 void vtabi_owned_cancel_create(struct vtabi_table *table);
+/* Recovers the table of a definition whose record has been deleted. Sets table->is_owned and
+ * table->id if the CQL table of the same name belongs to this database and has no record either.
+ * Does nothing unless the table's link is an open standalone store, and writes nothing. */
+BASE_MUST int vtabi_owned_reclaim(struct vtabi_table *table, struct base_err *err);
 /* Records the new name of an owned table, or its removal if `name` is NULL. `link` is the table's
  * open link if that is a standalone store, which is then changed when the transaction commits. If
  * it is NULL, a later connection changes the store. */

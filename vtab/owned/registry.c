@@ -7,9 +7,11 @@
 SQLITE_EXTENSION_INIT3
 
 #define REGISTRY "ringlet_owned_tables"
+/* The sqlite3 shell's .schema adds IF NOT EXISTS to a quoted name. Its output needs that, because
+ * the first CREATE VIRTUAL TABLE in it creates the registry. */
 #define REGISTRY_DEFINITION                                                                        \
-    REGISTRY "(id TEXT PRIMARY KEY, name TEXT NOT NULL COLLATE NOCASE, state TEXT NOT NULL, "      \
-             "node TEXT NOT NULL) WITHOUT ROWID"
+    "\"" REGISTRY "\"(id TEXT PRIMARY KEY, name TEXT NOT NULL COLLATE NOCASE, "                    \
+    "state TEXT NOT NULL, node TEXT NOT NULL) WITHOUT ROWID"
 #define RECORDS_MAX 65536
 
 struct id_text {
@@ -121,7 +123,8 @@ int vtabi_registry_add(sqlite3 *db, const char *schema, const char *name, struct
     if (rc == BASE_OK && !exists)
         rc = vtabi_exec(db, err, "CREATE TABLE \"%w\"." REGISTRY_DEFINITION, schema);
     if (rc == BASE_OK)
-        rc = vtabi_exec(db, err, "INSERT INTO \"%w\"." REGISTRY " VALUES(%Q, %Q, 'live', '%.*q')",
+        rc = vtabi_exec(db, err,
+                        "INSERT OR IGNORE INTO \"%w\"." REGISTRY " VALUES(%Q, %Q, 'live', '%.*q')",
                         schema, format_id(id).text, name, (int)node_spec.len,
                         node_spec.len ? (const char *)node_spec.data : "");
     return rc == BASE_OK ? rc : base_err_wrap(err, rc, "record table %s in " REGISTRY, name);

@@ -27,8 +27,8 @@ BASE_MUST int vtabi_registry_read(sqlite3 *db, const char *schema, struct base_a
 /* Sets *found, and *id if the virtual table `name` has a record. */
 BASE_MUST int vtabi_registry_find(sqlite3 *db, const char *schema, const char *name, bool *found,
                                   struct base_uuid *id, struct base_err *err);
-/* Adds a record, and creates the registry if necessary. `node_spec` is the definition's node=
- * option. It fails if another object has the name of the registry. */
+/* Adds a record unless `id` has one, and creates the registry if necessary. `node_spec` is the
+ * definition's node= option. It fails if another object has the name of the registry. */
 BASE_MUST int vtabi_registry_add(sqlite3 *db, const char *schema, const char *name,
                                  struct base_uuid id, struct base_slice node_spec,
                                  struct base_err *err);
