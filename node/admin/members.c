@@ -105,13 +105,18 @@ static int propose_topology_change(struct nodei_admin *call, enum ring_change_ki
 }
 
 /* Blocks until the member has left the ring, which happens once its data has reached the new
- * owners. */
+ * owners. Returns BASE_E_CLOSED if this node is drained first, because a shutdown waits for running
+ * commands. */
 static int wait_until_removed(struct nodei_admin *call, struct base_uuid host_id)
 {
     for (;;) {
         struct nodei_snapshot snapshot;
         int rc = open_snapshot(call, &snapshot);
         bool gone = rc == BASE_OK && ring_member_find(snapshot.ring, host_id) < 0;
+        if (rc == BASE_OK && !gone && snapshot.stage == REPL_DRAINED)
+            rc = base_err_set(call->err, BASE_E_CLOSED,
+                              "this node was drained or stopped before it had left the cluster; "
+                              "it continues to leave when it is started again");
         nodei_snapshot_close(&snapshot);
         if (rc != BASE_OK || gone)
             return rc;

@@ -24,6 +24,7 @@
 #include "ring/members.h"
 
 #define KEEP_BYTES_MAX ((size_t)64 << 10) /* largest buffer kept in the free list */
+#define COPY_PAGES_PER_S 4u /* minimum number of streamed pages per second at the rate limit */
 #define ADMIT_BYTES ((size_t)16 << 10)
 /* An index read ends its page after examining this many rows without a match, because other reads
  * are queued behind it. */
@@ -426,6 +427,11 @@ static int prepare_read(struct repl *repl, struct repli_replica_read *r, struct 
     struct base_page_limits limits = request->limits;
     if (limits.bytes_max > REPLI_READ_BYTES_MAX)
         limits.bytes_max = REPLI_READ_BYTES_MAX;
+    /* The next COPY waits until the throttle has paid for this page, and must not time out. */
+    const uint64_t throttled_max = repl->config.stream_bytes_s / COPY_PAGES_PER_S + 1;
+    if (r->in && r->in->message.verb == REPL_VERB_COPY && repl->config.stream_bytes_s &&
+        limits.bytes_max > throttled_max)
+        limits.bytes_max = throttled_max;
     base_page_begin(&r->writer, request->cmd.reversed, request->cmd.now_s, request->gc_before_s,
                     &limits, &r->page);
     r->writing = true;
@@ -458,6 +464,15 @@ enum repl_progress repli_replica_read_start(struct repl *repl, struct base_slice
  * streaming. Its request therefore waits until this node has stored all such writes. It also waits
  * for the throttle, so that streaming does not delay clients. */
 #define COPIES_POLL_NS UINT64_C(1000000)
+#define COPY_REPLY_NS UINT64_C(1000000000) /* time reserved for reading and sending a page */
+
+/* A request is served shortly before its deadline in spite of the throttle. Otherwise a row that is
+ * large relative to the rate would make every following request time out. */
+static bool is_copy_throttled(const struct repl *repl, const struct repl_inbound *in)
+{
+    const uint64_t now = repli_now(repl);
+    return now < repl->reads->throttle_until_ns && now + COPY_REPLY_NS < in->deadline_ns;
+}
 
 static void poll_deferred_copies(struct repl *repl, struct repli_timer *timer)
 {
@@ -500,7 +515,7 @@ void repli_replica_read_handle(struct repl *repl, struct repl_inbound *in)
     }
     if (in->message.verb == REPL_VERB_COPY &&
         (repl->writes_before_move > 0 || repl->paxos_hooks->has_unresolved_before_move(repl) ||
-         repli_now(repl) < repl->reads->throttle_until_ns)) {
+         is_copy_throttled(repl, in))) {
         defer_copy(repl, in);
         return;
     }
