@@ -734,27 +734,31 @@ static int get_ttl_or_writetime(struct cursor *c, bool want_ttl, struct base_sql
     return BASE_OK;
 }
 
-/* Sets SQLite's result to the row's ringlet_key. In a counter table, the counters' values follow
- * the key. */
-static int result_row_key(struct cursor *c, sqlite3_context *context, struct base_err *err)
+/* Sets SQLite's result to the row's ringlet_key or ringlet_key_hex. In a counter table, the
+ * counters' values follow the key. */
+static int result_row_key(struct cursor *c, sqlite3_context *context, bool as_hex,
+                          struct base_err *err)
 {
     struct base_live_row *live = &c->row.live;
     const bool has_counters = vtabi_counters_len(c->binding) != 0;
-    if (!has_counters && !live->values &&
-        /* the two keys are already contiguous */
-        live->pkey.data + live->pkey.len == live->ckey.data) {
-        sqlite3_result_blob64(context, live->pkey.data, live->pkey.len + live->ckey.len,
-                              SQLITE_TRANSIENT);
-        return BASE_OK;
+    struct base_slice key;
+    if (!has_counters && !live->values && live->pkey.data + live->pkey.len == live->ckey.data) {
+        key = base_slice(live->pkey.data, live->pkey.len + live->ckey.len); /* already contiguous */
+    } else {
+        struct base_buf *scratch = &c->row.scratch;
+        base_buf_reset(scratch);
+        int rc = vtabi_row_put_key(&c->row, scratch, err);
+        if (rc == BASE_OK && has_counters)
+            rc = vtabi_counters_put(&c->row, get_table(c), scratch, err);
+        if (rc != BASE_OK)
+            return rc;
+        key = base_buf_view(scratch);
     }
-    struct base_buf *scratch = &c->row.scratch;
-    base_buf_reset(scratch);
-    int rc = vtabi_row_put_key(&c->row, scratch, err);
-    if (rc == BASE_OK && has_counters)
-        rc = vtabi_counters_put(&c->row, get_table(c), scratch, err);
-    if (rc == BASE_OK)
-        sqlite3_result_blob64(context, scratch->data, scratch->len, SQLITE_TRANSIENT);
-    return rc;
+    if (as_hex)
+        vtabi_set_hex_result(context, key);
+    else
+        sqlite3_result_blob64(context, key.data, key.len, SQLITE_TRANSIENT);
+    return BASE_OK;
 }
 
 /* Returns the value of a user's column, or of one of the kinds in enum vtabi_hidden_column. */
@@ -791,6 +795,8 @@ static int get_value(struct cursor *c, int column, struct base_sql_value *out, s
  * describes. */
 static int result_row_image(struct cursor *c, sqlite3_context *context, struct base_err *err)
 {
+    if (!get_table(c)->joined)
+        return BASE_OK; /* no UPDATE is running, and a host that lists hidden columns shows NULL */
     const int count = get_table(c)->row_image_column;
     const size_t size = (size_t)count * VTABI_IMAGE_ENTRY_LEN;
     uint8_t *image = sqlite3_malloc64(size);
@@ -817,8 +823,8 @@ static int result_column_slow(struct cursor *c, sqlite3_context *context, int co
     base_err_clear(&err);
     int rc;
     err.text[0] = 0;
-    if (column == table->row_key_column)
-        rc = result_row_key(c, context, &err);
+    if (column == table->row_key_column || column == table->hex_key_column)
+        rc = result_row_key(c, context, column == table->hex_key_column, &err);
     else if (column == table->row_image_column)
         rc = result_row_image(c, context, &err);
     else if ((rc = get_value(c, column, &value, &err)) == BASE_OK)

@@ -146,7 +146,7 @@ static int declare_user_column(const struct vtabi_declared_column *column, struc
 /* With more user columns than this, the hidden columns are declared first. The planner detects a
  * use of allow_filtering in SQLite's colUsed mask, which has separate bits only for the first 63
  * columns. */
-#define WIDE_COLUMNS (61 - VTABI_HIDDEN_KINDS * VTABI_HIDDEN_NAMES)
+#define WIDE_COLUMNS (60 - VTABI_HIDDEN_KINDS * VTABI_HIDDEN_NAMES)
 
 int vtabi_declare_table(struct vtabi_table *table, const struct vtabi_declared_column *columns,
                         int count, struct base_err *err)
@@ -175,12 +175,18 @@ int vtabi_declare_table(struct vtabi_table *table, const struct vtabi_declared_c
         rc = put_unique_name(columns, count, "ringlet_row_image", &sql);
     if (rc == BASE_OK)
         rc = base_buf_printf(&sql, " BLOB HIDDEN, ");
+    /* A table without a key of one column gets a primary key that is text, because hosts such as
+     * Datasette put it in their links and cannot convert it back to a blob. */
+    table->hex_key_column = table->sql_key_column < 0 ? next++ : -1;
+    if (rc == BASE_OK && table->hex_key_column >= 0)
+        rc = put_unique_name(columns, count, "ringlet_key_hex", &sql);
+    if (rc == BASE_OK && table->hex_key_column >= 0)
+        rc = base_buf_printf(&sql, " TEXT HIDDEN PRIMARY KEY, ");
     table->row_key_column = next;
     if (rc == BASE_OK)
         rc = put_unique_name(columns, count, "ringlet_key", &sql);
     if (rc == BASE_OK)
-        rc = base_buf_printf(&sql, " BLOB HIDDEN%s) WITHOUT ROWID%c",
-                             table->sql_key_column < 0 ? " PRIMARY KEY" : "", 0);
+        rc = base_buf_printf(&sql, " BLOB HIDDEN) WITHOUT ROWID%c", 0);
     if (rc == BASE_OK && sqlite3_declare_vtab(table->host->db, (const char *)sql.data) != SQLITE_OK)
         rc = base_err_set(err, BASE_E_INVALID, "%s", sqlite3_errmsg(table->host->db));
     else if (rc != BASE_OK)

@@ -38,9 +38,9 @@ int vtabi_plan_encode(const struct vtabi_plan *plan)
     unsigned bits = (unsigned)plan->kind | (unsigned)plan->reversed << 2 | (unsigned)plan->in << 3 |
                     (unsigned)plan->has_allow_filtering << 4 | (unsigned)plan->consistency << 5 |
                     (unsigned)plan->limit << 6 | (unsigned)plan->offset << 7 |
-                    (unsigned)plan->lower << 9 | (unsigned)plan->upper << 11 |
-                    plan->prefix_count << 13 | plan->filter_count << 24 |
-                    (unsigned)plan->times << 30;
+                    (unsigned)plan->hex_key << 8 | (unsigned)plan->lower << 9 |
+                    (unsigned)plan->upper << 11 | plan->prefix_count << 13 |
+                    plan->filter_count << 24 | (unsigned)plan->times << 30;
     return (int)bits;
 }
 
@@ -55,6 +55,7 @@ void vtabi_plan_decode(int idx_num, struct vtabi_plan *plan)
         .consistency = bits >> 5 & 1,
         .limit = bits >> 6 & 1,
         .offset = bits >> 7 & 1,
+        .hex_key = bits >> 8 & 1,
         .lower = (enum vtabi_bound)(bits >> 9 & 3),
         .upper = (enum vtabi_bound)(bits >> 11 & 3),
         .prefix_count = bits >> 13 & VTABI_PLAN_PREFIX_MAX,
@@ -162,6 +163,8 @@ static bool has_collation_of_row_value(const struct planner *p, int i, const cha
 static bool compares_by_type(const struct planner *p, int i)
 {
     const struct base_column *column = constrained_column(p, i);
+    if (p->info->aConstraint[i].iColumn == p->table->hex_key_column)
+        return sqlite3_stricmp(sqlite3_vtab_collation(p->info, i), "BINARY") == 0;
     if (!column)
         return true;
     if (!is_equality(p->info->aConstraint[i].op) && !sorts_as_stored(p, column->type))
@@ -266,12 +269,15 @@ static bool use_constraint(struct planner *p, int i)
 
 /* Key lookups. */
 
-/* Chooses a KEY plan if there is = or IN on ringlet_key. Returns false otherwise. */
+/* Chooses a KEY plan if there is = or IN on ringlet_key or ringlet_key_hex. Returns false otherwise. */
 static bool try_row_key_plan(struct planner *p)
 {
     int i = find_equality(p, p->table->row_key_column);
+    if (i < 0 && p->table->hex_key_column >= 0)
+        i = find_equality(p, p->table->hex_key_column);
     if (i < 0)
         return false;
+    p->plan.hex_key = p->info->aConstraint[i].iColumn == p->table->hex_key_column;
     p->plan.kind = VTABI_PLAN_KEY;
     bool in = use_constraint(p, i);
     p->row_count = in ? 25 : 1;

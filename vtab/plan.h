@@ -28,6 +28,7 @@ enum vtabi_bound { VTABI_BOUND_NONE, VTABI_BOUND_INCLUSIVE, VTABI_BOUND_STRICT }
 struct vtabi_plan {
     enum vtabi_plan_kind kind;
     bool reversed; /* rows are returned in reverse clustering order */
+    bool hex_key;  /* a KEY plan receives ringlet_key_hex instead of ringlet_key */
     bool in;       /* some key argument is a whole IN list */
     /* Each flag means that xFilter receives the value of allow_filtering, the consistency level,
      * LIMIT or OFFSET as an argument. LIMIT and OFFSET are only hints. */

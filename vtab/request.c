@@ -69,13 +69,20 @@ static int add_part(struct vtabi_request *request, size_t at, size_t pkey_len)
 
 /* Row lookups by ringlet_key. */
 
-/* Adds a ringlet_key value to the request. A value that is not a valid key matches nothing and is
- * skipped. */
-static int add_row_key(struct vtabi_request *request, sqlite3_value *in)
+/* Adds a ringlet_key or ringlet_key_hex value to the request. A value that is not a valid key
+ * matches nothing and is skipped. */
+static int add_row_key(struct vtabi_request *request, bool is_hex, sqlite3_value *in)
 {
-    if (sqlite3_value_type(in) != SQLITE_BLOB)
-        return BASE_OK;
-    struct base_slice key = base_slice(sqlite3_value_blob(in), (size_t)sqlite3_value_bytes(in));
+    struct base_slice key = {0};
+    if (is_hex) {
+        base_buf_reset(&request->values);
+        const int rc = vtabi_value_decode_hex(in, &request->values);
+        if (rc != BASE_OK)
+            return rc == BASE_E_INVALID ? BASE_OK : rc;
+        key = base_buf_view(&request->values);
+    } else if (sqlite3_value_type(in) == SQLITE_BLOB) {
+        key = base_slice(sqlite3_value_blob(in), (size_t)sqlite3_value_bytes(in));
+    }
     size_t pkey_len = key.len ? base_pkey_len(key) : 0;
     size_t counters = vtabi_counters_len(request->table->binding);
     if (key.len < pkey_len + counters)
@@ -93,13 +100,13 @@ static int build_row_keys(struct vtabi_request *request, const struct vtabi_plan
 {
     int rc = BASE_OK;
     if (!plan->in) {
-        rc = add_row_key(request, in);
+        rc = add_row_key(request, plan->hex_key, in);
     } else {
         sqlite3_value *value;
         for (int sqlite_rc = sqlite3_vtab_in_first(in, &value);
              rc == BASE_OK && sqlite_rc == SQLITE_OK && value;
              sqlite_rc = sqlite3_vtab_in_next(in, &value))
-            rc = add_row_key(request, value);
+            rc = add_row_key(request, plan->hex_key, value);
     }
     return rc == BASE_OK ? rc : base_err_no_memory(err, NULL);
 }

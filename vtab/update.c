@@ -404,7 +404,9 @@ static int insert(struct vtabi_write *w)
     struct vtabi_writer *b = w->w;
     bool wrote = true, wrote_static;
     bool standalone = is_static_insert(w);
-    if (sqlite3_value_type(w->argv[w->table->row_key_column]) != SQLITE_NULL)
+    const int hex_key = w->table->hex_key_column;
+    if (sqlite3_value_type(w->argv[w->table->row_key_column]) != SQLITE_NULL ||
+        (hex_key >= 0 && sqlite3_value_type(w->argv[hex_key]) != SQLITE_NULL))
         return base_err_set(
             w->err, BASE_E_INVALID,
             "%s: cannot insert into ringlet_key: it is derived from the primary key",
@@ -477,7 +479,6 @@ static int encode_sql_key(struct vtabi_write *w, sqlite3_value *key_argument)
     struct base_sql_value sql;
     vtabi_value_get(key_argument, &sql);
     base_buf_reset(&b->value);
-    base_buf_reset(&b->old_key);
     int rc = base_value_from_sql(w->schema->columns[0].type, &sql, &b->value, w->err);
     if (rc == BASE_OK)
         rc = base_pkey_put(base_buf_view(&b->value), &b->old_key);
@@ -487,13 +488,12 @@ static int encode_sql_key(struct vtabi_write *w, sqlite3_value *key_argument)
 /* Returns the ringlet_key of the row that xUpdate's first argument identifies. */
 static int get_old_key(struct vtabi_write *w, sqlite3_value *key_argument, struct base_slice *key)
 {
-    if (w->table->sql_key_column >= 0) {
-        const int rc = encode_sql_key(w, key_argument);
-        *key = base_buf_view(&w->w->old_key);
-        return rc;
-    }
-    *key = base_slice(sqlite3_value_blob(key_argument), (size_t)sqlite3_value_bytes(key_argument));
-    return sqlite3_value_type(key_argument) == SQLITE_BLOB ? BASE_OK : fail_invalid_key(w);
+    base_buf_reset(&w->w->old_key);
+    const int rc = w->table->sql_key_column >= 0
+                       ? encode_sql_key(w, key_argument)
+                       : vtabi_value_decode_hex(key_argument, &w->w->old_key);
+    *key = base_buf_view(&w->w->old_key);
+    return rc == BASE_E_INVALID ? fail_invalid_key(w) : rc;
 }
 
 /* Splits the key of the row to change into the partition key, the clustering key and w->counters,
@@ -709,6 +709,23 @@ static int update_after_read(struct vtabi_write *w, struct base_slice pkey, stru
     return rc;
 }
 
+/* Returns true if the statement gives ringlet_key or ringlet_key_hex another value than `key`. */
+static bool changes_hidden_key(struct vtabi_write *w, struct base_slice key)
+{
+    sqlite3_value *bytes = w->argv[w->table->row_key_column];
+    const int hex_key = w->table->hex_key_column;
+    if (!sqlite3_value_nochange(bytes) &&
+        (sqlite3_value_type(bytes) != SQLITE_BLOB ||
+         (size_t)sqlite3_value_bytes(bytes) != key.len ||
+         memcmp(sqlite3_value_blob(bytes), key.data, key.len) != 0))
+        return true;
+    if (hex_key < 0 || sqlite3_value_nochange(w->argv[hex_key]))
+        return false;
+    base_buf_reset(&w->w->value);
+    return vtabi_value_decode_hex(w->argv[hex_key], &w->w->value) != BASE_OK ||
+           !base_slice_equal(base_buf_view(&w->w->value), key);
+}
+
 /* Prepares one row of an UPDATE ... FROM: sets `w->image`, the digest of the row as the scan read
  * it, and opens the statement's savepoint at the first row. SQLite passes a row once for each row
  * that it joins with. Incrementing its counters or changing its key twice would be wrong, so in
@@ -716,15 +733,10 @@ static int update_after_read(struct vtabi_write *w, struct base_slice pkey, stru
 static int prepare_update_from(struct vtabi_write *w, struct base_slice key, bool *is_repeated)
 {
     struct vtabi_table *table = w->table;
-    sqlite3_value *new_key = w->argv[table->row_key_column],
-                  *image = w->argv[table->row_image_column];
-    const size_t len = key.len + w->counters.len;
+    sqlite3_value *image = w->argv[table->row_image_column];
     bool is_new = true;
     int rc = BASE_OK;
-    if (!sqlite3_value_nochange(new_key) &&
-        (sqlite3_value_type(new_key) != SQLITE_BLOB ||
-         (size_t)sqlite3_value_bytes(new_key) != len ||
-         memcmp(sqlite3_value_blob(new_key), key.data, len) != 0))
+    if (changes_hidden_key(w, base_buf_view(&w->w->old_key)))
         return base_err_set(w->err, BASE_E_INVALID,
                             "%s: cannot update ringlet_key: it is derived from the primary key; "
                             "set the primary key columns instead",

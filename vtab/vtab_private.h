@@ -157,7 +157,7 @@ struct cursor; /* cursor.c */
  * decimal 1.50. */
 struct vtabi_writer {
     struct base_buf value, pk, pkey, ckey, originals, row, static_row, mutation, condition;
-    struct base_buf old_key; /* ringlet_key of the row to change, if SQLite passes another key */
+    struct base_buf old_key; /* ringlet_key of the row to change */
 };
 
 /* The hidden columns, which let SQL access query options and row metadata. Each has a unique long
@@ -210,6 +210,8 @@ struct vtabi_table {
     int row_image_column;
     /* declared index of the user column that SQLite knows as the primary key, or -1 */
     int sql_key_column;
+    /* declared index of ringlet_key_hex, which is the primary key in all other tables, or -1 */
+    int hex_key_column;
     int row_key_column;                                 /* declared index of ringlet_key */
     int hidden[VTABI_HIDDEN_KINDS][VTABI_HIDDEN_NAMES]; /* declared indexes; -1 if absent */
     struct base_slice allow_filtering_name;             /* "allow_filtering" or its long name */

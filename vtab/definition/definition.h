@@ -40,7 +40,7 @@ struct vtabi_declared_column {
     struct base_slice written_name; /* `name` in the case in which it was written */
     struct base_slice written_type; /* the type to declare instead of `sql_type`, or empty */
     enum vtabi_format format;
-    bool is_sql_key; /* SQLite knows this column, instead of ringlet_key, as the primary key */
+    bool is_sql_key; /* SQLite knows this column, instead of a hidden one, as the primary key */
     bool is_not_null;
     struct vtabi_default default_value;
 };

@@ -75,6 +75,48 @@ void vtabi_set_result(sqlite3_context *context, const struct base_sql_value *val
     }
 }
 
+void vtabi_set_hex_result(sqlite3_context *context, struct base_slice bytes)
+{
+    static const char digits[] = "0123456789ABCDEF";
+    char *text = sqlite3_malloc64(2 * bytes.len + 1);
+    if (!text) {
+        sqlite3_result_error_nomem(context);
+        return;
+    }
+    for (size_t i = 0; i < bytes.len; i++) {
+        text[2 * i] = digits[bytes.data[i] >> 4];
+        text[2 * i + 1] = digits[bytes.data[i] & 15];
+    }
+    /* With a terminator, SQLite need not copy the text to add one. */
+    text[2 * bytes.len] = 0;
+    sqlite3_result_text(context, text, -1, sqlite3_free);
+}
+
+/* Returns the value of a digit that SQLite's hex() could have written, or -1. */
+static int parse_hex_digit(uint8_t c)
+{
+    return c >= '0' && c <= '9' ? c - '0' : c >= 'A' && c <= 'F' ? c - 'A' + 10 : -1;
+}
+
+int vtabi_value_decode_hex(sqlite3_value *in, struct base_buf *out)
+{
+    if (sqlite3_value_type(in) != SQLITE_TEXT)
+        return BASE_E_INVALID;
+    const uint8_t *text = sqlite3_value_text(in);
+    const size_t len = (size_t)sqlite3_value_bytes(in);
+    const int rc = !text ? BASE_E_NOMEM : len % 2 ? BASE_E_INVALID : base_buf_reserve(out, len / 2);
+    if (rc != BASE_OK)
+        return rc;
+    for (size_t i = 0; i < len / 2; i++) {
+        const int high = parse_hex_digit(text[2 * i]), low = parse_hex_digit(text[2 * i + 1]);
+        if (high < 0 || low < 0)
+            return BASE_E_INVALID;
+        out->data[out->len + i] = (uint8_t)(high << 4 | low);
+    }
+    out->len += len / 2;
+    return BASE_OK;
+}
+
 int vtabi_sqlite_code(int code)
 {
     switch ((enum base_error)code) {

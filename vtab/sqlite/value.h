@@ -16,6 +16,11 @@ void vtabi_value_get(sqlite3_value *in, struct base_sql_value *out);
 /* Like vtabi_value_get(), but first applies NUMERIC affinity: text that is a number becomes that
  * number, also in `in`, and a REAL without a fraction becomes an INTEGER. */
 void vtabi_value_get_numeric(sqlite3_value *in, struct base_sql_value *out);
+/* Sets the result to the text that SQLite's hex() returns for the bytes. */
+void vtabi_set_hex_result(sqlite3_context *context, struct base_slice bytes);
+/* Appends the bytes for which hex() returns `in`. Returns INVALID if there are none, or NOMEM or
+ * LIMIT. After a failure the contents of `out` are unchanged. */
+BASE_MUST int vtabi_value_decode_hex(sqlite3_value *in, struct base_buf *out);
 /* Sets the result of a function or an xColumn call to a copy of the value. */
 void vtabi_set_result(sqlite3_context *context, const struct base_sql_value *value);
 /* Returns the SQLite result code for a BASE_E_* code. */

@@ -31,3 +31,15 @@ UPDATE t SET v = 'nine' WHERE p = 9;
 SELECT ringlet_cql('SELECT v FROM lab.t WHERE p = 0.1');
 SELECT ringlet_cql('UPDATE lab.t SET v = 1.2500000000000000000001 WHERE p = 9 AND c = 9');
 SELECT v FROM t WHERE p = 9;
+-- A composite key is declared as hidden text, which finds its row only in the exact spelling.
+SELECT name, type FROM pragma_table_xinfo('t') WHERE pk;
+CREATE TABLE link AS SELECT ringlet_key_hex AS k, ringlet_key AS bytes FROM t WHERE p = 2.5;
+SELECT k = hex(bytes) FROM link;
+.plan
+SELECT p FROM t WHERE ringlet_key_hex = '00';
+SELECT p FROM t WHERE ringlet_key_hex = (SELECT k FROM link);
+SELECT p FROM t WHERE ringlet_key_hex = (SELECT lower(k) FROM link) COLLATE NOCASE;
+SELECT count(*) FROM t WHERE ringlet_key_hex IN (SELECT lower(k) FROM link UNION SELECT k || '0' FROM link
+  UNION SELECT bytes FROM link UNION VALUES (''), (5), (NULL));
+UPDATE t SET ringlet_key_hex = (SELECT k FROM link) WHERE p = 9;
+INSERT INTO t(p, c, ringlet_key_hex) VALUES (1, 1, '00');
