@@ -175,6 +175,14 @@ create_venv() {
 use_node_modules() { modules=$cache/$1/node_modules; install_once "$1" create_node_modules "${@:2}"; }
 create_node_modules() { echo '{"private": true}' >package.json && npm install --no-audit --no-fund "$@"; }
 
+# use_browser: sets $modules to a directory with Playwright, and $CHROMIUM to the browser unless it is set. Returns 77 if
+# Node.js, Chromium or Playwright is not available.
+use_browser() {
+    type -P node >/dev/null && type -P npm >/dev/null || return 77
+    CHROMIUM=${CHROMIUM:-$(command -v chromium || command -v chromium-browser || command -v google-chrome)} || return 77
+    use_node_modules playwright-core-1.55 playwright-core@1.55.1 axe-core@4.10.3
+}
+
 # Succeeds if /usr/bin/python3 can load the extension. It cannot load a build with sanitizers, for example.
 python_loads_extension() {
     /usr/bin/python3 -c 'import sqlite3, sys
