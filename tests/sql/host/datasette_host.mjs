@@ -46,7 +46,7 @@ async function same(visit) {
 for (const table of Object.keys(columns)) {
     await open('/app');
     await click(page.getByRole('link', { name: table, exact: true }));
-    assert.match(await page.locator('h3').first().innerText(), /^250 rows/);
+    assert.match(await page.locator('h3').first().innerText(), /^25 rows/);
 
     /* The order of a composite key differs, because Ringlet's hidden key starts with the token. */
     const all = await same(async database => {
@@ -54,13 +54,13 @@ for (const table of Object.keys(columns)) {
         const rows = (await readPages(table)).flat();
         return table === 'readings' ? rows.sort() : rows;
     });
-    assert.equal(new Set(all).size, 250);
+    assert.equal(new Set(all).size, 25);
 
     const sorted = await same(async database => {
         await open(`${database}/${table}?_sort_desc=${columns[table][1]}`);
         return readPages(table);
     });
-    assert.deepEqual(sorted.map(rows => rows.length), [100, 100, 50]);
+    assert.deepEqual(sorted.map(rows => rows.length), [10, 10, 5]);
 
     await open(`/app/${table}`);
     const [first] = await readRows(table);
@@ -73,22 +73,22 @@ const [heading, filtered] = await same(async database => {
     await click(page.locator('.facet-info').getByRole('link', { name: 's1', exact: true }));
     await page.selectOption('select[name=_filter_column]', 'ts');
     await page.selectOption('select[name=_filter_op]', 'lt');
-    await page.fill('input[name=_filter_value]', '2026-12-01 00:30');
+    await page.fill('input[name=_filter_value]', '2026-12-01 00:15');
     await click(page.locator('form.filters input[type=submit]'));
     return [await page.locator('h3').first().innerText(), await readRows('readings')];
 });
-assert.match(heading, /^10 rows where sensor = "s1" and ts </);
-assert.equal(filtered.length, 10);
+assert.match(heading, /^5 rows where sensor = "s1" and ts </);
+assert.equal(filtered.length, 5);
 
 const csv = await same(async database => {
-    const response = await fetch(`${url}${database}/readings.csv?_stream=on&_size=100&_sort=ts&_col=ts&_col=celsius`);
+    const response = await fetch(`${url}${database}/readings.csv?_stream=on&_size=10&_sort=ts&_col=ts&_col=celsius`);
     return (await response.text()).trim().split('\r\n').map(line => line.split(',').at(-1));
 });
-assert.equal(csv.length, 251);
+assert.equal(csv.length, 26);
 
 /* A view has no hidden columns. */
 await open('/app/readings_view');
 assert.deepEqual((await page.locator('table.rows-and-columns th').allInnerTexts()).map(name => name.trim()), columns.readings);
-assert.equal(new Set((await readPages('readings')).flat()).size, 250);
+assert.equal(new Set((await readPages('readings')).flat()).size, 25);
 
 await browser.close();
