@@ -269,7 +269,7 @@ static bool use_constraint(struct planner *p, int i)
 
 /* Key lookups. */
 
-/* Chooses a KEY plan if there is = or IN on ringlet_key or ringlet_key_hex. Returns false otherwise. */
+/* Chooses a KEY plan for = or IN on ringlet_key or ringlet_key_hex. Returns false otherwise. */
 static bool try_row_key_plan(struct planner *p)
 {
     int i = find_equality(p, p->table->row_key_column);
