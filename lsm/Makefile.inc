@@ -51,6 +51,10 @@ liblsm_la_SOURCES = \
 	lsm/read_private.h \
 	lsm/repaired.c \
 	lsm/scrub.c \
+	lsm/spill/spill.c \
+	lsm/spill/spill.h \
+	lsm/spill/temp_file.c \
+	lsm/spill/temp_file.h \
 	lsm/sstable/block.c \
 	lsm/sstable/block.h \
 	lsm/sstable/block_build.c \
@@ -88,4 +92,5 @@ EXTRA_DIST += \
 	lsm/core/README.md \
 	lsm/index/README.md \
 	lsm/memtable/README.md \
+	lsm/spill/README.md \
 	lsm/sstable/README.md

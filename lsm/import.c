@@ -1,11 +1,16 @@
-/* Receiving side of SSTable streaming (lsm.h). Blocks from another node are written to local
- * SSTables, one for each source SSTable. The sender is not trusted: lsm/sstable/block_import.c
- * derives a block's contents from its bytes.
+/* Adds SSTables to the store without the commit log and the memtables (lsm.h), in two ways:
+ *  - An import is the receiving side of SSTable streaming. Blocks from another node are written to
+ *    local SSTables, one for each source SSTable. The sender is not trusted:
+ *    lsm/sstable/block_import.c derives a block's contents from its bytes.
+ *  - A load commits a spilled transaction, with one SSTable for each of its tables.
  *
  * Crash safety: one manifest edit adds all the files. Before it they are unreferenced, and the next
- * open removes them. A failed edit may still be durable, so after one the files are kept whatever
- * happens to the import. */
+ * open removes them. A failed edit may still be durable, so after one the files are kept unless a
+ * later edit has superseded it. */
 #include "base/log.h"
+#include "lsm/commitlog/commitlog.h"
+#include "lsm/index/index.h"
+#include "lsm/spill/spill.h"
 #include "lsm/sstable/format.h"
 #include "lsm/sstable/runs.h"
 #include "lsm/store_private.h"
@@ -187,19 +192,19 @@ static int compare_ids(const void *a, const void *b)
     return (x > y) - (x < y);
 }
 
-/* Returns a copy of the version with the imported SSTables added, or NULL if memory runs out. The
- * caller holds switch_lock. */
+/* Returns a copy of the version with `count` SSTables added, or NULL if memory runs out. The
+ * caller keeps the table's version from changing. */
 static struct lsmi_version *build_next_version(const struct lsmi_version *version,
-                                               const struct lsmi_import *import)
+                                               struct lsm_sstable *const *added, size_t count)
 {
     size_t n = version->sstable_count;
-    struct lsm_sstable **sstables = malloc((n + import->count) * sizeof *sstables);
+    struct lsm_sstable **sstables = malloc((n + count + 1) * sizeof *sstables);
     if (!sstables)
         return NULL;
     if (n)
         memcpy(sstables, version->sstables, n * sizeof *sstables);
-    memcpy(sstables + n, import->sstables, import->count * sizeof *sstables);
-    n += import->count;
+    memcpy(sstables + n, added, count * sizeof *sstables);
+    n += count;
     qsort(sstables, n, sizeof *sstables, compare_ids);
     struct lsmi_version *next =
         lsmi_version_new(version->memtables, version->memtable_count, sstables, n);
@@ -229,7 +234,7 @@ static int commit_locked(struct lsmi_import *import, struct lsmi_version **old,
     if (rc != BASE_OK)
         return rc;
     lsmi_lock_exclusive(store);
-    struct lsmi_version *next = build_next_version(table->version, import);
+    struct lsmi_version *next = build_next_version(table->version, import->sstables, import->count);
     if (next) {
         pthread_mutex_lock(&table->lock);
         *old = lsmi_version_swap(table, next);
@@ -288,4 +293,323 @@ void lsmi_imports_close(struct lsm_store *store)
 {
     while (store->imports)
         lsm_import_close(store, store->imports->number);
+}
+
+/* Loads. */
+
+enum { GUARDS_PER_POLL = 1024 }; /* guards checked between checks for an interrupt */
+
+struct load_table {
+    struct lsm_table *table;      /* holds a reference */
+    struct lsm_sstable *sstable;  /* NULL until it is written, and if no data remained */
+    struct lsmi_version *version; /* the table's next version; once installed, the previous one */
+};
+
+struct lsm_load {
+    struct lsm_store *store;
+    struct lsm_spill *spill;
+    bool may_be_committed; /* the manifest may reference the files, so they must not be removed */
+    size_t table_count;
+    struct load_table tables[];
+};
+
+void lsm_load_close(struct lsm_load *load)
+{
+    if (!load)
+        return;
+    for (size_t i = 0; i < load->table_count; i++) {
+        struct load_table *t = &load->tables[i];
+        if (t->sstable && !load->may_be_committed)
+            lsmi_sst_mark_removed(t->sstable);
+        lsmi_version_release(t->version);
+        lsmi_sst_release(t->sstable);
+        lsmi_table_release(t->table);
+    }
+    atomic_fetch_sub(&load->store->open_reads, 1);
+    free(load);
+}
+
+static struct lsm_table *find_load_table(const struct lsm_load *load, struct base_uuid id)
+{
+    for (size_t i = 0; i < load->table_count; i++)
+        if (base_uuid_equal(load->tables[i].table->id, id))
+            return load->tables[i].table;
+    return NULL;
+}
+
+static int report_dropped(struct base_err *err)
+{
+    return base_err_set(err, BASE_E_NOTFOUND, "a table that the transaction wrote was dropped");
+}
+
+int lsm_load_open(struct lsm_store *store, struct lsm_spill *spill, struct lsm_load **out,
+                  struct base_err *err)
+{
+    size_t run_count;
+    const struct lsm_spill_run *runs = lsm_spill_get_runs(spill, &run_count);
+    *out = NULL;
+    if (store->options.read_only)
+        return base_err_set(err, BASE_E_READONLY, "cannot write: the store is open read-only");
+    struct lsm_load *load = calloc(1, sizeof *load + run_count * sizeof *load->tables);
+    if (!load)
+        return base_err_no_memory(err, "load");
+    load->store = store;
+    load->spill = spill;
+    atomic_fetch_add(&store->open_reads, 1);
+    for (size_t i = 0; i < run_count; i++) {
+        if (find_load_table(load, runs[i].table_id))
+            continue;
+        struct lsm_table *table = lsmi_table_acquire(store, runs[i].table_id);
+        if (!table) {
+            lsm_load_close(load);
+            return report_dropped(err);
+        }
+        load->tables[load->table_count++].table = table;
+    }
+    *out = load;
+    return BASE_OK;
+}
+
+/* Merges the table's runs into t->sstable, and builds the indexes that the table has now. */
+static int write_load_table(struct lsm_load *load, struct load_table *t,
+                            const struct lsm_wait *wait, struct base_err *err)
+{
+    struct lsm_store *store = load->store;
+    struct lsmi_desc *desc = lsmi_desc_acquire(t->table);
+    struct lsmi_index_build *index = NULL;
+    char path[LSMI_PATH_MAX], dir[LSMI_PATH_MAX];
+    struct lsmi_sst_params params = lsmi_sstable_params(t->table, &desc->desc, path);
+    bool is_empty = true;
+    int rc = BASE_OK;
+    params.streams = true;
+    if (desc->desc.indexer) {
+        lsmi_sstable_dir(store, dir);
+        const struct lsmi_index_config config = {.sst = params,
+                                                 .dir = dir,
+                                                 .indexer = desc->desc.indexer,
+                                                 .memory_max = store->options.index_build_size_max};
+        rc = lsmi_index_build_open(&config, &index, err);
+    }
+    if (rc == BASE_OK)
+        rc = lsmi_spill_write_table(load->spill, &params,
+                                    index ? lsmi_index_build_sink(index) : NULL, wait, &is_empty,
+                                    err);
+    if (rc == BASE_OK && !is_empty)
+        rc = lsmi_sstable_open(store, params.id, index, &t->sstable, err);
+    if (rc != BASE_OK)
+        base_err_wrap(err, rc, "write the rows of %s", desc->desc.name);
+    lsmi_index_build_close(index);
+    lsmi_desc_release(desc);
+    return rc;
+}
+
+int lsm_load_write(struct lsm_load *load, const struct lsm_wait *wait, struct base_err *err)
+{
+    int rc = BASE_OK;
+    for (size_t i = 0; rc == BASE_OK && i < load->table_count; i++)
+        rc = write_load_table(load, &load->tables[i], wait, err);
+    return rc;
+}
+
+/* The state of lsm_load_check_guards. */
+struct guard_check {
+    struct lsm_table *table;
+    struct base_read cmd;       /* selects the guarded row */
+    struct base_source *stored; /* the last read of the store, kept for reuse */
+    const struct lsm_wait *wait;
+    uint64_t count; /* guards checked so far */
+};
+
+static void raise_newest(int64_t *newest, struct base_deletion deletion)
+{
+    if (!base_deletion_is_none(deletion) && deletion.ts > *newest)
+        *newest = deletion.ts;
+}
+
+/* Reads the guarded row from the store. Sets *newest to the greatest timestamp of what it finds, or
+ * to BASE_TS_NONE. */
+static int find_newest_stored(struct guard_check *c, bool keep_tombstones, int64_t *newest,
+                              struct base_err *err)
+{
+    struct base_row_stats stats = BASE_ROW_STATS_INIT;
+    struct base_partition partition;
+    struct base_item item;
+    *newest = BASE_TS_NONE;
+    int rc = lsm_read(c->table, &c->cmd, keep_tombstones, NULL, 0, c->stored, &c->stored, err);
+    if (rc == BASE_OK)
+        rc = c->stored->ops->partition(c->stored, &partition, err);
+    if (rc != BASE_OK || !partition.pkey.len)
+        return rc;
+    raise_newest(&stats.ts_max, partition.deletion);
+    bool is_valid = c->cmd.slices.count || !partition.static_row.len ||
+                    base_row_stats(partition.static_row, &stats);
+    while (is_valid && (rc = c->stored->ops->next(c->stored, &item, err)) == BASE_OK &&
+           item.kind != BASE_ITEM_END) {
+        if (item.kind == BASE_ITEM_ROW)
+            is_valid = base_row_stats(item.row, &stats);
+        else
+            raise_newest(&stats.ts_max, item.after);
+    }
+    *newest = stats.ts_max;
+    return is_valid ? rc : base_err_set(err, BASE_E_CORRUPT, "a stored row is corrupt");
+}
+
+/* Checks the guard of `row`, which is the static row of c->cmd.pkey if `ckey` is empty. */
+static int check_guard(struct guard_check *c, struct base_slice ckey, struct base_slice row,
+                       struct base_err *err)
+{
+    const struct base_range range = {ckey, ckey};
+    struct base_row_stats own = BASE_ROW_STATS_INIT;
+    int64_t newest = BASE_TS_NONE, newest_live = BASE_TS_NONE;
+    c->cmd.slices = (struct base_slices){&range, ckey.len ? 1 : 0};
+    int rc = c->count++ % GUARDS_PER_POLL ? BASE_OK : lsmi_spill_check_interrupt(c->wait, err);
+    if (rc == BASE_OK)
+        rc = find_newest_stored(c, true, &newest, err);
+    if (rc == BASE_OK && newest != BASE_TS_NONE)
+        rc = find_newest_stored(c, false, &newest_live, err);
+    if (c->stored)
+        lsm_read_release_pins(c->stored);
+    c->cmd.slices = (struct base_slices){0};
+    if (rc != BASE_OK || newest == BASE_TS_NONE)
+        return rc;
+    if (newest_live != BASE_TS_NONE)
+        return base_err_set(err, BASE_E_CONFLICT,
+                            "another connection inserted one of the statement's rows first; "
+                            "nothing was written: run the statement again");
+    if (!base_row_stats(row, &own))
+        return base_err_set(err, BASE_E_CORRUPT, "a spilled row is corrupt");
+    return newest < own.ts_max
+               ? BASE_OK
+               : base_err_set(err, BASE_E_CONFLICT,
+                              "one of the statement's rows was deleted with a later timestamp; "
+                              "nothing was written: run the statement again inside BEGIN");
+}
+
+static int check_run_guards(struct guard_check *c, const struct lsm_spill_run *run,
+                            struct base_err *err)
+{
+    struct base_read all = BASE_READ_INIT;
+    struct lsmi_sst_source scan = {0};
+    struct base_source *rows = &scan.source;
+    struct base_partition partition;
+    struct base_item item;
+    all.slices = base_slices_all;
+    int rc = lsmi_sst_source_init_scan(&scan, run->sstable, &all, err);
+    const bool is_open = rc == BASE_OK;
+    while (rc == BASE_OK && (rc = rows->ops->partition(rows, &partition, err)) == BASE_OK &&
+           partition.pkey.len) {
+        c->cmd.pkey = partition.pkey;
+        if (run->guard == LSM_GUARD_STATIC && partition.static_row.len)
+            rc = check_guard(c, (struct base_slice){0}, partition.static_row, err);
+        while (rc == BASE_OK && (rc = rows->ops->next(rows, &item, err)) == BASE_OK &&
+               item.kind != BASE_ITEM_END)
+            if (item.kind == BASE_ITEM_ROW)
+                rc = check_guard(c, item.ckey, item.row, err);
+    }
+    if (is_open)
+        rows->ops->close(rows);
+    lsmi_sst_source_fini(&scan);
+    return rc;
+}
+
+int lsm_load_check_guards(struct lsm_load *load, int64_t now_s, const struct lsm_wait *wait,
+                          struct base_err *err)
+{
+    size_t run_count;
+    const struct lsm_spill_run *runs = lsm_spill_get_runs(load->spill, &run_count);
+    struct guard_check c = {.cmd = BASE_READ_INIT, .wait = wait};
+    int rc = BASE_OK;
+    c.cmd.now_s = now_s;
+    for (size_t i = 0; rc == BASE_OK && i < run_count; i++) {
+        if (runs[i].guard == LSM_GUARD_NONE)
+            continue;
+        c.table = find_load_table(load, runs[i].table_id);
+        c.cmd.table_id = runs[i].table_id;
+        rc = check_run_guards(&c, &runs[i], err);
+    }
+    if (c.stored)
+        c.stored->ops->close(c.stored);
+    return rc;
+}
+
+/* Checks that the tables accept writes, and builds the manifest edit and their next versions, so
+ * that nothing can fail after the edit. The caller holds manifest_lock and write_gate. */
+static int prepare_load_commit(struct lsm_load *load, struct base_buf *edit, struct base_err *err)
+{
+    int rc = lsmi_log_check_usable(load->store->log, err);
+    for (size_t i = 0; rc == BASE_OK && i < load->table_count; i++) {
+        struct load_table *t = &load->tables[i];
+        rc = t->table->dropped ? report_dropped(err)
+                               : lsm_table_check_epoch(t->table, UINT64_MAX, err);
+        if (rc == BASE_OK)
+            rc = lsmi_table_check_suspended(t->table, err);
+        if (rc != BASE_OK || !t->sstable)
+            continue;
+        t->version = build_next_version(t->table->version, &t->sstable, 1);
+        if (!t->version || lsmi_edit_add_file(edit, lsmi_sst_info(t->sstable)) != BASE_OK)
+            rc = base_err_no_memory(err, "load");
+    }
+    return rc;
+}
+
+/* Commits the edit. Unlike a background job, the caller gives up after a failure, so the edit must
+ * not take effect later. The next edit after a failed one starts a new manifest from the state in
+ * memory, and an edit that changes nothing therefore revokes it. */
+static int commit_or_revoke(struct lsm_load *load, struct base_buf *edit, struct base_err *err)
+{
+    struct lsmi_manifest *manifest = &load->store->manifest;
+    const int rc = lsmi_manifest_commit(manifest, base_buf_view(edit), err);
+    base_buf_reset(edit);
+    load->may_be_committed = rc == BASE_OK ||
+                             lsmi_edit_log_low(edit, manifest->log_low) != BASE_OK ||
+                             lsmi_manifest_commit(manifest, base_buf_view(edit), NULL) != BASE_OK;
+    return rc == BASE_OK || !load->may_be_committed
+               ? rc
+               : base_err_wrap(err, rc, "the whole transaction may appear after a restart");
+}
+
+static void install_load_versions(struct lsm_load *load)
+{
+    pthread_rwlock_wrlock(&load->store->switch_lock);
+    for (size_t i = 0; i < load->table_count; i++) {
+        struct load_table *t = &load->tables[i];
+        if (!t->sstable)
+            continue;
+        pthread_mutex_lock(&t->table->lock);
+        t->version = lsmi_version_swap(t->table, t->version);
+        pthread_mutex_unlock(&t->table->lock);
+    }
+    pthread_rwlock_unlock(&load->store->switch_lock);
+}
+
+int lsm_load_commit(struct lsm_load *load, struct base_err *err)
+{
+    struct lsm_store *store = load->store;
+    struct base_buf edit;
+    /* Without this sync, a power loss could keep the load but lose an earlier transaction. */
+    int rc = lsm_sync(store, err);
+    if (rc != BASE_OK)
+        return rc;
+    base_buf_init(&edit, (size_t)1 << 24);
+    pthread_mutex_lock(&store->manifest_lock);
+    pthread_rwlock_wrlock(&store->write_gate); /* excludes memtable switches, but not readers */
+    rc = prepare_load_commit(load, &edit, err);
+    if (rc == BASE_OK && edit.len)
+        rc = commit_or_revoke(load, &edit, err);
+    if (rc == BASE_OK)
+        install_load_versions(load);
+    pthread_rwlock_unlock(&store->write_gate);
+    for (size_t i = 0; rc == BASE_OK && i < load->table_count; i++)
+        if (load->tables[i].sstable)
+            lsmi_index_prune(load->tables[i].table, load->tables[i].sstable);
+    pthread_mutex_unlock(&store->manifest_lock);
+    base_buf_fini(&edit);
+    if (rc != BASE_OK)
+        return rc;
+    lsmi_space_note_success(store, true);
+    for (size_t i = 0; i < load->table_count; i++) {
+        lsmi_compact_schedule(load->tables[i].table);
+        lsmi_index_schedule_build(load->tables[i].table);
+    }
+    return BASE_OK;
 }

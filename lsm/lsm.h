@@ -38,6 +38,7 @@ struct base_options;
 struct base_random;
 struct base_read;
 
+struct lsm_spill;
 struct lsm_store;
 struct lsm_table;
 
@@ -334,6 +335,29 @@ BASE_MUST int lsm_import_add_piece(struct lsm_store *store, uint64_t number,
 BASE_MUST int lsm_import_commit(struct lsm_store *store, uint64_t number, uint64_t epoch,
                                 struct base_err *err);
 void lsm_import_close(struct lsm_store *store, uint64_t number); /* discards uncommitted data */
+
+/* A load commits a transaction that has outgrown memory (lsm/spill/spill.h). It bypasses the commit
+ * log and the memtables: each table gets one new SSTable, and one manifest edit adds them all. Call
+ * the functions in this order, from one thread. After a failure the load can only be closed. The
+ * functions that take `wait`, which may be NULL, return INTERRUPTED if it stops them. */
+struct lsm_load;
+/* Opens a load of `spill`, which is borrowed and must not change until the load is closed. Like an
+ * open read, the load makes lsm_close return BUSY. Returns NOTFOUND if a table is not open. */
+BASE_MUST int lsm_load_open(struct lsm_store *store, struct lsm_spill *spill, struct lsm_load **out,
+                            struct base_err *err);
+/* Writes and syncs the SSTables and their indexes. They are not yet part of the store. */
+BASE_MUST int lsm_load_write(struct lsm_load *load, const struct lsm_wait *wait,
+                             struct base_err *err);
+/* Returns CONFLICT if a guarded row of the spill is live in the store at `now_s`, or if stored data
+ * would shadow it. The caller keeps conditional writes away from here until the commit. */
+BASE_MUST int lsm_load_check_guards(struct lsm_load *load, int64_t now_s,
+                                    const struct lsm_wait *wait, struct base_err *err);
+/* Makes all data durable and readable, together with every logged write that precedes it. Fails
+ * like lsm_write if a table accepts no writes. After a failure none of the data is readable. It
+ * can reappear, as a whole, after a restart only if the error message says so. */
+BASE_MUST int lsm_load_commit(struct lsm_load *load, struct base_err *err);
+/* Frees the load, and removes its SSTables unless they were committed. Accepts NULL. */
+void lsm_load_close(struct lsm_load *load);
 
 struct lsm_table_stats {
     uint64_t sstable_count, disk_bytes, data_bytes_uncompressed;

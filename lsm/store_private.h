@@ -8,7 +8,7 @@
  *     to the memtables, which in batch mode includes the sync. It is taken exclusively together
  *     with switch_lock, so that a log position separates the records of the old and new memtables.
  *     A writer therefore has all the rights of a shared holder of switch_lock. Readers never take
- *     the gate.
+ *     the gate. A load holds it exclusively across its manifest edit (import.c).
  *  3. store->switch_lock is held exclusively, and briefly, for a memtable switch
  *     (lsmi_lock_exclusive). It also protects the map of tables.
  *  4. table->lock protects the table's version, its description and its jobs' flags. It is never

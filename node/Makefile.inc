@@ -119,6 +119,7 @@ libnode_la_SOURCES = \
 	node/ipc/ipc_private.h \
 	node/ipc/owner.c \
 	node/ipc/secondary.c \
+	node/ipc/spill.c \
 	node/ipc/transact.c \
 	node/node_private.h \
 	node/open.c \
@@ -168,6 +169,8 @@ libnode_la_SOURCES = \
 	node/session/read_validation.c \
 	node/session/session.c \
 	node/session/session.h \
+	node/session/spill.c \
+	node/session/spill.h \
 	node/session/store_views.c \
 	node/session/txn.c \
 	node/session/write_checks.c \

@@ -11,8 +11,8 @@
  *     copies of the sockets and the directory lock, which would otherwise outlive the parent. The
  *     rest stays allocated and unused.
  *  3. A read that was open cannot continue, which it detects because `age` has been incremented. A
- *     transaction can, because its writes are buffered in the session. They already have
- *     timestamps, so applying them twice is harmless. */
+ *     transaction can, because its writes are buffered in the session, or spilled to files that
+ *     never change. They already have timestamps, so applying them twice is harmless. */
 #include "base/bytes.h"
 #include "node/client.h"
 #include "node/core/core.h"

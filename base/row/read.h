@@ -57,6 +57,8 @@ struct base_read {
     bool times;
     /* The reader accepts base_live_row.values from a backend that has rows in that form. */
     bool values;
+    /* A long sequential read must not fill the local block cache. Not sent to other processes. */
+    bool spares_cache;
     uint64_t row_limit;           /* UINT64_MAX for no limit */
     uint64_t partition_row_limit; /* per partition; UINT64_MAX for no limit */
     uint64_t size_bytes_max;      /* page size in bytes; UINT64_MAX for no limit */

@@ -62,6 +62,7 @@ void lsmi_cursor_attach(struct lsmi_sst_cursor *c, struct lsm_sstable *sst, bool
     BASE_ASSERT(!c->sst && !c->data && !c->static_block);
     c->sst = lsmi_sst_acquire(sst);
     c->scan = scan;
+    c->spares_cache = false;
     c->run = 0;
     c->window_len = 0;
     c->path[sst->footer.levels - 1] = (struct lsmi_sst_path_entry){sst->root, 0};
@@ -189,7 +190,8 @@ static int fetch_block(struct lsmi_sst_cursor *c, uint32_t level, uint64_t offse
         rc = lsmi_sst_decode_block(c->sst, level, offset,
                                    base_slice(c->window + (offset - c->window_at), len), &c->spare,
                                    out, err);
-    if (!rc && cache)
+    const bool is_spared = c->spares_cache && level == 0 && c->run >= BLOCKS_BEFORE_MAX_READ_AHEAD;
+    if (!rc && cache && !is_spared)
         lsmi_cache_offer(cache, *out, level == 0 && c->run >= BLOCKS_BEFORE_READ_AHEAD);
     return rc;
 }

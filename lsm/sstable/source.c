@@ -549,6 +549,7 @@ static int init_source(struct lsmi_sst_source *src, struct lsm_sstable *sst,
     struct lsmi_sst_cursor *c = src->cursor;
     lsmi_cursor_attach(c, sst, scan);
     c->cmd = cmd;
+    c->spares_cache = cmd->spares_cache;
     c->failed = 0;
     c->state = LSMI_SST_START;
     c->is_at_start_block = false;

@@ -291,8 +291,10 @@ const struct nodei_option nodei_options[] = {
      "24MiB/s", NULL,
      "Maximum rate of streaming to members that take over ranges. `0` disables the limit. `ringlet "
      "setstreamthroughput` changes it at run time."},
-    {"transaction_size_max", NULL, NODEI_KIND_SIZE, FIELD(transaction_size_max), 64 * KIB, 1 * GIB,
-     "64MiB", NULL, "Maximum size of the writes of one transaction."},
+    {"transaction_size_max", NULL, NODEI_KIND_SIZE, FIELD(transaction_size_max), 1 * KIB, 1 * GIB,
+     "64MiB", NULL,
+     "Maximum size of the writes that one transaction keeps in memory. In a standalone store, a "
+     "larger transaction continues in temporary files."},
     {"unlogged_batch_across_partitions_warn_threshold", NULL, NODEI_KIND_NUMBER,
      FIELD(unlogged_batch_partitions_warn), 0, UINT32_MAX, "10", NULL,
      "Number of partitions in an unlogged batch above which the client receives a warning."},

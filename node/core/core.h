@@ -22,6 +22,7 @@ struct base_fs;
 struct base_log;
 struct lsm_options;
 struct lsm_overlay;
+struct lsm_spill;
 struct lsm_store;
 struct lsm_table;
 struct lsm_table_desc;
@@ -308,7 +309,8 @@ struct nodei_write_checks {
 
 struct nodei_savepoint { /* the state that ROLLBACK TO restores */
     int level;
-    size_t len, count; /* bytes and mutations in the transaction's buffer */
+    size_t len;   /* bytes in the transaction's buffer; 0 if the savepoint precedes a spill */
+    size_t count; /* mutations in the transaction */
     /* The overlay's position at the savepoint. It is valid only after the overlay, which is filled
      * lazily, has received the first `len` bytes of the buffer. */
     uint64_t overlay_mark;
@@ -320,7 +322,12 @@ struct nodei_txn {
     bool open;
     bool durable;        /* a written keyspace has durable_writes */
     struct base_buf buf; /* encoded mutations, in order */
-    size_t count;        /* number of mutations */
+    size_t count;        /* number of mutations, including those in `spill` */
+    /* The first `spilled_count` mutations, which have moved from `buf` to temporary files
+     * (node/session/spill.c). NULL if there are none. */
+    struct lsm_spill *spill;
+    size_t spilled_count;
+    bool stays_in_memory; /* the transaction does not try to spill before `buf` is full */
     /* The first write, if it came in a reference-counted buffer. It is included in `count` but has
      * not been copied to `buf` yet. */
     struct base_shared *first;

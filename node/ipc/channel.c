@@ -182,8 +182,8 @@ static bool spin_for_turn(struct nodei_channel *channel)
     return false;
 }
 
-/* Returns true if the other process has closed its end of the socket. No data is sent on the socket
- * after the handshake. */
+/* Returns true if the other process has closed its end of the socket. After the handshake, only
+ * the commit of a spill sends data on the socket (spill.c), and never to a client. */
 static bool has_peer_exited(const struct nodei_channel *channel)
 {
     uint8_t byte;

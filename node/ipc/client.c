@@ -26,6 +26,7 @@
 
 #include "base/page/command.h"
 #include "base/row/read.h"
+#include "lsm/spill/spill.h"
 #include "node/client.h"
 #include "node/core/core.h"
 #include "node/core/pool.h"
@@ -34,6 +35,8 @@
 #include "node/os/os.h"
 #include "node/session/pages.h"
 #include "node/session/session.h"
+#include "node/session/spill.h"
+#include "node/session/write_checks.h"
 
 /* A thread that hits the connection limit polls for a free connection every 2 ms, for 10 s. */
 enum { CONN_POLL_US = 2000, CONN_POLLS_MAX = 5000 };
@@ -383,6 +386,14 @@ static int parse_response(const struct base_buf *response, struct base_slice *bo
     return rc == BASE_OK ? BASE_OK : base_err_set(err, rc, "%.*s", BASE_SLICE_ARG(text));
 }
 
+static int report_unknown_outcome(const struct node *node, struct base_err *err)
+{
+    return base_err_set(err, BASE_E_UNKNOWN,
+                        "the process that owns %s ended during the request; the request may or "
+                        "may not have taken effect",
+                        node->dir);
+}
+
 int nodei_call_owner(struct node *node, struct node_session *session,
                      const struct base_slice *parts, size_t count, bool can_resend,
                      struct base_buf *response, struct base_slice *body, struct base_err *err)
@@ -399,10 +410,7 @@ int nodei_call_owner(struct node *node, struct node_session *session,
             rc = end_call(&call, response, err);
     } while (rc == BASE_E_CLOSED && can_resend);
     if (rc == BASE_E_CLOSED)
-        return base_err_set(err, BASE_E_UNKNOWN,
-                            "the process that owns %s ended during the request; the request may or "
-                            "may not have taken effect",
-                            node->dir);
+        return report_unknown_outcome(node, err);
     return rc == BASE_OK ? parse_response(response, body, err) : rc;
 }
 
@@ -645,6 +653,50 @@ static int write_at_owner(struct node_session *session, const struct base_table 
     return rc;
 }
 
+/* Implements nodei_backend.commit_spill. If the owner exits meanwhile, the next one gets the
+ * request, unless the spill has guards, which the rows of a successful attempt would violate. */
+static int commit_spill_at_owner(struct node_session *session, struct lsm_spill *spill,
+                                 struct base_err *err)
+{
+    struct node *node = session->node;
+    uint8_t request[1 + BASE_VARINT_LEN_MAX] = {NODEI_REQUEST_COMMIT_SPILL};
+    struct base_buf response;
+    struct base_slice body;
+    size_t run_count = 0;
+    if (spill)
+        lsm_spill_get_runs(spill, &run_count);
+    const struct base_slice part = {request,
+                                    (size_t)(base_put_varint(request + 1, run_count) - request)};
+    struct call call = {.node = node,
+                        .session = session,
+                        .parts = &part,
+                        .count = 1,
+                        .is_non_idempotent = spill && nodei_spill_has_guards(spill)};
+    int rc = node_enable_writes(node, err);
+    if (rc != BASE_OK)
+        return rc;
+    base_buf_init(&response, SIZE_MAX / 2);
+    while ((rc = begin_call(&call, err)) == BASE_OK && call.conn) {
+        rc = nodei_send_spill(session, &call.conn->channel, spill, &response, err);
+        free_conn(node->attachment, call.conn);
+        call.conn = NULL;
+        if (rc == BASE_E_CLOSED && !call.is_non_idempotent)
+            continue;
+        if (rc == BASE_E_CLOSED)
+            rc = report_unknown_outcome(node, err);
+        else if (rc == BASE_OK && (rc = parse_response(&response, &body, err)) == BASE_E_VERSION)
+            rc = nodei_report_size_exceeded(node, err,
+                                            "the process that owns the data directory runs an "
+                                            "older release or is a member of a cluster");
+        base_buf_fini(&response);
+        return rc;
+    }
+    base_buf_fini(&response);
+    /* Without a connection, this process has become the owner. */
+    return rc == BASE_OK ? base_err_set(err, BASE_E_CLOSED, "ownership of the store has changed")
+                         : rc;
+}
+
 static int change_at_owner(struct node *node, const struct base_change *change,
                            struct base_err *err)
 {
@@ -841,6 +893,7 @@ const struct nodei_backend nodei_backend_attached = {
     .availability_ttl_ns = NODEI_LOCAL_AVAILABILITY_TTL_NS,
     .write = write_at_owner,
     .transact = nodei_transact_at_owner,
+    .commit_spill = commit_spill_at_owner,
     .read = open_read,
     .release_stream = nodei_pages_release_stream,
     .change = change_at_owner,

@@ -3,8 +3,8 @@
  *
  * Invariants:
  *  1. A request comes from another process, so it is validated like a message from a peer.
- *  2. Each request is short. Pages are bounded and the client requests each one separately, so a
- *     long scan does not block other clients. */
+ *  2. Each request is short, except the commit of a spill. Pages are bounded and the client
+ *     requests each one separately, so a long scan does not block other clients. */
 #include "node/ipc/ipc_private.h"
 
 #include "base/consistency.h"
@@ -23,7 +23,7 @@ enum { REJECTED_ROWS_MAX = 10000, ADMIN_ARGS_MAX = 64 };
 
 int nodei_handler_init(struct nodei_handler *handler_state, struct node *node, struct base_err *err)
 {
-    *handler_state = (struct nodei_handler){.node = node, .backend = node->backend};
+    *handler_state = (struct nodei_handler){.node = node, .backend = node->backend, .socket = -1};
     base_arena_init(&handler_state->arena);
     return nodei_session_internal_new(node, &handler_state->session, err);
 }
@@ -285,6 +285,8 @@ static int dispatch_request(struct nodei_handler *handler_state, struct base_sli
         return nodei_handle_transaction(handler_state, &in, out, err);
     case NODEI_REQUEST_AVAILABLE:
         return nodei_handle_available(handler_state, &in, out, err);
+    case NODEI_REQUEST_COMMIT_SPILL:
+        return nodei_handle_commit_spill(handler_state, &in, err);
     case NODEI_REQUEST_TIMESTAMP:
         nodei_timestamps_renew(handler_state->node);
         return BASE_OK;

@@ -33,6 +33,8 @@ enum nodei_ipc_request {
     /* consistency u8, all_partitions u8, table id, partition key -> all_partitions u8,
      * cluster_size_max varint (struct nodei_availability) */
     NODEI_REQUEST_AVAILABLE,
+    /* number of runs varint -> empty. Without runs it only tests for support. See spill.c. */
+    NODEI_REQUEST_COMMIT_SPILL,
 };
 enum {
     NODEI_WRITE_LOGGED = 1,       /* flags of NODEI_REQUEST_WRITE; this one is base_write.logged */
@@ -62,6 +64,7 @@ struct nodei_handler {
     struct nodei_stream stream;          /* reused by the reads of all page requests */
     const struct nodei_backend *backend; /* the backend that `stream` belongs to */
     struct base_arena arena;             /* reset after each request */
+    int socket; /* of the client's connection, borrowed; -1 if the client is this process */
 };
 BASE_MUST int nodei_handler_init(struct nodei_handler *handler, struct node *node,
                                  struct base_err *err);
@@ -119,6 +122,17 @@ BASE_MUST int nodei_check_available_at_owner(struct node_session *session,
                                              const struct base_table *table, struct base_slice pkey,
                                              int consistency, struct nodei_availability *out,
                                              struct base_err *err);
+
+/* The owner's side of nodei_backend.commit_spill. (spill.c) */
+BASE_MUST int nodei_handle_commit_spill(struct nodei_handler *handler, struct base_reader *in,
+                                        struct base_err *err);
+/* Sends the runs of `spill`, which may be NULL, after the request has been sent on `channel`, and
+ * replaces the contents of `response` with the response. Returns CLOSED if the owner exited before
+ * responding. The channel must not be used again. (spill.c) */
+struct nodei_channel;
+BASE_MUST int nodei_send_spill(struct node_session *session, struct nodei_channel *channel,
+                               const struct lsm_spill *spill, struct base_buf *response,
+                               struct base_err *err);
 
 /* Performs the owner's part of nodei_ipc_fork(). (owner.c) */
 void nodei_ipc_server_fork(struct node *node, enum nodei_fork_phase phase);

@@ -12,6 +12,7 @@
 
 struct base_clock;
 struct base_err;
+struct base_file;
 struct base_fs;
 struct base_random;
 
@@ -21,6 +22,12 @@ struct base_random;
 struct base_fs *node_posix_fs(void);
 /* Returns a read-only variant, in which every modifying operation returns READONLY. */
 struct base_fs *nodei_read_only_fs(void);
+/* Returns the descriptor of a file of node_posix_fs(). The file still owns it. */
+int nodei_file_get_descriptor(struct base_file *file);
+/* Sets *out to a file that owns `fd`, and that error messages call `name`. Closes `fd` on
+ * failure. */
+BASE_MUST int nodei_file_from_descriptor(int fd, const char *name, struct base_file **out,
+                                         struct base_err *err);
 /* Returns the clock that reads CLOCK_MONOTONIC and CLOCK_REALTIME. */
 struct base_clock *node_real_clock(void);
 /* Returns the kernel's cryptographic random number generator, getrandom(2). */

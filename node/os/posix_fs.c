@@ -201,6 +201,31 @@ static const struct base_file_ops posix_file_ops = {
     .close = posix_close,
 };
 
+int nodei_file_get_descriptor(struct base_file *file)
+{
+    BASE_ASSERT(file->ops == &posix_file_ops);
+    return posix_file(file)->fd;
+}
+
+int nodei_file_from_descriptor(int fd, const char *name, struct base_file **out,
+                               struct base_err *err)
+{
+    const size_t len = strlen(name) + 1;
+    struct posix_file *file = malloc(sizeof *file + len);
+    *out = NULL;
+    if (!file) {
+        close(fd);
+        return base_err_set(err, BASE_E_NOMEM, "open %s: out of memory", name);
+    }
+    file->file.ops = &posix_file_ops;
+    file->fd = fd;
+    file->direct_fd = -1;
+    file->has_early_writeback = false;
+    memcpy(file->path, name, len);
+    *out = &file->file;
+    return BASE_OK;
+}
+
 /* Path operations. */
 
 static int posix_open(struct base_fs *fs, const char *path, int flags, struct base_file **out,
@@ -213,22 +238,16 @@ static int posix_open(struct base_fs *fs, const char *path, int flags, struct ba
     int how = flags & BASE_OPEN_WRITE ? O_RDWR : O_RDONLY;
     how |= flags & BASE_OPEN_CREATE ? O_CREAT : 0;
     how |= flags & BASE_OPEN_EXCLUSIVE ? O_EXCL : 0;
-    size_t len = strlen(path) + 1;
-    struct posix_file *file = malloc(sizeof *file + len);
-    if (!file)
-        return base_err_set(err, BASE_E_NOMEM, "open %s: out of memory", path);
-    int rc = nodei_open_file(path, how, &file->fd, err);
-    if (rc != BASE_OK) {
-        free(file);
+    int fd;
+    int rc = nodei_open_file(path, how, &fd, err);
+    if (rc == BASE_OK)
+        rc = nodei_file_from_descriptor(fd, path, out, err);
+    if (rc != BASE_OK)
         return rc;
-    }
-    file->direct_fd = -1;
+    struct posix_file *file = posix_file(*out);
     file->has_early_writeback = flags & BASE_OPEN_STREAM;
     if ((flags & BASE_OPEN_DIRECT) && (flags & BASE_OPEN_WRITE)) /* O_DIRECT may be unsupported */
         (void)!nodei_open_file(path, O_WRONLY | O_DIRECT, &file->direct_fd, NULL);
-    file->file.ops = &posix_file_ops;
-    memcpy(file->path, path, len);
-    *out = &file->file;
     return BASE_OK;
 }
 

@@ -25,6 +25,7 @@ struct base_transaction;
 struct base_write;
 struct cql_exec;
 struct cql_prepared;
+struct lsm_spill;
 struct node;
 struct node_session;
 struct nodei_pages;
@@ -92,6 +93,10 @@ struct nodei_backend {
      * does not support transactions. */
     int (*transact)(struct node_session *session, struct base_transaction *spec,
                     struct base_err *err);
+    /* Commits the writes in `spill` atomically. If `spill` is NULL, only tests whether the store
+     * can do so. NULL if the backend never can. */
+    int (*commit_spill)(struct node_session *session, struct lsm_spill *spill,
+                        struct base_err *err);
     /* Opens stream->source. `cmd` must stay valid until the stream is released with
      * `release_stream`. */
     int (*read)(struct node_session *session, const struct base_table *table, struct base_read *cmd,

@@ -33,6 +33,7 @@
 #include "node/core/core.h"
 #include "node/session/backend.h"
 #include "node/session/session.h"
+#include "node/session/spill.h"
 
 #define WAIT_SLICE_NS 50000000u /* interval between interrupt checks under back-pressure */
 
@@ -471,6 +472,51 @@ static int write_with_retry(struct node_session *session, const struct base_tabl
     }
 }
 
+/* Spilled transactions. */
+
+/* Makes a written load part of the store. ddl_mutex keeps the schema and the store's owner from
+ * changing between the checks and the commit. */
+static int commit_load(struct node *node, struct lsm_load *load, const struct lsm_spill *spill,
+                       struct base_err *err)
+{
+    pthread_mutex_lock(&node->ddl_mutex);
+    int rc = node->backend == &nodei_backend_local
+                 ? nodei_spill_check_tables(node, node->schema, spill, err)
+                 : base_err_set(err, BASE_E_CLOSED, "ownership of the store has changed");
+    if (rc == BASE_OK)
+        rc = lsm_load_commit(load, err);
+    pthread_mutex_unlock(&node->ddl_mutex);
+    return rc;
+}
+
+/* Implements nodei_backend.commit_spill. Other writers wait only for the manifest edit, except that
+ * conditional writes also wait while guards are checked. */
+static int commit_spill(struct node_session *session, struct lsm_spill *spill, struct base_err *err)
+{
+    struct node *node = session->node;
+    const struct lsm_wait wait = nodei_spill_make_wait(session);
+    struct lsm_load *load;
+    if (!spill)
+        return BASE_OK;
+    int rc = nodei_store_enter(session, err);
+    if (rc != BASE_OK)
+        return rc;
+    rc = lsm_load_open(node->store, spill, &load, err);
+    nodei_leave_store(session);
+    if (rc == BASE_OK)
+        rc = lsm_load_write(load, &wait, err);
+    if (rc == BASE_OK) {
+        const uint64_t locks =
+            lock_partitions(session, nodei_spill_has_guards(spill) ? UINT64_MAX : 0);
+        rc = lsm_load_check_guards(load, node_now_s(node), &wait, err);
+        if (rc == BASE_OK)
+            rc = commit_load(node, load, spill, err);
+        unlock_partitions(session, locks);
+    }
+    lsm_load_close(load);
+    return rc;
+}
+
 /* Reads. */
 
 /* Finishes building a materialized view, if necessary, before it is read. The session caches the
@@ -692,6 +738,7 @@ const struct nodei_backend nodei_backend_local = {
     .check_table = check_table,
     .write = write_with_retry,
     .transact = transact,
+    .commit_spill = commit_spill,
     .read = open_read,
     .release_stream = release_read,
     .change = change_schema,

@@ -7,7 +7,8 @@
  * if one of them fails.
  *
  * Invariants:
- *  1. txn->guards holds the offsets of the guarded mutations in the buffer, ascending.
+ *  1. txn->guards holds the offsets of the guarded mutations in the buffer, ascending. A spill
+ *     takes the guards with the mutations (spill.c).
  *  2. A guarded mutation writes one row, or only the static row, and is the transaction's first
  *     write to it. The guard therefore applies to the committed state. */
 #include "base/consistency.h"
@@ -121,7 +122,6 @@ static int write_with_guard(struct node_session *session, const struct base_tabl
                             struct base_err *err)
 {
     struct nodei_txn *txn = &session->txn;
-    const size_t offset = txn->first ? txn->first_mutations.len : txn->buf.len;
     bool written;
     int rc = find_own_write(session, target, &written, err);
     if (rc == BASE_OK && base_array_reserve((void **)&txn->guards, &txn->guard_cap,
@@ -134,7 +134,8 @@ static int write_with_guard(struct node_session *session, const struct base_tabl
     if (txn->guard_count == 0)
         txn->guarded_since_us = node_timestamp(session->node);
     txn->guards_are_local = spec->local_serial && (txn->guard_count == 0 || txn->guards_are_local);
-    txn->guards[txn->guard_count++] = offset;
+    /* The write may have spilled the buffer, so its offset is known only now. */
+    txn->guards[txn->guard_count++] = txn->first ? 0 : txn->buf.len - spec->mutations.len;
     return BASE_OK;
 }
 

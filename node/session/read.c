@@ -165,6 +165,8 @@ int node_read_open(struct node_session *session, const struct base_table *table,
     read->cmd = *cmd;
     if (cmd->now_s == 0)
         read->cmd.now_s = node_now_s(session->node);
+    /* A table that is copied by INSERT ... SELECT would otherwise fill the whole cache. */
+    read->cmd.spares_cache = session->txn.open && !cmd->pkey.len;
     read->row_count = 0;
     do {
         rc = open_stream(read, table, consistency, err);

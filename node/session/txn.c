@@ -5,9 +5,13 @@
  * read and brought up to date with the buffer before each read, so a bulk load that never reads
  * does not pay for it.
  *
+ * In a standalone store, a buffer that is full moves to temporary files, the spill (spill.h). Reads
+ * then merge the spill with the overlay, and COMMIT loads the spill into the store.
+ *
  * Invariants:
  *  1. A savepoint is an offset in the buffer, plus a mark in the overlay once the overlay has
- *     reached that offset. A rollback truncates both and cannot fail.
+ *     reached that offset. A rollback truncates both, discards the later part of the spill, and
+ *     cannot fail.
  *  2. overlay_upto <= buf.len, and it lies on a mutation boundary.
  *  3. `savepoints` is in ascending order of both level and len.
  *  4. A failed apply changes nothing, so COMMIT can be retried.
@@ -20,10 +24,12 @@
 #include "base/row/overwrite/overwrite.h"
 #include "base/schema/schema.h"
 #include "lsm/lsm.h"
+#include "lsm/spill/spill.h"
 #include "node/client.h"
 #include "node/core/core.h"
 #include "node/session/backend.h"
 #include "node/session/session.h"
+#include "node/session/spill.h"
 #include "node/session/write_checks.h"
 
 #include <unistd.h>
@@ -75,21 +81,34 @@ static int copy_first_to_buffer(struct nodei_txn *txn)
     return rc;
 }
 
-/* Empties the buffer. Savepoints remain and move to its start. */
-static void clear_buffer(struct nodei_txn *txn)
+/* Empties the buffer, and frees its memory if that exceeds `keep_bytes`. Savepoints move to its
+ * start, but keep their counts. */
+static void clear_buffer(struct nodei_txn *txn, size_t keep_bytes)
 {
     drop_overlay(txn);
     release_first_write(txn);
-    txn->count = 0;
     txn->guard_count = 0;
     txn->tally = (struct nodei_write_totals){0};
-    txn->durable = false;
-    txn->consistency = BASE_CL_ANY;
-    if (txn->buf.cap > NODEI_KEEP_BYTES)
+    if (txn->buf.cap > keep_bytes)
         base_buf_fini(&txn->buf);
     base_buf_reset(&txn->buf);
     for (size_t i = 0; i < txn->savepoint_count; i++)
-        txn->savepoints[i] = (struct nodei_savepoint){.level = txn->savepoints[i].level};
+        txn->savepoints[i] = (struct nodei_savepoint){.level = txn->savepoints[i].level,
+                                                      .count = txn->savepoints[i].count};
+}
+
+/* Discards all writes, buffered or spilled. Savepoints remain and move to the start. */
+static void discard_writes(struct node_session *session)
+{
+    struct nodei_txn *txn = &session->txn;
+    if (BASE_UNLIKELY(txn->spill != NULL))
+        nodei_spill_rollback(session, 0);
+    clear_buffer(txn, NODEI_KEEP_BYTES);
+    txn->count = 0;
+    txn->durable = txn->stays_in_memory = false;
+    txn->consistency = BASE_CL_ANY;
+    for (size_t i = 0; i < txn->savepoint_count; i++)
+        txn->savepoints[i].count = 0;
 }
 
 /* Passes a write to the backend, and repeats it if the store has changed owners meanwhile. */
@@ -125,12 +144,27 @@ int nodei_write_unguarded(struct node_session *session, const struct base_write 
                                               : nodei_txn_send(session, spec, err);
 }
 
+/* Commits a transaction that has spilled. */
+static int apply_spill(struct node_session *session, struct base_err *err)
+{
+    int rc = nodei_spill_buffer(session, err);
+    if (rc != BASE_OK)
+        return rc;
+    clear_buffer(&session->txn, NODEI_KEEP_BYTES);
+    rc = nodei_spill_commit(session, err);
+    if (rc == BASE_OK)
+        discard_writes(session);
+    return rc;
+}
+
 /* Writes the buffered mutations, and empties the buffer on success. */
 static int apply_buffer(struct node_session *session, struct base_err *err)
 {
     struct nodei_txn *txn = &session->txn;
     if (txn->count == 0)
         return BASE_OK;
+    if (BASE_UNLIKELY(txn->spill != NULL))
+        return apply_spill(session, err);
     const struct base_write spec = {
         .mutations = txn->first ? txn->first_mutations : base_buf_view(&txn->buf),
         .bytes = txn->first,
@@ -140,7 +174,22 @@ static int apply_buffer(struct node_session *session, struct base_err *err)
     const int rc = txn->guard_count ? nodei_write_guarded(session, &spec, err)
                                     : nodei_write_unguarded(session, &spec, err);
     if (rc == BASE_OK)
-        clear_buffer(txn);
+        discard_writes(session);
+    return rc;
+}
+
+/* Spills the buffer if a write of `len` bytes to `table` requires it. */
+static int make_room(struct node_session *session, const struct base_table *table, size_t len,
+                     struct base_err *err)
+{
+    struct nodei_txn *txn = &session->txn;
+    const size_t spill_size = txn->buf.len_max / NODEI_SPILL_DIVISOR;
+    bool has_spilled;
+    if (BASE_LIKELY(!txn->spill && txn->buf.len + len <= spill_size))
+        return BASE_OK;
+    const int rc = nodei_spill_if_needed(session, table, len, &has_spilled, err);
+    if (has_spilled)
+        clear_buffer(txn, 2 * spill_size);
     return rc;
 }
 
@@ -150,8 +199,12 @@ static int buffer_write(struct node_session *session, const struct base_table *t
 {
     struct nodei_txn *txn = &session->txn;
     int rc = copy_first_to_buffer(txn);
-    if (rc == BASE_OK)
-        rc = base_buf_put_slice(&txn->buf, mutations);
+    if (rc != BASE_OK)
+        return nodei_describe_full_buffer(session, rc, err);
+    rc = make_room(session, table, mutations.len, err);
+    if (rc != BASE_OK)
+        return rc;
+    rc = base_buf_put_slice(&txn->buf, mutations);
     if (rc != BASE_OK)
         return nodei_describe_full_buffer(session, rc, err);
     rc = nodei_check_buffered_writes(session, table, consistency, err);
@@ -369,7 +422,7 @@ void node_txn_rollback_to(struct node_session *session, int level)
     struct nodei_txn *txn = &session->txn;
     node_txn_savepoint_release(session, level + 1);
     if (txn->savepoint_count == 0) {
-        clear_buffer(txn);
+        discard_writes(session);
         return;
     }
     const struct nodei_savepoint *mark = &txn->savepoints[txn->savepoint_count - 1];
@@ -380,6 +433,8 @@ void node_txn_rollback_to(struct node_session *session, int level)
     }
     txn->buf.len = mark->len;
     txn->count = mark->count;
+    if (mark->count < txn->spilled_count)
+        nodei_spill_rollback(session, mark->count);
     while (txn->guard_count && txn->guards[txn->guard_count - 1] >= mark->len)
         txn->guard_count--;
     txn->tally = mark->tally;
@@ -402,7 +457,7 @@ void node_txn_end(struct node_session *session)
 {
     struct nodei_txn *txn = &session->txn;
     txn->savepoint_count = 0;
-    clear_buffer(txn);
+    discard_writes(session);
     txn->open = txn->aborted = false;
     node_txn_discard_reads(session);
 }
@@ -484,6 +539,8 @@ int nodei_txn_open_source(struct node_session *session, const struct base_read *
     int rc = update_overlay(txn, err);
     if (rc == BASE_OK)
         rc = lsm_overlay_read(txn->overlay, cmd, out, err);
+    if (rc == BASE_OK && txn->spill)
+        rc = lsm_spill_read(txn->spill, cmd, out, err);
     if (rc == BASE_OK && *out && txn->read_shift_us &&
         base_overwrite_shift(out, txn->read_shift_us) != BASE_OK) {
         (*out)->ops->close(*out);

@@ -8,6 +8,9 @@
  *     a cached result. */
 #include "node/session/write_checks.h"
 
+#include <stdarg.h>
+#include <stdio.h>
+
 #include "base/checksum.h"
 #include "base/consistency.h"
 #include "base/row/mutation.h"
@@ -52,6 +55,21 @@ static int report_cluster_size_exceeded(uint64_t size_max, struct base_err *err)
                         (unsigned long long)(size_max >> 10), SIZE_REMEDY);
 }
 
+int nodei_report_size_exceeded(const struct node *node, struct base_err *err, const char *format,
+                               ...)
+{
+    char cause[256];
+    va_list args;
+    va_start(args, format);
+    vsnprintf(cause, sizeof cause, format, args);
+    va_end(args);
+    return base_err_set(err, BASE_E_LIMIT,
+                        "the transaction is larger than transaction_size_max (%llu KiB) and cannot "
+                        "use temporary files, because %s: %s",
+                        (unsigned long long)(node->settings.transaction_size_max >> 10), cause,
+                        SIZE_REMEDY);
+}
+
 int nodei_describe_full_buffer(const struct node_session *session, int rc, struct base_err *err)
 {
     const struct node *node = session->node;
@@ -63,9 +81,12 @@ int nodei_describe_full_buffer(const struct node_session *session, int rc, struc
      * message must not name it. */
     if (node->coordinator_only || node->foreign)
         return report_cluster_size_exceeded(session->txn.buf.len_max, err);
+    if (!node_is_standalone(node))
+        return nodei_report_size_exceeded(node, err, "the store belongs to a cluster");
     return base_err_set(err, BASE_E_LIMIT,
-                        "the transaction is larger than transaction_size_max (%zu KiB): %s",
-                        session->txn.buf.len_max >> 10, SIZE_REMEDY);
+                        "a single write is larger than transaction_size_max (%zu KiB): write "
+                        "smaller values, or raise the option",
+                        session->txn.buf.len_max >> 10);
 }
 
 /* Partitions. */

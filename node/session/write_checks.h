@@ -13,6 +13,7 @@
 
 struct base_err;
 struct base_table;
+struct node;
 struct node_session;
 struct nodei_availability;
 
@@ -30,6 +31,11 @@ BASE_MUST int nodei_check_buffered_writes(struct node_session *session,
  * both cases: after SQLITE_NOMEM, SQLite would discard the message, roll back, and run the caller's
  * remaining statements in autocommit mode. */
 int nodei_describe_full_buffer(const struct node_session *session, int rc, struct base_err *err);
+
+/* Returns LIMIT for a transaction that has outgrown its buffer and cannot spill (spill.h). The
+ * formatted text completes the sentence "... because". */
+int nodei_report_size_exceeded(const struct node *node, struct base_err *err, const char *format,
+                               ...) __attribute__((format(printf, 3, 4)));
 
 /* Records that a write failed with `rc`, which *err describes, and returns `rc`. If the cause is a
  * limit, memory or unavailability rather than the statement itself, an open logged transaction is

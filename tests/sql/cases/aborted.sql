@@ -1,8 +1,8 @@
--- A transaction that exceeds the size limit fails as a whole. The limit in the message depends on the backend.
+-- A write that exceeds the size limit fails its whole transaction. The limit in the message depends on the backend.
 SELECT ringlet_cql('CREATE KEYSPACE lab WITH replication = {''class'': ''SimpleStrategy'', ''replication_factor'': 1}');
 CREATE VIRTUAL TABLE t USING ringlet(keyspace='lab', k INT, c INT, v BLOB, PRIMARY KEY (k, c));
-CREATE VIEW large AS WITH RECURSIVE n(i) AS (SELECT 100 UNION ALL SELECT i + 1 FROM n WHERE i < 170)
-    SELECT 1, i, zeroblob(1000000) FROM n;
+CREATE VIEW large AS WITH RECURSIVE n(i) AS (SELECT 100 UNION ALL SELECT i + 1 FROM n WHERE i < 102)
+    SELECT 1, i, zeroblob(iif(i = 102, 70000000, 1)) FROM n;
 BEGIN;
 INSERT INTO t VALUES (1, 1, x'00');
 SAVEPOINT s;

@@ -13,7 +13,7 @@ STARTUP_TIMEOUT_S = 60
 class Standalone:
     """The fuzzer's process owns the store, which lies beside the database file. Reopening restarts the store."""
 
-    transactional_tables = materialized_views = True
+    transactional_tables = materialized_views = counters = True
     is_remote = False
 
     def __init__(self, options, scratch):
@@ -38,6 +38,15 @@ class Standalone:
 
     def close(self):
         pass
+
+
+class Spilling(Standalone):
+    """A store whose transactions move to temporary files after a few rows. Some kinds of table rule that out."""
+
+    transactional_tables = materialized_views = counters = False
+
+    def prepare_connection(self, connection):
+        connection.execute("SELECT ringlet_open(?, 'transaction_size_max=1KiB')", (self.node,)).fetchall()
 
 
 class Shared(Standalone):
@@ -144,4 +153,5 @@ class ExistingServer(Shared):
         pass  # The native protocol has no such commands.
 
 
-BACKENDS = {"standalone": Standalone, "second-process": SecondProcess, "http": Http, "cassandra": Cassandra}
+BACKENDS = {"standalone": Standalone, "second-process": SecondProcess, "http": Http, "cassandra": Cassandra,
+            "spilling": Spilling}

@@ -164,7 +164,7 @@ class Schema:
         self.add_table(PLAIN, partition=[Column("p", INT, MANY_KEYS)])
         if features.transactional_tables and rng.random() < 0.5:
             self.add_table(TRANSACTIONAL, like=rng.choice([None, self.add_table(TRANSACTIONAL)]))
-        if rng.random() < 0.4:
+        if rng.random() < 0.4 and features.counters:
             self.add_table(COUNTERS, like=self.add_table(COUNTERS))
         if rng.random() < 0.4:
             self.add_table(STATIC)

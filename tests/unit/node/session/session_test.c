@@ -368,6 +368,8 @@ START_TEST(transactions_have_a_limit)
     fixture.node->settings.transaction_size_max = 64 << 10;
     struct node_session *session;
     OK(node_session_new(fixture.node, &session, &fixture.err));
+    fixture_cql("CREATE MATERIALIZED VIEW lab.by_ts AS SELECT * FROM lab.readings WHERE sensor IS "
+                "NOT NULL AND ts IS NOT NULL PRIMARY KEY (ts, sensor)"); /* prevents spilling */
     OK(node_txn_begin(session, &fixture.err));
     OK(node_txn_savepoint(session, 0, &fixture.err));
     int rc = 0, n = 0;
@@ -429,6 +431,28 @@ static bool always(void *ctx)
     ++*(int *)ctx;
     return true;
 }
+
+START_TEST(an_interrupted_commit_of_a_spill_can_be_retried)
+{
+    struct node_session *session;
+    int asked = 0;
+    fixture.node->settings.transaction_size_max = 64 << 10;
+    OK(node_session_new(fixture.node, &session, &fixture.err));
+    OK(node_txn_begin(session, &fixture.err));
+    for (int i = 0; i < 5000; i++)
+        OK(fixture_write(session, "s1", i, i));
+    ck_assert_ptr_nonnull(session->txn.spill);
+    node_session_on_interrupt(session, always, &asked);
+    FAILS(BASE_E_INTERRUPTED, node_txn_apply(session, &fixture.err));
+    node_session_on_interrupt(session, NULL, NULL);
+    ck_assert_int_eq(fixture_count(fixture.session), 0);
+    ck_assert_int_eq(fixture_count(session), 5000);
+    OK(node_txn_apply(session, &fixture.err));
+    node_txn_end(session);
+    ck_assert_int_eq(fixture_count(fixture.session), 5000);
+    node_session_free(session);
+}
+END_TEST
 
 START_TEST(interrupts_end_long_reads)
 {
@@ -567,6 +591,7 @@ int main(void)
     tcase_add_test(tc, transactions_have_a_limit);
     tcase_add_test(tc, committed_survives_open_does_not);
     tcase_add_test(tc, keyspaces_without_durable_writes_survive_a_clean_stop);
+    tcase_add_test(tc, an_interrupted_commit_of_a_spill_can_be_retried);
     tcase_add_test(tc, interrupts_end_long_reads);
     tcase_add_test(tc, levels_are_checked);
     tcase_add_test(tc, tables_come_and_go_under_readers);

@@ -1,0 +1,453 @@
+/* The spilled writes of a transaction (lsm/spill/spill.h): an external merge sort whose runs are
+ * SSTables. Timestamps decide between mutations, so the order of the runs does not matter.
+ *
+ * Invariants:
+ *  1. All mutations of a run lie on the same side of every position to which the caller can still
+ *     roll back. A rollback therefore only discards whole runs.
+ *  2. Merges keep all tombstones and expired cells, because they may shadow data in the store.
+ *  3. An open source holds references to its SSTables and to the spill, which owns their cache. */
+#include "lsm/spill/spill.h"
+
+#include "base/compress.h"
+#include "base/row/mutation.h"
+#include "base/row/read.h"
+#include "lsm/compaction/compaction.h"
+#include "lsm/memtable/memtable.h"
+#include "lsm/spill/temp_file.h"
+
+/* The number of runs of one level that are merged into one of the next. A wide merge rewrites the
+ * data least often. A narrow one leaves fewer runs for each read to search, and the narrowest saves
+ * file descriptors once there are RUNS_MANY runs. */
+enum { FAN_IN_WIDE = 16, FAN_IN_READ = 4, FAN_IN_MANY = 2, RUNS_MANY = 64 };
+enum { STEP_BYTES = 1 << 20 }; /* bytes merged between checks for an interrupt */
+#define RUN_NAME "(temporary file of a transaction)" /* stands for the path in error messages */
+
+/* The staged mutations of one future run. */
+struct stage {
+    struct base_uuid table_id;
+    enum lsm_guard guard;
+    struct lsmi_memtable *memtable;
+};
+
+struct lsm_spill {
+    unsigned refs; /* one for the writer and one for each open source */
+    struct base_fs *fs;
+    struct base_random *random;
+    struct lsmi_cache *cache;
+    struct stage *stages;
+    size_t stage_count, stage_cap;
+    struct lsm_spill_run *runs;
+    size_t run_count, run_cap;
+    bool was_read; /* since the last lsm_spill_compact */
+    char dir[];    /* where files are created */
+};
+
+static const struct base_merge_options keep_everything = {
+    .keep_tombstones = true,
+    .purge = {.now_s = INT64_MIN, .gc_before_s = INT64_MIN, .purgeable_ts = INT64_MIN},
+};
+
+struct lsm_spill *lsm_spill_new(const struct lsm_spill_options *options)
+{
+    const size_t dir_size = strlen(options->store_dir) + sizeof "/sst";
+    struct lsm_spill *spill = calloc(1, sizeof *spill + dir_size);
+    if (!spill || !(spill->cache = lsmi_cache_new(options->cache_size_max))) {
+        free(spill);
+        return NULL;
+    }
+    spill->refs = 1;
+    spill->fs = options->fs;
+    spill->random = options->random;
+    snprintf(spill->dir, dir_size, "%s/sst", options->store_dir);
+    return spill;
+}
+
+static void drop_reference(struct lsm_spill *spill)
+{
+    if (--spill->refs > 0)
+        return;
+    lsmi_cache_free(spill->cache);
+    free(spill->stages);
+    free(spill->runs);
+    free(spill);
+}
+
+static void remove_run(struct lsm_spill *spill, size_t index)
+{
+    lsmi_sst_release(spill->runs[index].sstable);
+    spill->runs[index] = spill->runs[--spill->run_count];
+}
+
+void lsm_spill_rollback(struct lsm_spill *spill, uint64_t position)
+{
+    while (spill->stage_count)
+        lsmi_memtable_release(spill->stages[--spill->stage_count].memtable);
+    for (size_t i = spill->run_count; i-- > 0;)
+        if (spill->runs[i].position >= position)
+            remove_run(spill, i);
+}
+
+void lsm_spill_release(struct lsm_spill *spill)
+{
+    if (!spill)
+        return;
+    lsm_spill_rollback(spill, 0);
+    drop_reference(spill);
+}
+
+const struct lsm_spill_run *lsm_spill_get_runs(const struct lsm_spill *spill, size_t *count)
+{
+    *count = spill->run_count;
+    return spill->runs;
+}
+
+/* Writing runs. */
+
+/* Opens the SSTable in `temp` and appends it as a run. `run` supplies the guard, position and
+ * level. */
+static int append_run(struct lsm_spill *spill, struct lsmi_temp_file *temp,
+                      struct lsm_spill_run run, struct base_err *err)
+{
+    if (base_array_reserve((void **)&spill->runs, &spill->run_cap, spill->run_count + 1,
+                           sizeof *spill->runs) != BASE_OK)
+        return base_err_no_memory(err, NULL);
+    int rc = lsmi_sst_open(&temp->fs, RUN_NAME, spill->cache, &run.sstable, err);
+    if (rc != BASE_OK)
+        return rc;
+    run.table_id = lsmi_sst_info(run.sstable)->table_id;
+    run.file = temp->file;
+    spill->runs[spill->run_count++] = run;
+    return BASE_OK;
+}
+
+int lsm_spill_add_run(struct lsm_spill *spill, struct base_file *file, enum lsm_guard guard,
+                      struct base_err *err)
+{
+    struct lsmi_temp_file *temp = lsmi_temp_file_wrap(file);
+    const int rc = temp ? append_run(spill, temp, (struct lsm_spill_run){.guard = guard}, err)
+                        : base_err_no_memory(err, NULL);
+    lsmi_temp_file_release(temp);
+    return rc;
+}
+
+static struct lsmi_sst_params make_run_params(struct lsmi_temp_file *temp,
+                                              struct base_uuid table_id)
+{
+    return (struct lsmi_sst_params){.fs = &temp->fs,
+                                    .path = RUN_NAME,
+                                    .table_id = table_id,
+                                    .table_name = "",
+                                    .compressor = BASE_COMPRESS_LZ4,
+                                    .bloom_fp_chance = 0.01};
+}
+
+/* Returns the memtable for these mutations, creating it on first use, or NULL if memory runs
+ * out. */
+static struct lsmi_memtable *get_stage(struct lsm_spill *spill, struct base_uuid table_id,
+                                       enum lsm_guard guard)
+{
+    for (size_t i = spill->stage_count; i-- > 0;)
+        if (spill->stages[i].guard == guard && base_uuid_equal(spill->stages[i].table_id, table_id))
+            return spill->stages[i].memtable;
+    if (base_array_reserve((void **)&spill->stages, &spill->stage_cap, spill->stage_count + 1,
+                           sizeof *spill->stages) != BASE_OK)
+        return NULL;
+    struct lsmi_memtable *memtable = lsmi_memtable_new(1, NULL);
+    if (memtable)
+        spill->stages[spill->stage_count++] = (struct stage){table_id, guard, memtable};
+    return memtable;
+}
+
+int lsm_spill_stage(struct lsm_spill *spill, const struct base_mutation *m, enum lsm_guard guard,
+                    struct base_err *err)
+{
+    struct lsmi_memtable *memtable = get_stage(spill, m->table_id, guard);
+    return memtable ? lsmi_memtable_apply(memtable, m, err) : base_err_no_memory(err, NULL);
+}
+
+static int copy_source(struct base_source *source, struct lsmi_sst_writer *writer,
+                       struct base_err *err)
+{
+    struct base_partition partition;
+    struct base_item item;
+    int rc;
+    while ((rc = source->ops->partition(source, &partition, err)) == BASE_OK &&
+           partition.pkey.len) {
+        rc = lsmi_sst_writer_partition(writer, &partition, err);
+        while (rc == BASE_OK && (rc = source->ops->next(source, &item, err)) == BASE_OK &&
+               item.kind != BASE_ITEM_END)
+            rc = lsmi_sst_writer_item(writer, &item, err);
+        if (rc != BASE_OK)
+            break;
+    }
+    return rc;
+}
+
+/* Copies the memtable through a merge, which drops the data that its own tombstones shadow. */
+static int copy_memtable(struct lsmi_memtable *memtable, struct lsmi_sst_writer *writer,
+                         struct base_err *err)
+{
+    struct base_read cmd = BASE_READ_INIT;
+    struct lsmi_mt_source rows = {0};
+    struct base_source *source = &rows.source, *merge;
+    cmd.slices = base_slices_all;
+    const bool has_data = lsmi_mt_source_init(&rows, memtable, &cmd);
+    int rc = base_merge_open(&source, has_data ? 1 : 0, &keep_everything, &merge, err);
+    if (rc == BASE_OK) {
+        rc = copy_source(merge, writer, err);
+        merge->ops->close(merge);
+    }
+    lsmi_mt_source_fini(&rows);
+    return rc;
+}
+
+static int write_stage(struct lsm_spill *spill, const struct stage *stage, uint64_t position,
+                       struct base_err *err)
+{
+    struct lsmi_temp_file *temp;
+    struct lsmi_sst_writer *writer;
+    struct lsm_sstable_info info;
+    uint64_t row_count;
+    int rc = lsmi_temp_file_create(spill->fs, spill->random, spill->dir, &temp, err);
+    if (rc != BASE_OK)
+        return rc;
+    struct lsmi_sst_params params = make_run_params(temp, stage->table_id);
+    lsmi_memtable_count(stage->memtable, &params.partition_count_hint, &row_count);
+    rc = lsmi_sst_writer_open(&params, &writer, err);
+    if (rc == BASE_OK)
+        rc = copy_memtable(stage->memtable, writer, err);
+    if (rc == BASE_OK && (rc = lsmi_sst_writer_finish(writer, &info, err)) == BASE_OK)
+        writer = NULL;
+    if (rc == BASE_OK && info.partition_count > 0)
+        rc = append_run(spill, temp,
+                        (struct lsm_spill_run){.guard = stage->guard, .position = position}, err);
+    lsmi_sst_writer_abort(writer);
+    lsmi_temp_file_release(temp);
+    return rc;
+}
+
+int lsm_spill_flush(struct lsm_spill *spill, uint64_t position, struct base_err *err)
+{
+    int rc = BASE_OK;
+    while (rc == BASE_OK && spill->stage_count) {
+        const struct stage *stage = &spill->stages[--spill->stage_count];
+        rc = write_stage(spill, stage, position, err);
+        lsmi_memtable_release(stage->memtable);
+    }
+    return rc;
+}
+
+/* Merging runs. */
+
+int lsmi_spill_check_interrupt(const struct lsm_wait *wait, struct base_err *err)
+{
+    return !wait || !wait->keep_going || wait->keep_going(wait->ctx, 0)
+               ? BASE_OK
+               : base_err_set(err, BASE_E_INTERRUPTED, "interrupted; nothing was written");
+}
+
+/* Merges the SSTables into a new one. The other parameters are those of lsmi_spill_write_table. */
+static int merge_sstables(struct lsm_sstable *const *inputs, size_t count,
+                          const struct lsmi_sst_params *out, struct lsmi_sink *index,
+                          const struct lsm_wait *wait, bool *is_empty, struct base_err *err)
+{
+    const struct lsmi_compaction_config config = {.out = *out,
+                                                  .inputs = inputs,
+                                                  .input_count = count,
+                                                  .now_s = INT64_MIN,
+                                                  .gc_before_s = INT64_MIN,
+                                                  .extra_sink = index};
+    struct lsmi_compaction *compaction;
+    struct lsm_sstable_info info = {0};
+    int rc = lsmi_compaction_open(&config, &compaction, err);
+    for (bool done = false; rc == BASE_OK && !done;)
+        if ((rc = lsmi_spill_check_interrupt(wait, err)) == BASE_OK)
+            rc = lsmi_compaction_step(compaction, STEP_BYTES, &done, &info, err);
+    lsmi_compaction_close(compaction);
+    *is_empty = info.partition_count == 0;
+    return rc;
+}
+
+int lsmi_spill_write_table(struct lsm_spill *spill, const struct lsmi_sst_params *out,
+                           struct lsmi_sink *index, const struct lsm_wait *wait, bool *is_empty,
+                           struct base_err *err)
+{
+    struct lsm_sstable **inputs = malloc((spill->run_count + 1) * sizeof *inputs);
+    size_t count = 0;
+    if (!inputs)
+        return base_err_no_memory(err, NULL);
+    for (size_t i = 0; i < spill->run_count; i++)
+        if (base_uuid_equal(spill->runs[i].table_id, out->table_id))
+            inputs[count++] = spill->runs[i].sstable;
+    const int rc = merge_sstables(inputs, count, out, index, wait, is_empty, err);
+    free(inputs);
+    return rc;
+}
+
+/* Replaces the runs with these ascending indexes by their merge. */
+static int merge_runs(struct lsm_spill *spill, const size_t *chosen, size_t count,
+                      const struct lsm_wait *wait, struct base_err *err)
+{
+    struct lsm_sstable *inputs[FAN_IN_WIDE];
+    struct lsm_spill_run merged = spill->runs[chosen[0]];
+    struct lsmi_temp_file *temp;
+    bool is_empty;
+    merged.level++;
+    for (size_t i = 0; i < count; i++) {
+        const struct lsm_spill_run *run = &spill->runs[chosen[i]];
+        inputs[i] = run->sstable;
+        merged.position = run->position < merged.position ? run->position : merged.position;
+    }
+    int rc = lsmi_temp_file_create(spill->fs, spill->random, spill->dir, &temp, err);
+    if (rc != BASE_OK)
+        return rc;
+    const struct lsmi_sst_params params = make_run_params(temp, merged.table_id);
+    rc = merge_sstables(inputs, count, &params, NULL, wait, &is_empty, err);
+    if (rc == BASE_OK && !is_empty)
+        rc = append_run(spill, temp, merged, err);
+    lsmi_temp_file_release(temp);
+    while (rc == BASE_OK && count > 0)
+        remove_run(spill, chosen[--count]);
+    return rc;
+}
+
+static bool can_merge(const struct lsm_spill_run *a, const struct lsm_spill_run *b,
+                      const uint64_t *savepoints, size_t savepoint_count)
+{
+    if (a->level != b->level || a->guard != b->guard || !base_uuid_equal(a->table_id, b->table_id))
+        return false;
+    for (size_t i = 0; i < savepoint_count; i++)
+        if ((a->position < savepoints[i]) != (b->position < savepoints[i]))
+            return false;
+    return true;
+}
+
+/* Stores the ascending indexes of the runs to merge next in `chosen`, and returns their number, or
+ * 0 if no merge is due. */
+static size_t choose_runs(const struct lsm_spill *spill, const uint64_t *savepoints,
+                          size_t savepoint_count, size_t chosen[FAN_IN_WIDE])
+{
+    const size_t fan_in = spill->run_count >= RUNS_MANY ? FAN_IN_MANY
+                          : spill->was_read             ? FAN_IN_READ
+                                                        : FAN_IN_WIDE;
+    for (size_t first = 0; first < spill->run_count; first++) {
+        size_t count = 0;
+        for (size_t i = first; i < spill->run_count && count < FAN_IN_WIDE; i++)
+            if (can_merge(&spill->runs[first], &spill->runs[i], savepoints, savepoint_count))
+                chosen[count++] = i;
+        if (count >= fan_in)
+            return count;
+    }
+    return 0;
+}
+
+int lsm_spill_compact(struct lsm_spill *spill, const uint64_t *savepoints, size_t savepoint_count,
+                      const struct lsm_wait *wait, struct base_err *err)
+{
+    size_t chosen[FAN_IN_WIDE], count;
+    int rc = BASE_OK;
+    while (rc == BASE_OK && (count = choose_runs(spill, savepoints, savepoint_count, chosen)) > 0)
+        rc = merge_runs(spill, chosen, count, wait, err);
+    spill->was_read = false;
+    return rc;
+}
+
+/* Reading. */
+
+struct spill_source {
+    struct base_source source;
+    struct lsm_spill *spill;
+    struct base_source *merge;
+    size_t run_count;
+    struct lsmi_sst_source runs[];
+};
+
+static int read_partition(struct base_source *base, struct base_partition *out,
+                          struct base_err *err)
+{
+    struct base_source *merge = BASE_CONTAINER(base, struct spill_source, source)->merge;
+    return merge->ops->partition(merge, out, err);
+}
+
+static int read_item(struct base_source *base, struct base_item *out, struct base_err *err)
+{
+    struct base_source *merge = BASE_CONTAINER(base, struct spill_source, source)->merge;
+    return merge->ops->next(merge, out, err);
+}
+
+static void close_source(struct base_source *base)
+{
+    struct spill_source *s = BASE_CONTAINER(base, struct spill_source, source);
+    if (s->merge)
+        s->merge->ops->close(s->merge);
+    for (size_t i = 0; i < s->run_count; i++)
+        lsmi_sst_source_fini(&s->runs[i]);
+    drop_reference(s->spill);
+    free(s);
+}
+
+static bool may_have_data(const struct lsm_spill_run *run, const struct base_read *cmd)
+{
+    return base_uuid_equal(run->table_id, cmd->table_id) &&
+           (!cmd->pkey.len || lsmi_sst_may_contain(run->sstable, cmd->pkey));
+}
+
+/* Opens s->merge over `other` and the runs from index `first` on. Takes ownership of `other`. */
+static int open_merge(struct spill_source *s, size_t first, const struct base_read *cmd,
+                      struct base_source *other, struct base_err *err)
+{
+    const struct lsm_spill *spill = s->spill;
+    struct base_source **sources = malloc((spill->run_count + 1) * sizeof *sources);
+    struct base_merge_options options = keep_everything;
+    size_t count = 0;
+    int rc = BASE_OK;
+    if (!sources) {
+        other->ops->close(other);
+        return base_err_no_memory(err, NULL);
+    }
+    options.reversed = cmd->reversed;
+    sources[count++] = other;
+    for (size_t i = first; rc == BASE_OK && i < spill->run_count; i++) {
+        if (!may_have_data(&spill->runs[i], cmd))
+            continue;
+        struct lsmi_sst_source *run = &s->runs[s->run_count++];
+        rc = lsmi_sst_source_init(run, spill->runs[i].sstable, cmd, err);
+        if (rc == BASE_OK)
+            sources[count++] = &run->source;
+    }
+    if (rc == BASE_OK)
+        rc = base_merge_open(sources, count, &options, &s->merge, err);
+    else
+        for (size_t i = 0; i < count; i++)
+            sources[i]->ops->close(sources[i]);
+    free(sources);
+    return rc;
+}
+
+int lsm_spill_read(struct lsm_spill *spill, const struct base_read *cmd,
+                   struct base_source **source, struct base_err *err)
+{
+    static const struct base_source_ops ops = {read_partition, read_item, close_source};
+    struct base_source *other = *source;
+    size_t first = 0;
+    while (first < spill->run_count && !may_have_data(&spill->runs[first], cmd))
+        first++;
+    if (first == spill->run_count)
+        return BASE_OK;
+    spill->was_read = true;
+    *source = NULL;
+    struct spill_source *s = calloc(1, sizeof *s + (spill->run_count - first) * sizeof *s->runs);
+    if (!s) {
+        other->ops->close(other);
+        return base_err_no_memory(err, NULL);
+    }
+    s->source.ops = &ops;
+    s->spill = spill;
+    spill->refs++;
+    const int rc = open_merge(s, first, cmd, other, err);
+    if (rc == BASE_OK)
+        *source = &s->source;
+    else
+        close_source(&s->source);
+    return rc;
+}

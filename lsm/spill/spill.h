@@ -1,0 +1,100 @@
+/* A spill holds the writes of a transaction that has outgrown memory, as sorted runs in temporary
+ * files (docs/decisions/0058-bulk-loads.md). The writer can read them and roll them back, and a
+ * load (lsm_load_open in lsm/lsm.h) commits them.
+ *
+ * A spill belongs to no store, so any process can build one. Its files have no names and never
+ * change: the system frees them when the last process closes them, and a forked child can continue
+ * with its copy of the spill.
+ *
+ * A position is a number that the caller assigns to its writes, in ascending order, such as the
+ * count of earlier mutations. A spill and its sources are not thread-safe. */
+#ifndef LSM_SPILL_SPILL_H
+#define LSM_SPILL_SPILL_H
+
+#include "base/bytes.h"
+
+struct base_err;
+struct base_file;
+struct base_fs;
+struct base_mutation;
+struct base_random;
+struct base_read;
+struct base_source;
+struct lsm_spill;
+struct lsm_sstable;
+struct lsm_wait;
+
+/* What must be absent from the store when a mutation is committed. */
+enum lsm_guard {
+    LSM_GUARD_NONE,
+    LSM_GUARD_ROWS,   /* its rows */
+    LSM_GUARD_STATIC, /* the static row of its partition */
+    LSM_GUARD_COUNT
+};
+
+struct lsm_spill_options {
+    struct base_fs *fs;
+    struct base_random *random;
+    /* The store's directory; copied. A file has a name there only for a moment after its creation.
+     * If the process dies at that moment, the next lsm_open removes the file. */
+    const char *store_dir;
+    size_t cache_size_max; /* bytes of blocks and Bloom filters that reads may cache */
+};
+
+/* A run is an SSTable with mutations of one table that have the same guard. */
+struct lsm_spill_run {
+    struct base_uuid table_id;
+    enum lsm_guard guard;
+    struct base_file *file;      /* owned by the spill */
+    struct lsm_sstable *sstable; /* likewise; reads `file` */
+    uint64_t position;           /* of its earliest mutations */
+    unsigned level;              /* 0, or 1 + the highest level of the runs merged into it */
+};
+
+/* Returns an empty spill, or NULL if memory runs out. */
+struct lsm_spill *lsm_spill_new(const struct lsm_spill_options *options);
+/* Discards the spill, which may be NULL. Open sources stay valid. */
+void lsm_spill_release(struct lsm_spill *spill);
+
+/* Copies a mutation into memory, where it waits for lsm_spill_flush and is not yet readable. */
+BASE_MUST int lsm_spill_stage(struct lsm_spill *spill, const struct base_mutation *m,
+                              enum lsm_guard guard, struct base_err *err);
+/* Writes the staged mutations as runs at `position`. After a failure, some of the runs may exist,
+ * and lsm_spill_rollback removes them. */
+BASE_MUST int lsm_spill_flush(struct lsm_spill *spill, uint64_t position, struct base_err *err);
+/* Merges runs, so that their number grows only with the logarithm of the spill's size. `savepoints`
+ * holds, in ascending order, the `count` positions to which the caller may still roll back; runs on
+ * different sides of one are not merged. `wait` may be NULL. A failure loses no data. */
+BASE_MUST int lsm_spill_compact(struct lsm_spill *spill, const uint64_t *savepoints, size_t count,
+                                const struct lsm_wait *wait, struct base_err *err);
+/* Discards the staged mutations and the runs at or after `position`. Open sources stay valid. */
+void lsm_spill_rollback(struct lsm_spill *spill, uint64_t position);
+
+/* Replaces *source, which yields the writer's other uncommitted data for `cmd`, with its merge with
+ * the runs, including tombstones. `cmd` must outlive the source. On failure *source is closed and
+ * set to NULL. */
+BASE_MUST int lsm_spill_read(struct lsm_spill *spill, const struct base_read *cmd,
+                             struct base_source **source, struct base_err *err);
+
+/* Returns the runs, in no particular order. The array is valid until the spill changes. */
+const struct lsm_spill_run *lsm_spill_get_runs(const struct lsm_spill *spill, size_t *count);
+/* Adds a run that another process has written. Takes ownership of `file`, even on failure. Returns
+ * CORRUPT if it is not an SSTable. */
+BASE_MUST int lsm_spill_add_run(struct lsm_spill *spill, struct base_file *file,
+                                enum lsm_guard guard, struct base_err *err);
+
+/* For use inside lsm/. */
+
+struct lsmi_sink;
+struct lsmi_sst_params;
+
+/* Merges all runs of the table out->table_id into a new SSTable, and passes its contents to `index`
+ * too unless that is NULL. Nothing expires, and no tombstone is purged. Sets *is_empty if no data
+ * remained, in which case there is no file. A failure leaves no file either. */
+BASE_MUST int lsmi_spill_write_table(struct lsm_spill *spill, const struct lsmi_sst_params *out,
+                                     struct lsmi_sink *index, const struct lsm_wait *wait,
+                                     bool *is_empty, struct base_err *err);
+/* Returns INTERRUPTED if `wait`, which may be NULL, asks to stop. */
+BASE_MUST int lsmi_spill_check_interrupt(const struct lsm_wait *wait, struct base_err *err);
+
+#endif

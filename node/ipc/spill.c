@@ -1,0 +1,144 @@
+/* NODEI_REQUEST_COMMIT_SPILL: a client process commits a transaction that it has spilled to
+ * temporary files (node/session/spill.h).
+ *
+ * The files have no names, so the client passes their descriptors. After the request it sends one
+ * message for each run on the connection's socket: a byte with the run's guard, and the descriptor.
+ * Anything further on the socket, including its end, asks the owner to abandon the commit. The
+ * client still waits for the response, so that it knows the outcome, and then discards the
+ * connection. */
+#include <errno.h>
+#include <poll.h>
+#include <sys/socket.h>
+#include <unistd.h>
+
+#include "base/fs.h"
+#include "lsm/spill/spill.h"
+#include "node/client.h"
+#include "node/ipc/channel.h"
+#include "node/ipc/ipc_private.h"
+#include "node/os/os.h"
+#include "node/session/spill.h"
+
+/* A message of one byte and one descriptor. */
+struct run_message {
+    struct msghdr header;
+    struct iovec part;
+    uint8_t guard;
+    _Alignas(struct cmsghdr) char control[CMSG_SPACE(sizeof(int))];
+};
+
+static void init_message(struct run_message *m)
+{
+    memset(m, 0, sizeof *m);
+    m->part = (struct iovec){&m->guard, 1};
+    m->header = (struct msghdr){.msg_iov = &m->part,
+                                .msg_iovlen = 1,
+                                .msg_control = m->control,
+                                .msg_controllen = CMSG_LEN(sizeof(int))};
+}
+
+/* The owner's side. */
+
+static int receive_run(int socket, struct lsm_spill *spill, struct base_err *err)
+{
+    struct run_message m;
+    struct base_file *file;
+    ssize_t len;
+    int fd = -1;
+    init_message(&m);
+    do
+        len = recvmsg(socket, &m.header, MSG_CMSG_CLOEXEC);
+    while (len < 0 && errno == EINTR);
+    const struct cmsghdr *head = len == 1 ? CMSG_FIRSTHDR(&m.header) : NULL;
+    if (head && head->cmsg_type == SCM_RIGHTS && head->cmsg_len == CMSG_LEN(sizeof fd))
+        memcpy(&fd, CMSG_DATA(head), sizeof fd);
+    if (fd < 0)
+        return base_err_set(err, BASE_E_LIMIT,
+                            "process %ld, which owns the data directory, did not receive the "
+                            "transaction's temporary files; check its limit on open files",
+                            (long)getpid());
+    if (m.guard >= LSM_GUARD_COUNT) {
+        close(fd);
+        return base_err_set(err, BASE_E_CORRUPT, "commit: malformed request");
+    }
+    const int rc = nodei_file_from_descriptor(fd, "a temporary file", &file, err);
+    return rc == BASE_OK ? lsm_spill_add_run(spill, file, (enum lsm_guard)m.guard, err) : rc;
+}
+
+/* Returns true if the client has cancelled the commit or has exited. */
+static bool is_cancelled(void *ctx)
+{
+    struct pollfd socket = {.fd = ((struct nodei_handler *)ctx)->socket, .events = POLLIN};
+    return poll(&socket, 1, 0) > 0;
+}
+
+int nodei_handle_commit_spill(struct nodei_handler *handler, struct base_reader *in,
+                              struct base_err *err)
+{
+    uint64_t run_count;
+    if (!base_get_varint(in, &run_count))
+        return base_err_set(err, BASE_E_CORRUPT, "commit: truncated request");
+    if (!handler->backend->commit_spill)
+        return base_err_set(err, BASE_E_VERSION, "a member of a cluster cannot commit a spill");
+    if (run_count == 0)
+        return BASE_OK;
+    struct lsm_spill *spill = nodei_spill_new(handler->node);
+    int rc = spill ? BASE_OK : base_err_no_memory(err, "commit");
+    for (uint64_t i = 0; rc == BASE_OK && i < run_count; i++)
+        rc = receive_run(handler->socket, spill, err);
+    node_session_on_interrupt(handler->session, is_cancelled, handler);
+    if (rc == BASE_OK)
+        rc = handler->backend->commit_spill(handler->session, spill, err);
+    node_session_on_interrupt(handler->session, NULL, NULL);
+    lsm_spill_release(spill);
+    return rc;
+}
+
+/* The client's side. */
+
+static bool send_run(int socket, const struct lsm_spill_run *run)
+{
+    struct run_message m;
+    const int fd = nodei_file_get_descriptor(run->file);
+    ssize_t len;
+    init_message(&m);
+    m.guard = (uint8_t)run->guard;
+    struct cmsghdr *head = (struct cmsghdr *)(void *)m.control;
+    head->cmsg_level = SOL_SOCKET;
+    head->cmsg_type = SCM_RIGHTS;
+    head->cmsg_len = CMSG_LEN(sizeof fd);
+    memcpy(CMSG_DATA(head), &fd, sizeof fd);
+    do
+        len = sendmsg(socket, &m.header, MSG_NOSIGNAL);
+    while (len < 0 && errno == EINTR);
+    return len == 1;
+}
+
+struct commit_wait {
+    struct node_session *session;
+    int socket;
+    bool is_cancelled;
+};
+
+/* Passes an interrupt on to the owner, and keeps waiting for the response. */
+static bool forward_interrupt(void *ctx)
+{
+    struct commit_wait *wait = ctx;
+    if (!wait->is_cancelled && nodei_interrupted(wait->session))
+        wait->is_cancelled = send(wait->socket, "", 1, MSG_NOSIGNAL | MSG_DONTWAIT) == 1;
+    return true;
+}
+
+int nodei_send_spill(struct node_session *session, struct nodei_channel *channel,
+                     const struct lsm_spill *spill, struct base_buf *response, struct base_err *err)
+{
+    struct commit_wait wait = {.session = session, .socket = channel->socket};
+    const struct nodei_wait_policy policy = {forward_interrupt, &wait};
+    size_t count = 0;
+    const struct lsm_spill_run *runs = spill ? lsm_spill_get_runs(spill, &count) : NULL;
+    /* If a run cannot be sent, the owner has exited or will report that the run is missing. */
+    for (size_t i = 0; i < count && send_run(channel->socket, &runs[i]); i++)
+        continue;
+    base_buf_reset(response);
+    return nodei_channel_receive(channel, response, &policy, err);
+}
