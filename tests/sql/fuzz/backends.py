@@ -5,7 +5,7 @@ import subprocess
 import sys
 import time
 
-from script import KEYSPACE, NODE
+from script import DEFAULT_KEYSPACE, KEYSPACE, NODE
 
 STARTUP_TIMEOUT_S = 60
 
@@ -58,7 +58,8 @@ class Shared(Standalone):
         pass
 
     def end_history(self, connect):
-        connect().execute(f"SELECT ringlet_cql('DROP KEYSPACE IF EXISTS {self.keyspace}')").fetchall()
+        for keyspace in [self.keyspace] + [DEFAULT_KEYSPACE] * (not self.is_remote):
+            connect().execute(f"SELECT ringlet_cql('DROP KEYSPACE IF EXISTS {keyspace}')").fetchall()
 
     def prepare_connection(self, connection):
         connection.execute("SELECT ringlet_connect(?)", (self.node,)).fetchall()

@@ -16,9 +16,12 @@ REFUSAL = re.compile("|".join([
     "SQLite does not report to a virtual table",  # It hides the collation of some comparisons.
     "with a number in a row-value IN",  # SQLite would retest the term with the wrong affinity.
     "treated it as a rowid table",  # SQLite 3.40 compiled UPDATE or DELETE with LIMIT before it knew the table.
+    "cannot also insert into an ordinary table",  # A transaction has ON CONFLICT ABORT and a transactional table.
+    "sees only after COMMIT",  # CQL uses the name of a table that the transaction has dropped or renamed.
 ]))
 # The errors that the reference may report. Any other means that the generator wrote an invalid statement.
-EXPECTED_ERROR = re.compile("constraint failed|user-defined function raised|rejected value")
+EXPECTED_ERROR = re.compile("constraint failed|user-defined function raised|rejected value|"
+                            "already exists|already another table")
 MATERIALIZED_VIEW = re.compile(r"\bm0\b")  # The name that schema.py gives it.
 PROGRESS_INTERVAL = 1_000_000  # Instructions of SQLite's virtual machine.
 PROGRESS_CALLS_MAX = 30  # A statement that runs longer is considered endless and is interrupted.
@@ -135,6 +138,9 @@ class Harness:
 
     def in_transaction(self, index):
         return self.reference.in_transaction(index)
+
+    def query_reference(self, index, sql):
+        return self.reference.connect(index).execute(sql).fetchall()
 
     def run(self, step):
         """Runs one step. Raises Difference if the databases disagree."""

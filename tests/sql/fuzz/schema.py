@@ -1,5 +1,5 @@
 """Random schemas, and the plain SQLite tables that model Ringlet's tables in the reference database."""
-from script import DEFINE, DISCONNECT, KEYSPACE, NEXT, NODE, SESSION, Step, either, ringlet_only
+from script import CONTENTS, DEFAULT_KEYSPACE, DEFINE, DISCONNECT, KEYSPACE, NEXT, NODE, SESSION, Step, either, ringlet_only
 from values import COUNTER, EMPTY, INT, INVALID, SQLITE_TYPE_NAMES, TEXT, TYPES, literal
 
 # Kinds of table. The last two are ordinary SQLite objects in both databases.
@@ -7,6 +7,7 @@ PLAIN, TRANSACTIONAL, STATIC, COUNTERS, MATERIALIZED = "plain", "transactional",
 LOCAL, VIEW = "local", "view"
 
 LOCAL_DECLARATIONS = ["INTEGER", "TEXT", "TEXT", "", "", "REAL", "NUMERIC", "TEXT COLLATE NOCASE"]
+QUOTED = ['"{}"', "[{}]", "`{}`"]
 MANY_KEYS = list(range(40))  # Enough partitions for a join to prefetch.
 
 
@@ -28,6 +29,7 @@ class Table:
         self.columns = self.key + regular
         self.is_ringlet = kind not in (LOCAL, VIEW)
         self.is_imported = self.rejects_duplicates = False
+        self.keyspace = KEYSPACE
         for column in partition:
             column.in_partition_key = True
 
@@ -65,15 +67,15 @@ def format_options(table):
     return " AND ".join(options)
 
 
-def model_table(table):
-    """Returns the statements that create the reference table and its triggers.
+def model_table(table, prefix=None):
+    """Returns the statements that create the reference table and its triggers, whose names start with `prefix`.
 
     A CHECK that calls reject() turns a failed conversion into an error that OR IGNORE and OR FAIL do not handle,
     as in Ringlet. The column `marker` is Cassandra's row marker: a row without one disappears with its last value.
     The presence of an UPDATE trigger also makes SQLite find all rows before it changes one, as it does for a
     virtual table.
     """
-    name, columns = table.name, []
+    name, prefix, columns = table.name, prefix or table.name, []
     for column in table.columns:
         text = f"{column.name} {column.type.affinity}"
         if column.has_collation:
@@ -96,14 +98,14 @@ def model_table(table):
     mark_moved = f"UPDATE {name} SET marker = 1 WHERE NOT marker AND {this_row} AND NOT ({match_columns(table.key, 'old')}); "
     columns += ["allow_filtering DEFAULT 1", "marker DEFAULT 1"]
     statements = [f"CREATE TABLE {name}({', '.join(columns)}, {key}) WITHOUT ROWID",
-                  f"CREATE TRIGGER {name}_inserted AFTER INSERT ON {name} BEGIN {clear} END",
-                  f"CREATE TRIGGER {name}_updated AFTER UPDATE ON {name} BEGIN {mark_moved}{clear} END"]
+                  f"CREATE TRIGGER {prefix}_inserted AFTER INSERT ON {name} BEGIN {clear} END",
+                  f"CREATE TRIGGER {prefix}_updated AFTER UPDATE ON {name} BEGIN {mark_moved}{clear} END"]
     # Ringlet checks the key columns in order, so an invalid value is reported before a NULL in a later column.
     # NOT NULL is checked before any of them.
     cases = "".join(f" WHEN new.{column.name} IS NULL THEN 0" for column in table.regular if column.not_null)
     cases += "".join(f" WHEN new.{column.name} IS NULL THEN 0 WHEN new.{column.name} IN ({rejected_values(table, column)})"
                      f" THEN reject(new.{column.name})" for column in table.key)
-    statements.append(f"CREATE TRIGGER {name}_inserting BEFORE INSERT ON {name} BEGIN SELECT CASE{cases} END; END")
+    statements.append(f"CREATE TRIGGER {prefix}_inserting BEFORE INSERT ON {name} BEGIN SELECT CASE{cases} END; END")
     return statements + (model_static_column(table) if table.kind == STATIC else [])
 
 
@@ -147,6 +149,11 @@ class Schema:
             f"CREATE KEYSPACE {KEYSPACE} WITH replication = {replication}",
             f"CREATE TYPE {KEYSPACE}.place (room text, floor int)")]
 
+        # In an embedded store, a definition without a keyspace owns its table.
+        self.has_owned_tables = not features.is_remote and rng.random() < 0.6
+        if self.has_owned_tables:
+            self.steps.append(Step(DEFINE, ringlet_only(cql("CREATE TYPE place (room text, floor int)"))))
+
         # A connection that enables prefetching accepts that parts of a query are evaluated twice.
         self.prefetches = rng.random() < 0.5
         if self.prefetches:
@@ -169,7 +176,8 @@ class Schema:
         if rng.random() < 0.4:
             self.add_table(STATIC)
         base = rng.choice(self.tables[:3])
-        if features.materialized_views and rng.random() < 0.5 and not needs_definition(base):
+        if features.materialized_views and rng.random() < 0.6 and base.keyspace == KEYSPACE \
+                and not needs_definition(base):
             self.add_materialized_view(base)
         if any(table.is_imported for table in self.tables):
             self.steps.append(Step(SESSION, ringlet_only(f"SELECT ringlet_import('{KEYSPACE}')")))
@@ -185,8 +193,8 @@ class Schema:
         chosen = [self.rng.choice(types) for _ in column_names]
         return [Column(name, type_, self.values[type_][:value_count]) for name, type_ in zip(column_names, chosen)]
 
-    def add_table(self, kind, like=None, partition=None):
-        """Adds a Ringlet table. With `like`, it has the same key as that table."""
+    def draw_table(self, name, kind, like=None, partition=None):
+        """Returns a random Ringlet table. With `like`, it has the same key as that table."""
         rng = self.rng
         if like:
             partition, clustering = like.partition, like.clustering
@@ -205,14 +213,17 @@ class Schema:
         if kind == STATIC:
             regular += self.draw_columns("s", self.key_types, 6)
             regular[-1].static = True
-        table = Table(f"t{len(self.tables)}", kind, partition, clustering, regular)
+        return Table(name, kind, partition, clustering, regular)
+
+    def add_table(self, kind, like=None, partition=None):
+        rng, table = self.rng, self.draw_table(f"t{len(self.tables)}", kind, like, partition)
         self.tables.append(table)
         self.define_table(table)
-        for column in regular:
+        for column in table.regular:
             if kind == PLAIN and column.type.can_be_key and "<" not in column.type.name and rng.random() < 0.25:
                 column.indexed = True
                 self.steps.append(Step(DEFINE, ringlet_only(
-                    cql(f"CREATE INDEX ON {KEYSPACE}.{table.name} ({column.name})"))))
+                    cql(f"CREATE INDEX ON {table.keyspace}.{table.name} ({column.name})"))))
         return table
 
     def add_constraints(self, table):
@@ -225,10 +236,12 @@ class Schema:
         table.rejects_duplicates = self.rng.random() < 0.2
 
     def format_sqlite_definition(self, table):
-        """Returns the arguments of CREATE VIRTUAL TABLE in SQLite's syntax."""
-        rng, items = self.rng, []
+        """Returns the arguments of CREATE VIRTUAL TABLE in SQLite's syntax, and the SQL names of the columns."""
+        rng, items, sql_names = self.rng, [], []
         for column in table.columns:
-            name = rng.choice(["{}", "{}", '"{}"', "[{}]", "`{}`"]).format(column.name)
+            # CQL folds an unquoted name, so the CQL name is always in lower case.
+            name = rng.choice([column.name, column.name.upper()] * 2 + [form.format(column.name) for form in QUOTED])
+            sql_names.append(name.strip('"[]`'))
             type_name = rng.choice(SQLITE_TYPE_NAMES.get(column.type.name, [column.type.name]))
             default = "" if column.default is None else f" DEFAULT {literal(column.default)}"
             items.append(f"{name} {type_name}{' STATIC' * column.static}{' NOT NULL' * column.not_null}{default}")
@@ -237,17 +250,25 @@ class Schema:
                      + " ON CONFLICT ABORT" * table.rejects_duplicates)
         items += ["transactional_mode='full'"] * (table.kind == TRANSACTIONAL)
         items += [f"node='{NODE}'"] * self.disconnects
-        return ", ".join(items)
+        items += ["ttl='30d'"] * (table.kind == PLAIN and rng.random() < 0.1)
+        return ", ".join(items), sql_names
 
     def define_table(self, table):
         columns = "".join(f"{c.name} {c.type.name}{' STATIC' * c.static}, " for c in table.columns)
         columns += format_primary_key(table)
         options = format_options(table)
-        if needs_definition(table) or self.rng.random() < 0.35:
+        checks = []
+        if needs_definition(table) or self.rng.random() < (0.6 if self.has_owned_tables else 0.35):
             if table.kind in (PLAIN, TRANSACTIONAL):
                 self.add_constraints(table)
-            statements = [f"CREATE VIRTUAL TABLE {table.name} USING ringlet(keyspace='{KEYSPACE}',"
-                          f" {self.format_sqlite_definition(table)})"]
+            arguments, sql_names = self.format_sqlite_definition(table)
+            if self.has_owned_tables and self.rng.random() < 0.7:
+                table.keyspace = DEFAULT_KEYSPACE
+            else:
+                arguments = f"keyspace='{KEYSPACE}', {arguments}"
+            statements = [f"CREATE VIRTUAL TABLE {table.name} USING ringlet({arguments})"]
+            checks = [Step(CONTENTS, either(f"SELECT group_concat(name) FROM pragma_table_info('{table.name}')",
+                                            f"SELECT '{','.join(sql_names)}'"))]
         elif self.rng.random() < 0.25 and not self.disconnects:
             with_options = f", with={literal(options)}" if options else ""
             statements = [f"CREATE VIRTUAL TABLE {table.name} USING ringlet(keyspace='{KEYSPACE}', {columns}"
@@ -256,6 +277,7 @@ class Schema:
             statements = [cql(f"CREATE TABLE {KEYSPACE}.{table.name} ({columns}){' WITH ' * bool(options)}{options}")]
             statements += self.attach_table(table)
         self.steps.append(Step(DEFINE, either(NEXT.join(statements), NEXT.join(model_table(table)))))
+        self.steps += checks
 
     def attach_table(self, table):
         """Returns the statements that make an existing CQL table visible to SQL under its own name."""

@@ -9,6 +9,7 @@ import re
 from values import literal
 
 KEYSPACE = "fuzzer"  # A backend may substitute another name.
+DEFAULT_KEYSPACE = "public"  # Of definitions that name none. Only embedded stores create it themselves.
 NODE = "$NODE"  # The backend substitutes its address or data directory.
 NEXT = ";\n"
 

@@ -1,9 +1,12 @@
 """The history of one seed: a schema, initial rows, and then random statements, transactions and maintenance."""
 import random
+import re
 
+from migrations import Migrations
 from queries import Source
 from schema import COUNTERS, LOCAL, MATERIALIZED, PLAIN, STATIC, TRANSACTIONAL, VIEW, Schema, Table, names
-from script import ACTION, CONTENTS, DEFINE, KEYSPACE, NODETOOL, REOPEN, SESSION, WRITE, Step, optional, ringlet_only
+from script import ACTION, CONTENTS, DEFAULT_KEYSPACE, DEFINE, KEYSPACE, NODETOOL, REOPEN, SESSION, WRITE, Step
+from script import optional, ringlet_only
 from values import literal
 from writes import WriteBuilder
 
@@ -25,12 +28,22 @@ class Workload:
         self.stored = self.schema.select(PLAIN, TRANSACTIONAL, STATIC, COUNTERS, MATERIALIZED, LOCAL)
         self.targets = self.schema.select(PLAIN, TRANSACTIONAL, STATIC) * 2 + self.schema.select(LOCAL)
         self.counters = self.schema.select(COUNTERS)
+        self.migrations = Migrations(self.rng, self.schema, harness) if self.schema.has_owned_tables else None
+        self.migrating = []  # The tables of `migrations` that are in schema.tables.
         self.remembered = []
         self.written = []  # The tables that the current transaction has written.
         self.count = 0
 
     def builder(self, in_transaction=False, can_bind=True):
         return WriteBuilder(self.rng, self.schema, in_transaction, can_bind)
+
+    def find_migrating_tables(self, connection):
+        """Returns the tables of `migrations` that the connection sees, and lets its next statement use them."""
+        if self.migrations:
+            fixed = [table for table in self.schema.tables if table not in self.migrating]
+            self.migrating = self.migrations.find_tables(connection)
+            self.schema.tables[:] = fixed + self.migrating
+        return self.migrating
 
     def generate(self, statement_count):
         rng = self.rng
@@ -44,9 +57,13 @@ class Workload:
                 yield from self.run_transaction(connection)
             elif chance < 0.046:
                 command = rng.choice(["flush", "flush", "compact"])
-                yield Step(NODETOOL, ringlet_only(f"SELECT ringlet_nodetool('{command}', '{KEYSPACE}')"))
+                keyspace = rng.choice([KEYSPACE] + [DEFAULT_KEYSPACE] * self.schema.has_owned_tables)
+                yield Step(NODETOOL, ringlet_only(f"SELECT ringlet_nodetool('{command}', '{keyspace}')"))
             elif chance < 0.048:
                 yield Step(REOPEN, "")
+            elif chance < 0.056 and self.migrations:
+                yield from self.migrations.migrate(connection)
+                yield from self.check_migrations(rng.choice([0, 1]))
             else:
                 yield from self.run_statement(connection, self.targets + self.counters, False)
             if self.count >= next_check:
@@ -54,6 +71,7 @@ class Workload:
                 yield from self.check_tables(self.stored, connection)
         yield from self.delete_counters()
         yield from self.check_tables(self.stored, 0)
+        yield from self.check_migrations(0)
 
     def fill_tables(self):
         for table in self.stored:
@@ -91,23 +109,29 @@ class Workload:
         """Yields a query, or a write to one of `targets`. A failed write is followed by a check of its table."""
         rng = self.rng
         self.count += 1
-        step = None
+        step, migrating = None, self.find_migrating_tables(connection)
+        if targets and targets is not self.counters:
+            targets = targets + migrating * 2
         if self.remembered and rng.random() < RERUN_RATE:
-            earlier, builder, table = rng.choice(self.remembered)
-            if (table is None or table in targets) and not (in_transaction and builder.needs_autocommit):
+            earlier, builder, table, used = rng.choice(self.remembered)
+            is_valid = all(other in migrating for other in used)
+            if is_valid and (table is None or table in targets) and not (in_transaction and builder.needs_autocommit):
                 step = Step(earlier.kind, earlier.template, None, connection, (earlier.ringlet, earlier.reference))
         if not step:
             builder = self.builder(in_transaction)
             table = rng.choice(targets) if targets and rng.random() < (0.55 if in_transaction else 0.35) else None
             step = Step(*(builder.write(table) if table else builder.query()), None, connection)
             if builder.parameters:
-                self.remembered = self.remembered[-REMEMBERED_MAX:] + [(step, builder, table)]
+                used = [other for other in migrating if re.search(rf"\b{other.name}\b", step.template)]
+                self.remembered = self.remembered[-REMEMBERED_MAX:] + [(step, builder, table, used)]
         step.parameters = {name: draw() for name, draw in builder.parameters.items()}
         yield step
-        if table and table not in self.written:
+        if table and table not in self.written and table not in migrating:
             self.written.append(table)
         if table and self.harness.last_step_failed and not (in_transaction and table.kind == TRANSACTIONAL):
-            yield from self.check_tables([table], connection)
+            # The failure may have rolled back the creation of the table.
+            if table not in migrating or table in self.find_migrating_tables(connection):
+                yield from self.check_tables([table], connection)
 
     def run_transaction(self, connection):
         rng = self.rng
@@ -118,6 +142,7 @@ class Workload:
         begin = rng.choice(["BEGIN", "BEGIN", "BEGIN IMMEDIATE", "SAVEPOINT outermost"])
         yield Step(ACTION, begin, None, connection)
         savepoints, self.written = [], []
+        migrates = self.migrations and targets is self.targets and rng.random() < 0.4
         for _ in range(rng.choice([2, 4, 8, 16, 30])):
             chance = rng.random()
             if not self.harness.in_transaction(connection):
@@ -129,6 +154,8 @@ class Workload:
                 index, release = rng.randrange(len(savepoints)), rng.random() < 0.4
                 yield Step(ACTION, f"{'RELEASE' if release else 'ROLLBACK TO'} {savepoints[index]}", None, connection)
                 del savepoints[index + (not release):]
+            elif chance < 0.45 and migrates:
+                yield from self.migrations.migrate(connection)
             elif chance > 0.92:
                 yield from self.run_statement(1 - connection, [], False)
             else:
@@ -137,6 +164,12 @@ class Workload:
             commit = "RELEASE outermost" if begin.startswith("SAVEPOINT") else "COMMIT"
             yield Step(ACTION, commit if rng.random() < 0.8 else "ROLLBACK", None, connection)
         yield from self.check_tables(self.written, rng.choice([0, 1]))
+        yield from self.check_migrations(rng.choice([0, 1]))
+
+    def check_migrations(self, connection):
+        if self.migrations:
+            yield from self.check_tables(self.find_migrating_tables(connection), connection)
+            yield self.migrations.check_cql_names(connection)
 
     def delete_counters(self):
         """Deletes counters only at the end, because the value of a counter that is used again is unspecified."""

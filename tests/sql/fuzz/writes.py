@@ -5,7 +5,7 @@ order differs between the two databases.
 """
 from queries import SMALL_INTEGERS, QueryBuilder, Source
 from schema import COUNTERS, LOCAL, PLAIN, STATIC, TRANSACTIONAL, names
-from script import ACTION, KEYSPACE, NEXT, WRITE, either, optional, reference_only, ringlet_only
+from script import ACTION, NEXT, WRITE, either, optional, reference_only, ringlet_only
 from values import literal
 
 INSERT_CONFLICTS = [""] * 8 + [" OR REPLACE", " OR REPLACE", " OR IGNORE", " OR IGNORE", " OR FAIL", " OR ABORT",
@@ -116,6 +116,13 @@ class WriteBuilder(QueryBuilder):
         return WRITE, (f"{head}) SELECT {', '.join(values)} FROM {source.clause} WHERE"
                        f" {self.where(source, required=required)} ORDER BY {self.total_order(source)}"
                        f" LIMIT {self.pick([2, 5, 20])}{tail}")
+
+    def copy_rows(self, source, table):
+        """Copies all rows of a table that has the same columns."""
+        values = ", ".join(convert_inserted(column, column.name) for column in table.columns)
+        tail = "" if table.rejects_duplicates else upsert_clause(table, table.columns)
+        return WRITE, (f"INSERT INTO {table.name}({names(table.columns)}) SELECT {values} FROM {source.name}"
+                       f" WHERE allow_filtering = 1{tail}")
 
     # UPDATE and DELETE.
 
@@ -241,7 +248,7 @@ class WriteBuilder(QueryBuilder):
         model = (f"INSERT INTO {table.name}({names(table.key + [column])}, marker)"
                  f" VALUES ({', '.join(map(literal, key + [value]))}, 0)"
                  f" ON CONFLICT DO UPDATE SET {column.name} = {literal(value)}")
-        text = f"UPDATE {KEYSPACE}.{table.name} SET {column.name} = ? WHERE {where}"
+        text = f"UPDATE {table.keyspace}.{table.name} SET {column.name} = ? WHERE {where}"
         return ACTION, either(self.call_cql(table, text, [value] + key), model)
 
     def delete_in_cql(self, table):
@@ -254,7 +261,7 @@ class WriteBuilder(QueryBuilder):
         where = " AND ".join(f"{column.name} {operator} {{}}" for column, operator in zip(columns, operators))
         key = self.draw_key(columns)
         model = f"DELETE FROM {table.name} WHERE {where.format(*map(literal, key))}"
-        text = f"DELETE FROM {KEYSPACE}.{table.name} WHERE {where.replace('{}', '?')}"
+        text = f"DELETE FROM {table.keyspace}.{table.name} WHERE {where.replace('{}', '?')}"
         return ACTION, either(self.call_cql(table, text, key), model)
 
     # Local tables.
