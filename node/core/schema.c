@@ -566,13 +566,19 @@ int nodei_schema_apply_change(struct node *node, const struct base_change *chang
     bool drops =
         change->kind == BASE_CHANGE_TABLE_DROP || change->kind == BASE_CHANGE_KEYSPACE_DROP;
     bool new_view = after->view_count > before->view_count;
+    /* Release 0.2.1 cannot apply a rename, so no node may replay the log across one. Only a
+     * standalone store renames tables. Without the earlier entries, a node that joins it later
+     * starts from a checkpoint. */
+    const bool renames = change->kind == BASE_CHANGE_TABLE_ALTER &&
+                         !base_schema_table(before, change->keyspace, change->name);
     int rc = finish_deferred_work(node, err);
     if (rc == BASE_OK)
         rc = prepare_store(node, change, after, err);
     if (rc == BASE_OK) {
-        const struct cat_log_retention keep = {.entries = node->settings.metadata_log_entries,
-                                               .bytes = REPL_LOG_BYTES_MAX,
-                                               .state_bytes_max = REPL_CHECKPOINT_SIZE_MAX};
+        const struct cat_log_retention keep = {
+            .entries = renames ? 1 : node->settings.metadata_log_entries,
+            .bytes = REPL_LOG_BYTES_MAX,
+            .state_bytes_max = REPL_CHECKPOINT_SIZE_MAX};
         rc = cat_log_append(node->catalog, after->epoch, entry, after, ring, &keep, err);
         if (rc == BASE_E_STALE && is_recorded(node, after->epoch, entry))
             rc = BASE_OK;
