@@ -240,7 +240,7 @@ BASE_MUST int node_write(struct node_session *session, const struct base_table *
  * session's transaction must be open. Returns CONDITION, having written nothing, if the row exists.
  *
  * With NODE_INSERT_ONLY_ROW the write is applied at once, as a lightweight transaction. Otherwise
- * it is buffered. With NODE_INSERT_IN_STATEMENT node_txn_apply then tests the row again. If another
+ * it is buffered. With NODE_INSERT_GUARDED node_txn_apply then tests the row again. If another
  * session has inserted it meanwhile, that returns CONFLICT if nothing was written, or CONDITION if
  * a cluster has already stored some of the rows. */
 BASE_MUST int node_insert_if_absent(struct node_session *session, const struct base_table *table,

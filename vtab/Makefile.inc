@@ -25,6 +25,8 @@ libvtab_la_SOURCES = \
 	vtab/host.c \
 	vtab/key_search.c \
 	vtab/owned.c \
+	vtab/owned/ownership.c \
+	vtab/owned/ownership.h \
 	vtab/owned/reconcile.c \
 	vtab/owned/reconcile.h \
 	vtab/owned/registry.c \

@@ -6,45 +6,44 @@
  *  2. This connection created it, and its record was rolled back. If a COMMIT had failed before
  *     that, the table must also be empty: xSync has applied the transaction's writes, which may
  *     have moved the only copy of some rows to it.
- *  3. It has no record, no definition and no rows, and a statement that holds the database's write
- *     lock finds it.
+ *  3. It has no record and no rows, and a statement that holds the database's write lock finds it.
  *
- * Tools that empty or drop all tables of a database do that to the registry too. A definition then
- * finds its table by name, and DROP and RENAME write its record again.
+ * The records include those that vtabi_read_ownership() infers after the registry was emptied.
  *
  * SQLite calls xCommit only after the database has committed, but SQL must not run there. The
  * registry is therefore read in xSync, when nothing can change it before the commit. */
 #include "vtab/vtab_private.h"
 
+#include "vtab/owned/ownership.h"
 #include "vtab/owned/reconcile.h"
 #include "vtab/sqlite/token.h"
-#include "vtab/sqlite/value.h"
 
 #define KEYSPACE BASE_SLICE_LIT(NODE_DEFAULT_KEYSPACE)
 
-/* What the transaction has done to the owned tables of one database in one link. */
+/* What the transaction has done to the owned tables of one database in one link. An entry also
+ * exists while the store is known to lag behind the committed registry. */
 struct vtabi_owned_changes {
     struct vtabi_owned_changes *next;
     struct base_arena arena; /* holds the strings and the records */
     const char *schema, *owner;
-    pid_t pid;               /* a child of fork() must not act on its parent's changes */
-    struct base_buf created; /* array of struct base_uuid: the tables of case 2 */
-    /* array of struct vtabi_cql_name: the names that will mean another table after the commit */
-    struct base_buf unsettled_names;
+    pid_t pid;                    /* a child of fork() must not act on its parent's changes */
+    struct base_buf created;      /* array of struct base_uuid: the tables of case 2 */
     struct vtabi_records records; /* the registry at the latest xSync */
     bool is_prepared;             /* `records` is set */
     bool is_in_doubt; /* a COMMIT has failed after xSync since a table in `created` was created */
 };
 
 /* Returns the string that identifies a database as the owner of tables in the link's store, or NULL
- * if memory is exhausted. A database cannot choose it: it follows from where the file is. */
+ * if memory is exhausted. A database cannot choose it: it follows from where the file is. The path
+ * is relative, so that the file and the store can be moved or copied together. */
 static const char *make_owner(const struct vtabi_link *link, const char *schema,
                               struct base_arena *arena)
 {
     const char *file = sqlite3_db_filename(link->host->db, schema);
     if (file && file[0])
-        return base_arena_strdup(arena,
-                                 base_slice_str(vtabi_is_own_directory(link, schema) ? "." : file));
+        return vtabi_is_own_directory(link, schema)
+                   ? "."
+                   : vtabi_make_relative_path(node_dir(link->node), file, arena);
     char *text = sqlite3_mprintf("%s:%llx", schema, (unsigned long long)link->host->random_id);
     const char *owner = text ? base_arena_strdup(arena, base_slice_str(text)) : NULL;
     sqlite3_free(text);
@@ -63,7 +62,6 @@ static void log_failure(const struct vtabi_link *link, int rc, const struct base
 static void free_changes(struct vtabi_owned_changes *changes)
 {
     base_buf_fini(&changes->created);
-    base_buf_fini(&changes->unsettled_names);
     base_arena_fini(&changes->arena);
     sqlite3_free(changes);
 }
@@ -97,7 +95,6 @@ static struct vtabi_owned_changes *get_changes(struct vtabi_link *link, const ch
     *changes = (struct vtabi_owned_changes){.pid = getpid()};
     base_arena_init(&changes->arena);
     base_buf_init(&changes->created, VTABI_BUF_MAX);
-    base_buf_init(&changes->unsettled_names, VTABI_BUF_MAX);
     changes->schema = base_arena_strdup(&changes->arena, base_slice_str(schema));
     changes->owner = make_owner(link, schema, &changes->arena);
     if (changes->schema && changes->owner)
@@ -106,12 +103,14 @@ static struct vtabi_owned_changes *get_changes(struct vtabi_link *link, const ch
     return NULL;
 }
 
-static bool has_record(const struct vtabi_records *records, struct base_uuid id)
+/* Reads the records of the database `schema`, as the transaction sees them. */
+static int read_records(const struct vtabi_link *link, const char *schema, const char *owner,
+                        struct base_arena *arena, struct vtabi_records *out, struct base_err *err)
 {
-    for (size_t i = 0; i < records->count; i++)
-        if (base_uuid_equal(records->items[i].id, id))
-            return true;
-    return false;
+    struct base_schema *store = node_schema(link->node);
+    const int rc = vtabi_read_ownership(link->host->db, schema, store, owner, arena, out, err);
+    base_schema_release(store);
+    return rc;
 }
 
 static bool was_created(const struct vtabi_owned_changes *changes, struct base_uuid id)
@@ -122,33 +121,82 @@ static bool was_created(const struct vtabi_owned_changes *changes, struct base_u
     return false;
 }
 
-static int add_unsettled_name(struct vtabi_owned_changes *changes, const char *sql_name,
-                              struct base_uuid id, struct base_err *err)
+/* Names that CQL cannot use yet. They are derived from the registry on each use, because SQLite
+ * does not report every ROLLBACK TO that undoes a DDL statement. */
+
+/* Returns true if the CQL text contains the name, with or without quotes. */
+static bool contains_name(struct base_slice text, struct base_slice name)
 {
-    const struct vtabi_cql_name name = vtabi_make_preferred_name(sql_name, id);
-    return base_buf_put(&changes->unsettled_names, &name, sizeof name) == BASE_OK
-               ? BASE_OK
-               : base_err_no_memory(err, NULL);
+    for (struct base_slice token; (token = vtabi_next_token(&text)).len;) {
+        if (token.len > 2 && token.data[0] == '"')
+            token = base_slice(token.data + 1, token.len - 2);
+        if (token.len == name.len &&
+            sqlite3_strnicmp((const char *)token.data, (const char *)name.data, (int)name.len) == 0)
+            return true;
+    }
+    return false;
+}
+
+static int check_name_unused(struct base_slice text, struct base_slice name, struct base_err *err)
+{
+    if (!contains_name(text, name))
+        return BASE_OK;
+    return base_err_set(err, BASE_E_INVALID,
+                        "cannot use the CQL name %.*s: a table of that name has been dropped or "
+                        "renamed in SQL, which the store sees only after COMMIT; commit first, or "
+                        "open the database for writing if it is read-only",
+                        BASE_SLICE_ARG(name));
+}
+
+/* Returns INVALID if the CQL text names `table` although that is about to be dropped or renamed, or
+ * contains the name that it is about to get. */
+static int check_table_settled(const struct vtabi_owned_changes *changes,
+                               const struct vtabi_records *records, const struct base_table *table,
+                               struct base_slice text, struct base_err *err)
+{
+    const struct vtabi_record *record = vtabi_records_find_id(records, table->id);
+    if (!record && (changes->is_in_doubt || !was_created(changes, table->id)))
+        return BASE_OK; /* an orphan, which stays */
+    if (!record || !record->name)
+        return check_name_unused(text, table->name, err);
+    const struct vtabi_cql_name preferred = vtabi_make_preferred_name(record->name, record->id);
+    if (base_slice_equal(table->name, base_slice_str(preferred.text)))
+        return BASE_OK;
+    const int rc = check_name_unused(text, base_slice_str(preferred.text), err);
+    const struct vtabi_cql_name provisional = vtabi_make_provisional_name(record->name, record->id);
+    return rc != BASE_OK || base_slice_equal(table->name, base_slice_str(provisional.text))
+               ? rc
+               : check_name_unused(text, table->name, err);
 }
 
 int vtabi_owned_check_cql(const struct vtabi_link *link, struct base_slice text,
                           struct base_err *err)
 {
-    for (const struct vtabi_owned_changes *c = link->owned_changes; c; c = c->next) {
-        struct base_slice rest = text, token;
-        while (link->joined_count && (token = vtabi_next_token(&rest)).len) {
-            if (token.len > 2 && token.data[0] == '"')
-                token = base_slice(token.data + 1, token.len - 2);
-            for (size_t at = 0; at < c->unsettled_names.len; at += sizeof(struct vtabi_cql_name))
-                if (vtabi_token_is(token, (const char *)c->unsettled_names.data + at))
-                    return base_err_set(err, BASE_E_INVALID,
-                                        "cannot use the name %.*s in CQL: this transaction has "
-                                        "dropped or renamed a table of that name, which CQL sees "
-                                        "only after COMMIT; commit first",
-                                        BASE_SLICE_ARG(token));
-        }
+    int rc = BASE_OK;
+    for (const struct vtabi_owned_changes *c = link->owned_changes; c && rc == BASE_OK;
+         c = c->next) {
+        if (sqlite3_txn_state(link->host->db, c->schema) < 0)
+            continue; /* the database has been detached */
+        struct base_schema *store = node_schema(link->node);
+        struct base_arena arena;
+        struct vtabi_records records;
+        base_arena_init(&arena);
+        rc = read_records(link, c->schema, c->owner, &arena, &records, err);
+        for (size_t i = 0; rc == BASE_OK && i < store->table_count; i++)
+            if (node_is_table_owner(store->tables_by_id[i], c->owner))
+                rc = check_table_settled(c, &records, store->tables_by_id[i], text, err);
+        base_arena_fini(&arena);
+        base_schema_release(store);
     }
-    return BASE_OK;
+    return rc;
+}
+
+int vtabi_owned_check_alias(const struct vtabi_table *table, struct base_err *err)
+{
+    if (table->is_owned || !base_slice_equal(table->keyspace, KEYSPACE))
+        return BASE_OK;
+    const int rc = vtabi_owned_check_cql(table->link, table->cql_name, err);
+    return rc == BASE_OK ? rc : base_err_wrap(err, rc, "table %s", table->name);
 }
 
 /* DDL statements. */
@@ -165,26 +213,10 @@ static bool is_empty_table(const struct vtabi_link *link, struct base_uuid id)
     return is_known && is_empty;
 }
 
-/* Returns false only if the database is known to have no virtual table named `name`. The name
- * `claimed` does not count, because the running statement is giving it to another table. */
-static bool may_have_definition(const struct vtabi_table *table, struct base_slice name,
-                                const char *claimed)
-{
-    sqlite3_stmt *statement;
-    if (vtabi_prepare(table->host->db, &statement, NULL,
-                      "SELECT 1 FROM \"%w\".sqlite_schema WHERE type = 'table' AND rootpage = 0 "
-                      "AND name = '%.*q' COLLATE NOCASE AND name <> %Q",
-                      table->schema, BASE_SLICE_ARG(name), claimed) != BASE_OK)
-        return true;
-    const bool is_absent = sqlite3_step(statement) == SQLITE_DONE;
-    sqlite3_finalize(statement);
-    return !is_absent;
-}
-
 /* Removes the tables of case 3, which a crash has left, and the records of dropped tables that the
- * store no longer has. `claimed` is the name that `table` is about to get. */
-static int remove_leftovers(const struct vtabi_table *table, const char *claimed,
-                            struct vtabi_link *link, const struct vtabi_owned_changes *changes,
+ * store no longer has. */
+static int remove_leftovers(const struct vtabi_table *table, struct vtabi_link *link,
+                            const struct vtabi_owned_changes *changes,
                             const struct vtabi_records *records, struct base_err *err)
 {
     struct base_schema *schema = node_schema(link->node);
@@ -195,9 +227,8 @@ static int remove_leftovers(const struct vtabi_table *table, const char *claimed
                                       table->node_spec, err);
     for (size_t i = 0; rc == BASE_OK && i < schema->table_count; i++) {
         const struct base_table *orphan = schema->tables_by_id[i];
-        if (node_is_table_owner(orphan, changes->owner) && !has_record(records, orphan->id) &&
-            !was_created(changes, orphan->id) &&
-            !may_have_definition(table, orphan->name, claimed) && is_empty_table(link, orphan->id))
+        if (vtabi_is_orphan(orphan, records, changes->owner) && !was_created(changes, orphan->id) &&
+            is_empty_table(link, orphan->id))
             rc = node_drop_owned_table(link->node, orphan->id, changes->owner, err);
     }
     base_schema_release(schema);
@@ -213,37 +244,59 @@ static bool is_owned_by_sibling(const struct vtabi_table *table, const struct vt
     return owner && node_is_table_owner(holder, owner);
 }
 
-/* Prepares to give the virtual table `table` the SQL name `name`. Sets *is_free if the preferred
- * CQL name is free now. Returns EXISTS if it belongs to a table that this database does not know,
- * because it would then never become free. */
-static int claim_name(const struct vtabi_table *table, struct vtabi_link *link,
-                      const struct vtabi_owned_changes *changes, const char *name, bool *is_free,
-                      struct base_err *err)
+/* Makes the CQL name `name` available to `table`, now or at the commit. Sets *is_free if it is free
+ * now. An orphan of this database, such as a failed migration leaves, is set aside. Returns EXISTS
+ * if the name would never become free. */
+static int free_name(const struct vtabi_table *table, struct vtabi_link *link, const char *owner,
+                     const struct vtabi_records *records, const char *name,
+                     struct base_arena *arena, bool *is_free, struct base_err *err)
 {
-    struct base_arena arena;
-    struct vtabi_records records;
-    base_arena_init(&arena);
-    /* SQLite has checked that no table has the name, so a record with it has lost its definition.
-     */
-    int rc = vtabi_registry_forget(link->host->db, table->schema, name, err);
-    if (rc == BASE_OK)
-        rc = vtabi_registry_read(link->host->db, table->schema, &arena, &records, err);
-    if (rc == BASE_OK)
-        rc = remove_leftovers(table, name, link, changes, &records, err);
-    const struct vtabi_cql_name preferred = vtabi_make_preferred_name(name, table->id);
     struct base_schema *schema = node_schema(link->node);
-    const struct base_table *holder =
-        base_schema_table(schema, KEYSPACE, base_slice_str(preferred.text));
-    *is_free = !holder;
-    if (rc == BASE_OK && holder && !has_record(&records, holder->id) &&
-        !was_created(changes, holder->id) && !is_owned_by_sibling(table, link, holder, &arena))
+    const struct base_table *holder = base_schema_table(schema, KEYSPACE, base_slice_str(name));
+    int rc = BASE_OK;
+    *is_free = !holder || vtabi_is_orphan(holder, records, owner);
+    if (holder && *is_free)
+        rc = vtabi_set_orphan_aside(link->node, holder, owner, err);
+    else if (holder && !node_is_table_owner(holder, owner) &&
+             !is_owned_by_sibling(table, link, holder, arena))
         rc = base_err_set(err, BASE_E_EXISTS,
                           "table " NODE_DEFAULT_KEYSPACE ".%s already exists in %s, but no "
                           "definition in this database owns it; keep its rows with USING "
                           "ringlet(" NODE_DEFAULT_KEYSPACE ".%s), or delete them with SELECT "
                           "ringlet_cql('DROP TABLE " NODE_DEFAULT_KEYSPACE ".%s')",
-                          preferred.text, link->dir, preferred.text, preferred.text);
+                          name, link->dir, name, name);
     base_schema_release(schema);
+    return rc;
+}
+
+/* Records `name` as the SQL name of the table. SQLite has checked that no other table has that
+ * name, so an existing record with it has lost its definition. */
+static int record_name(const struct vtabi_table *table, const char *name, struct base_err *err)
+{
+    sqlite3 *db = table->host->db;
+    const int rc = vtabi_registry_forget(db, table->schema, name, err);
+    return rc == BASE_OK ? vtabi_registry_put(db, table->schema, table->id, name, false,
+                                              table->node_spec, err)
+                         : rc;
+}
+
+/* Records `name` as the SQL name of the table, and calls free_name() for its preferred CQL name.
+ * After a failure, SQLite undoes the record with the statement. */
+static int claim_name(const struct vtabi_table *table, struct vtabi_link *link, const char *name,
+                      bool *is_free, struct base_err *err)
+{
+    const struct vtabi_owned_changes *changes = *find_changes(link, table->schema);
+    const struct vtabi_cql_name preferred = vtabi_make_preferred_name(name, table->id);
+    struct base_arena arena;
+    struct vtabi_records records;
+    base_arena_init(&arena);
+    int rc = record_name(table, name, err);
+    if (rc == BASE_OK)
+        rc = read_records(link, table->schema, changes->owner, &arena, &records, err);
+    if (rc == BASE_OK)
+        rc = remove_leftovers(table, link, changes, &records, err);
+    if (rc == BASE_OK)
+        rc = free_name(table, link, changes->owner, &records, preferred.text, &arena, is_free, err);
     base_arena_fini(&arena);
     return rc;
 }
@@ -266,12 +319,7 @@ int vtabi_owned_create(struct vtabi_table *table, struct base_slice columns, str
     table->id = make_table_id();
     int rc = changes ? node_prepare_write(link->session, err) : base_err_no_memory(err, NULL);
     if (rc == BASE_OK)
-        rc = claim_name(table, link, changes, table->name, &is_free, err);
-    if (rc == BASE_OK && !is_free)
-        rc = add_unsettled_name(changes, table->name, table->id, err);
-    if (rc == BASE_OK)
-        rc = vtabi_registry_add(link->host->db, table->schema, table->name, table->id,
-                                table->node_spec, err);
+        rc = claim_name(table, link, table->name, &is_free, err);
     if (rc == BASE_OK && base_buf_put(&changes->created, &table->id, sizeof table->id) != BASE_OK)
         rc = base_err_no_memory(err, NULL);
     if (rc != BASE_OK)
@@ -294,47 +342,58 @@ void vtabi_owned_cancel_create(struct vtabi_table *table)
                 node_drop_owned_table(table->link->node, table->id, changes->owner, &err), &err);
 }
 
-int vtabi_owned_reclaim(struct vtabi_table *table, struct base_err *err)
+/* Returns INVALID if the table's data have another owner, so that its CQL name would not follow a
+ * RENAME. */
+static int check_owner(const struct vtabi_table *table, const struct vtabi_link *link,
+                       const char *owner, struct base_err *err)
 {
-    const struct vtabi_link *link = table->link;
-    if (!link || !link->node || !node_is_standalone(link->node))
-        return BASE_OK;
-    struct base_arena arena;
-    struct vtabi_records records;
-    base_arena_init(&arena);
     struct base_schema *schema = node_schema(link->node);
-    const struct base_table *found = base_schema_table(schema, table->keyspace, table->cql_name);
-    const char *owner = make_owner(link, table->schema, &arena);
-    int rc = owner ? BASE_OK : base_err_no_memory(err, NULL);
-    if (rc == BASE_OK && found && node_is_table_owner(found, owner)) {
-        rc = vtabi_registry_read(link->host->db, table->schema, &arena, &records, err);
-        table->is_owned = rc == BASE_OK && !has_record(&records, found->id);
-        table->id = found->id;
-    }
+    const struct base_table *stored = base_schema_table_by_id(schema, table->id);
+    const bool is_foreign = stored && !node_is_table_owner(stored, owner);
     base_schema_release(schema);
-    base_arena_fini(&arena);
-    return rc;
+    if (!is_foreign)
+        return BASE_OK;
+    return base_err_set(err, BASE_E_INVALID,
+                        "cannot rename table %s: its data in %s belong to a database file at "
+                        "another path; put the file back in its place relative to that directory, "
+                        "or copy the rows to a new table",
+                        table->name, link->dir);
 }
 
 int vtabi_owned_change(struct vtabi_table *table, struct vtabi_link *link, const char *name,
                        struct base_err *err)
 {
-    sqlite3 *db = table->host->db;
     struct vtabi_owned_changes *changes = link ? get_changes(link, table->schema) : NULL;
     bool is_free;
     int rc = link && !changes ? base_err_no_memory(err, NULL) : BASE_OK;
+    if (rc == BASE_OK && link && name)
+        rc = check_owner(table, link, changes->owner, err);
     if (rc == BASE_OK && link)
         rc = vtabi_txn_enlist(link, err); /* `table` itself will get no xSync */
-    if (rc == BASE_OK)                    /* the record may have been deleted */
-        rc = vtabi_registry_add(db, table->schema, table->name, table->id, table->node_spec, err);
-    if (rc == BASE_OK && name)
-        rc = link ? claim_name(table, link, changes, name, &is_free, err)
-                  : vtabi_registry_forget(db, table->schema, name, err);
-    if (rc == BASE_OK && link)
-        rc = add_unsettled_name(changes, table->name, table->id, err);
-    if (rc == BASE_OK && link && name)
-        rc = add_unsettled_name(changes, name, table->id, err);
-    return rc == BASE_OK ? vtabi_registry_update(db, table->schema, table->id, name, err) : rc;
+    if (rc != BASE_OK)
+        return rc;
+    if (!name)
+        return vtabi_registry_put(table->host->db, table->schema, table->id, table->name, true,
+                                  table->node_spec, err);
+    return link ? claim_name(table, link, name, &is_free, err) : record_name(table, name, err);
+}
+
+int vtabi_owned_find_lost_record(struct vtabi_table *table, struct base_err *err)
+{
+    struct base_arena arena;
+    struct vtabi_records records;
+    base_arena_init(&arena);
+    const char *owner = make_owner(table->link, table->schema, &arena);
+    const int rc = owner ? read_records(table->link, table->schema, owner, &arena, &records, err)
+                         : base_err_no_memory(err, NULL);
+    const struct vtabi_record *record =
+        owner && rc == BASE_OK ? vtabi_records_find_name(&records, table->name) : NULL;
+    if (record) {
+        table->is_owned = true;
+        table->id = record->id;
+    }
+    base_arena_fini(&arena);
+    return rc;
 }
 
 /* The end of a transaction. */
@@ -348,7 +407,7 @@ int vtabi_owned_prepare_commit(struct vtabi_link *link, struct base_err *err)
         if (sqlite3_txn_state(db, c->schema) != SQLITE_TXN_WRITE)
             continue;
         c->is_in_doubt |= c->is_prepared; /* COMMIT is being retried */
-        rc = vtabi_registry_read(db, c->schema, &c->arena, &c->records, err);
+        rc = read_records(link, c->schema, c->owner, &c->arena, &c->records, err);
         c->is_prepared = rc == BASE_OK;
     }
     return rc;
@@ -365,7 +424,8 @@ static void apply_changes(const struct vtabi_link *link, const struct vtabi_owne
         return;
     for (size_t at = 0; rc == BASE_OK && at < changes->created.len; at += sizeof id) {
         memcpy(&id, changes->created.data + at, sizeof id);
-        if (!has_record(records, id) && (!changes->is_in_doubt || is_empty_table(link, id)))
+        if (!vtabi_records_find_id(records, id) &&
+            (!changes->is_in_doubt || is_empty_table(link, id)))
             rc = node_drop_owned_table(link->node, id, changes->owner, &err);
     }
     if (rc == BASE_OK)
@@ -390,7 +450,6 @@ void vtabi_owned_end_transaction(struct vtabi_link *link, bool is_committed)
         }
         changes->is_in_doubt = true;
         changes->is_prepared = false;
-        base_buf_reset(&changes->unsettled_names);
         link->is_recovered = false;
         at = &changes->next;
     }
@@ -418,9 +477,8 @@ static bool find_unfinished_changes(struct vtabi_link *link, struct vtabi_owned_
     bool owns_tables = false, lags = changes->created.len > 0;
     for (size_t i = 0; !owns_tables && i < schema->table_count; i++)
         owns_tables = node_is_table_owner(schema->tables_by_id[i], changes->owner);
-    const bool is_read =
-        owns_tables && vtabi_registry_read(link->host->db, changes->schema, &changes->arena,
-                                           records, NULL) == BASE_OK;
+    const bool is_read = owns_tables && read_records(link, changes->schema, changes->owner,
+                                                     &changes->arena, records, NULL) == BASE_OK;
     for (size_t i = 0; is_read && !lags && i < records->count; i++)
         lags = vtabi_needs_reconciling(schema, &records->items[i], changes->owner);
     base_schema_release(schema);
@@ -431,15 +489,20 @@ void vtabi_owned_recover(struct vtabi_link *link, const char *schema)
 {
     sqlite3 *db = link->host->db;
     struct vtabi_records records;
-    if (!node_is_standalone(link->node) || !sqlite3_get_autocommit(db) || link->joined_count ||
-        sqlite3_txn_state(db, NULL) == SQLITE_TXN_WRITE)
+    const bool is_in_transaction = !sqlite3_get_autocommit(db) || link->joined_count ||
+                                   sqlite3_txn_state(db, NULL) == SQLITE_TXN_WRITE;
+    if (!node_is_standalone(link->node) || (is_in_transaction && *find_changes(link, schema)))
         return;
     struct vtabi_owned_changes *changes = get_changes(link, schema);
     if (!changes)
         return;
-    link->is_recovered = true;
-    if (find_unfinished_changes(link, changes, &records) && reads_committed_data(db) &&
-        sqlite3_db_readonly(db, schema) == 0 && vtabi_check_writable(link, NULL) == BASE_OK)
+    const bool lags = find_unfinished_changes(link, changes, &records);
+    link->is_recovered = !(lags && is_in_transaction);
+    if (lags &&
+        (is_in_transaction || !reads_committed_data(db) || sqlite3_db_readonly(db, schema) != 0 ||
+         vtabi_check_writable(link, NULL) != BASE_OK))
+        return; /* the entry stays, so that CQL cannot use the affected names */
+    if (lags)
         apply_changes(link, changes, &records);
     *find_changes(link, schema) = changes->next;
     free_changes(changes);

@@ -302,6 +302,8 @@ int vtabi_table_bind(struct vtabi_table *table, struct base_err *err)
     const int rc = bind_table(table, false, err);
     if (BASE_UNLIKELY(rc != BASE_OK))
         vtabi_host_expire_plans(table->host);
+    else if (BASE_UNLIKELY(table->link->owned_changes != NULL))
+        return vtabi_owned_check_alias(table, err);
     return rc;
 }
 
@@ -407,43 +409,80 @@ static bool is_anonymous(const struct vtabi_definition *definition)
     return definition->omits_keyspace && !definition->names_table && !definition->attach;
 }
 
+/* Returns true if the definition is in an attached database, takes its keyspace from that
+ * database's name, and the store or cluster of the open link has no such keyspace. */
+static bool lacks_implied_keyspace(const struct vtabi_table *table,
+                                   const struct vtabi_definition *definition)
+{
+    struct base_schema *schema = node_schema(table->link->node);
+    const bool exists = base_schema_keyspace(schema, table->keyspace) != NULL;
+    base_schema_release(schema);
+    return !exists && definition->omits_keyspace &&
+           !base_slice_equal(table->keyspace, BASE_SLICE_LIT(NODE_DEFAULT_KEYSPACE));
+}
+
+/* Returns true if the definition is of the kind that owns its table. The link must be open. */
+static bool can_own_table(const struct vtabi_table *table,
+                          const struct vtabi_definition *definition)
+{
+    if (!is_anonymous(definition) || !node_is_standalone(table->link->node))
+        return false;
+    const char *file = sqlite3_db_filename(table->host->db, table->schema);
+    return strcmp(table->schema, "main") == 0 || table->is_temporary ||
+           (file && file[0] && lacks_implied_keyspace(table, definition));
+}
+
 /* Opens the link. In the definition form, also creates the CQL table or checks that the existing
  * one matches the definition. */
-static int create_in_node(struct vtabi_table *table, const struct vtabi_definition *definition,
+static int create_in_node(struct vtabi_table *table, struct vtabi_definition definition,
                           struct base_err *err)
 {
+    struct base_slice columns;
     bool attached;
     int rc = vtabi_link_open(table->link, NULL, 0, true, err);
-    if (rc != BASE_OK || definition->attach)
-        return rc;
-    struct base_slice columns;
-    rc = translate_columns(table, definition, &columns, err);
     if (rc != BASE_OK)
         return rc;
-    /* In an attached database, the keyspace defaults to that database's name. */
-    if (is_anonymous(definition) && node_is_standalone(table->link->node) &&
-        (strcmp(table->schema, "main") == 0 || table->is_temporary))
-        return vtabi_owned_create(table, columns, definition->with, err);
-    if (is_anonymous(definition))
+    const bool owns = can_own_table(table, &definition);
+    if (owns)
+        table->keyspace = definition.keyspace = BASE_SLICE_LIT(NODE_DEFAULT_KEYSPACE);
+    else if (is_anonymous(&definition))
         rc = vtabi_registry_forget(table->host->db, table->schema, table->name, err);
+    if (rc == BASE_OK && !owns)
+        rc = vtabi_owned_check_alias(table, err);
+    if (rc != BASE_OK || definition.attach)
+        return rc;
+    rc = translate_columns(table, &definition, &columns, err);
     if (rc != BASE_OK)
         return rc;
-    return node_create_table(table->link->session, table->keyspace, table->cql_name, columns,
-                             definition->with, &attached, err);
+    if (owns)
+        return vtabi_owned_create(table, columns, definition.with, err);
+    rc = node_create_table(table->link->session, table->keyspace, table->cql_name, columns,
+                           definition.with, &attached, err);
+    if (rc == BASE_E_NOTFOUND && lacks_implied_keyspace(table, &definition))
+        return base_err_set(
+            err, rc,
+            "Keyspace '%.*s' doesn't exist, and a table of the attached database %s "
+            "uses it by default; create that keyspace, or add keyspace='" NODE_DEFAULT_KEYSPACE
+            "' to the definition",
+            BASE_SLICE_ARG(table->keyspace), table->schema);
+    return rc;
 }
 
 /* Opens the link for xConnect. If the link is a cluster that is not connected yet and the shadow
  * table records the columns, returns CLOSED instead, so that the caller declares the recorded
  * columns without any network I/O. A shadow table that lacks the collations is not enough, because
  * only the cluster can supply them. */
-static int connect_to_node(struct vtabi_table *table, const struct vtabi_shadow *shadow,
-                           struct base_err *err)
+static int connect_to_node(struct vtabi_table *table, const struct vtabi_definition *definition,
+                           const struct vtabi_shadow *shadow, struct base_err *err)
 {
     if (table->link->location && !table->link->node && shadow->count && !shadow->lacks_collations)
         return base_err_set(err, BASE_E_CLOSED, "%s is not connected yet", table->link->dir);
-    const int rc = vtabi_link_open(table->link, NULL, 0, false, err);
+    int rc = vtabi_link_open(table->link, NULL, 0, false, err);
+    if (rc == BASE_OK && !table->is_owned && can_own_table(table, definition))
+        rc = vtabi_owned_find_lost_record(table, err);
     if (rc != BASE_OK || !table->is_owned)
         return rc;
+    table->keyspace = BASE_SLICE_LIT(NODE_DEFAULT_KEYSPACE);
     struct base_schema *schema = node_schema(table->link->node);
     const struct base_table *found = find_in_schema(table, schema);
     const struct vtabi_cql_name name = vtabi_make_preferred_name(table->name, table->id);
@@ -553,8 +592,8 @@ static int find_columns(struct vtabi_table *table, const struct vtabi_definition
         return rc;
     rc = resolve_initial_link(table, create, err);
     if (rc == BASE_OK)
-        rc = create ? create_in_node(table, definition, err)
-                    : connect_to_node(table, &recorded, err);
+        rc = create ? create_in_node(table, *definition, err)
+                    : connect_to_node(table, definition, &recorded, err);
     if (rc == BASE_OK)
         rc = get_schema_columns(table, &recorded, columns, count, err);
     if (rc == BASE_OK) {
@@ -616,8 +655,6 @@ static int table_setup(struct vtabi_table *table, int argc, const char *const *a
                                  &table->id, err);
     if (rc == BASE_OK)
         rc = find_columns(table, &definition, create, &columns, &count, err);
-    if (rc == BASE_OK && !create && is_anonymous(&definition) && !table->is_owned)
-        rc = vtabi_owned_reclaim(table, err);
     if (rc == BASE_OK)
         rc = store_declared_columns(table, columns, count);
     if (rc == BASE_OK)

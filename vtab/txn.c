@@ -24,6 +24,7 @@
 #include <unistd.h>
 
 #include "base/schema/schema.h"
+#include "vtab/sqlite/statement.h"
 
 /* Discards the reads of transactional tables that the session has recorded for validation. */
 static void discard_reads(struct vtabi_link *link)
@@ -109,7 +110,7 @@ int vtabi_txn_join(struct vtabi_table *table, struct base_err *err)
         link->synced_count = 0;
         link->sync_round = 1;
         link->savepoint_count = 0;
-        link->has_updated = link->has_cql_write = false;
+        link->has_updated = link->has_cql_write = link->has_guarded_insert = false;
         node_txn_set_read_scope(link->session, sqlite3_get_autocommit(link->host->db)
                                                    ? NODE_READS_SEPARATE
                                                    : NODE_READS_TRANSACTION);
@@ -169,6 +170,35 @@ int vtabi_txn_enlist(struct vtabi_link *link, struct base_err *err)
     return rc == BASE_OK ? rc : base_err_wrap(err, rc, "join the SQL transaction");
 }
 
+/* A cluster commits guarded inserts one by one, before the other writes. If the transaction then
+ * lost a conflict, they would remain, so it would not be serializable. */
+static int refuse_guards_with_transactional(struct base_err *err)
+{
+    return base_err_set(err, BASE_E_INVALID,
+                        "a transaction that uses a transactional table cannot also insert into an "
+                        "ordinary table with ON CONFLICT ABORT; give that table "
+                        "transactional_mode='full', or commit in between");
+}
+
+int vtabi_txn_prepare_conditional_insert(const struct vtabi_table *table,
+                                         enum node_insert_scope *scope, struct base_err *err)
+{
+    struct vtabi_link *link = table->link;
+    sqlite3 *db = table->host->db;
+    *scope = NODE_INSERT_GUARDED;
+    if (sqlite3_get_autocommit(db)) {
+        if (!link->has_updated && vtabi_is_single_row_insert(db, table->name))
+            *scope = NODE_INSERT_ONLY_ROW;
+    } else if (!table->rejects_duplicates || table->binding->table->options.transactional) {
+        *scope = NODE_INSERT_UNGUARDED;
+    } else if (vtabi_txn_has_reads(link)) {
+        return refuse_guards_with_transactional(err);
+    } else {
+        link->has_guarded_insert = true;
+    }
+    return BASE_OK;
+}
+
 /* The session calls this before it reads or, if `writes` is set, writes a transactional table. It
  * chooses which reads the session records for validation. An autocommit SELECT records only its
  * lookups by whole primary key. An explicit transaction records all reads, so its end must be
@@ -186,6 +216,8 @@ int vtabi_txn_prepare_access(void *arg, bool writes, struct base_err *err)
                                 is_lookup ? NODE_READS_STATEMENT : NODE_READS_SEPARATE);
         return BASE_OK;
     }
+    if (link->joined_count && link->has_guarded_insert)
+        return refuse_guards_with_transactional(err);
     vtabi_txn_end_statement(link);
     int rc = check_single_store(link, true, err);
     if (rc == BASE_OK && !link->joined_count && writes)

@@ -361,13 +361,12 @@ static int submit_if_absent(struct vtabi_write *w)
                                     .mutation_count = 1,
                                     .consistency = w->consistency,
                                     .local_serial = w->local_serial};
-    enum node_insert_scope scope = NODE_INSERT_IN_STATEMENT;
-    if (!sqlite3_get_autocommit(table->host->db))
-        scope = NODE_INSERT_IN_TRANSACTION;
-    else if (!table->link->has_updated && vtabi_is_single_row_insert(table->host->db, table->name))
-        scope = NODE_INSERT_ONLY_ROW;
+    enum node_insert_scope scope;
+    int rc = vtabi_txn_prepare_conditional_insert(table, &scope, w->err);
+    if (rc != BASE_OK)
+        return rc;
     table->wrote = true;
-    int rc = node_insert_if_absent(table->link->session, w->schema, &spec, scope, w->err);
+    rc = node_insert_if_absent(table->link->session, w->schema, &spec, scope, w->err);
     return rc == BASE_E_CONDITION ? fail_unique_constraint(w) : rc;
 }
 

@@ -89,9 +89,10 @@ struct vtabi_link {
      * part, how many of them have had xSync in the current attempt to commit, and the number of
      * that attempt. */
     unsigned joined_count, synced_count, sync_round;
-    int savepoint_count; /* the session has SQLite's savepoints below this level */
-    bool has_updated;    /* xUpdate has been called in this transaction */
-    bool has_cql_write;  /* ringlet_cql may have buffered a write in it */
+    int savepoint_count;     /* the session has SQLite's savepoints below this level */
+    bool has_updated;        /* xUpdate has been called in this transaction */
+    bool has_cql_write;      /* ringlet_cql may have buffered a write in it */
+    bool has_guarded_insert; /* it is explicit, and COMMIT must test an inserted key again */
     /* Reads of transactional tables (txn.c). */
     enum node_read_scope
         /* how long the reads that the session has recorded for validation must be kept */
@@ -389,23 +390,23 @@ struct base_slice vtabi_column_name(const struct vtabi_table *table, int column)
 
 /* Creates the CQL table for a definition that names neither a keyspace nor a table, in the
  * standalone store of the table's open link. Sets table->is_owned and table->id. Returns EXISTS if
- * a table that must be kept has the name. */
+ * a table of another owner has the name. */
 BASE_MUST int vtabi_owned_create(struct vtabi_table *table, struct base_slice columns,
                                  struct base_slice with, struct base_err *err);
 /* Undoes vtabi_owned_create() in the store after a later step of xCreate has failed. */
 void vtabi_owned_cancel_create(struct vtabi_table *table);
-/* Recovers the table of a definition whose record has been deleted. Sets table->is_owned and
- * table->id if the CQL table of the same name belongs to this database and has no record either.
- * Does nothing unless the table's link is an open standalone store, and writes nothing. */
-BASE_MUST int vtabi_owned_reclaim(struct vtabi_table *table, struct base_err *err);
 /* Records the new name of an owned table, or its removal if `name` is NULL. `link` is the table's
  * open link if that is a standalone store, which is then changed when the transaction commits. If
  * it is NULL, a later connection changes the store. */
 BASE_MUST int vtabi_owned_change(struct vtabi_table *table, struct vtabi_link *link,
                                  const char *name, struct base_err *err);
+/* Sets table->is_owned and table->id if the store of the table's open link has a table that belongs
+ * to the definition although the registry does not say so. */
+BASE_MUST int vtabi_owned_find_lost_record(struct vtabi_table *table, struct base_err *err);
 /* Completes the committed changes of the database `schema` that have not reached the store of the
- * open link, as after a crash. Does nothing within a transaction or on a read-only connection.
- * Failures are only logged, because SQL finds its tables by ID in any case. */
+ * open link, as after a crash. Within a transaction or on a read-only connection, it only makes
+ * vtabi_owned_check_cql() refuse the affected names. Failures are only logged, because SQL finds
+ * its tables by ID in any case. */
 void vtabi_owned_recover(struct vtabi_link *link, const char *schema);
 
 /* Reads the registries that the transaction is about to commit. Call it from the last xSync. */
@@ -417,6 +418,9 @@ void vtabi_owned_end_transaction(struct vtabi_link *link, bool is_committed);
  * reassigned. Until COMMIT, that name would mean different tables in CQL and in SQL. */
 BASE_MUST int vtabi_owned_check_cql(const struct vtabi_link *link, struct base_slice text,
                                     struct base_err *err);
+/* Applies vtabi_owned_check_cql() to the name of a table that finds its CQL table by name. Writes
+ * through it could otherwise go to a table that the commit deletes. */
+BASE_MUST int vtabi_owned_check_alias(const struct vtabi_table *table, struct base_err *err);
 /* Frees the link's state. The store is not changed. */
 void vtabi_owned_free(struct vtabi_link *link);
 
@@ -721,6 +725,11 @@ BASE_MUST int vtabi_txn_prepare_drop(const struct vtabi_table *table, struct bas
 /* Prepares for a write by ringlet_cql. The write is deferred until COMMIT if the transaction has
  * reads to validate. */
 BASE_MUST int vtabi_txn_prepare_cql_write(struct vtabi_link *link, struct base_err *err);
+/* Chooses how a conditional INSERT into the bound table is protected from concurrent ones. Returns
+ * INVALID if the transaction cannot have the protection that the definition requires. */
+BASE_MUST int vtabi_txn_prepare_conditional_insert(const struct vtabi_table *table,
+                                                   enum node_insert_scope *scope,
+                                                   struct base_err *err);
 /* Call it before the first write to a table that the current transaction has created. SQLite sends
  * such a table no xBegin, and no xRollbackTo until it has been told of a savepoint, which this
  * function brings about. Returns an SQLite result code. */

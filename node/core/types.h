@@ -72,9 +72,9 @@ struct node_command_help {
 
 /* The context of a conditional insert in its SQL transaction (node_insert_if_absent()). */
 enum node_insert_scope {
-    NODE_INSERT_ONLY_ROW,       /* the only write of an autocommit statement */
-    NODE_INSERT_IN_STATEMENT,   /* one of several writes of an autocommit statement */
-    NODE_INSERT_IN_TRANSACTION, /* inside BEGIN ... COMMIT */
+    NODE_INSERT_ONLY_ROW,  /* the only write of an autocommit statement */
+    NODE_INSERT_GUARDED,   /* one of several writes; the commit tests the row again */
+    NODE_INSERT_UNGUARDED, /* one of several writes; the row is tested only once */
 };
 
 /* Specifies which of a session's reads of transactional tables must together form one consistent

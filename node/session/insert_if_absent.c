@@ -4,7 +4,8 @@
  * is looked up and buffered, so that a later failure leaves nothing, and gets a guard: the commit
  * writes it only if it is still absent. A standalone store tests all guards and writes all rows
  * atomically. A cluster needs one lightweight transaction for each row, and reports a partial write
- * if one of them fails.
+ * if one of them fails. An explicit transaction guards its inserts in the same way if the table's
+ * definition rejects duplicate keys.
  *
  * Invariants:
  *  1. txn->guards holds the offsets of the guarded mutations in the buffer, ascending. A spill
@@ -146,16 +147,19 @@ int node_insert_if_absent(struct node_session *session, const struct base_table 
     struct target target;
     BASE_ASSERT(spec->mutation_count == 1 && session->txn.open);
     decode_target(spec->mutations, node_now_s(session->node), &target);
-    if (scope != NODE_INSERT_IN_TRANSACTION && !nodei_has_validated_reads(session) &&
-        session->txn.count == 0 &&
-        (scope == NODE_INSERT_ONLY_ROW || node_session_is_batch_unlogged(session)))
+    /* Unlogged writes need not be atomic, so the row is sent alone, after the earlier ones. */
+    const bool is_alone = scope != NODE_INSERT_UNGUARDED && node_session_is_batch_unlogged(session);
+    int rc = is_alone ? node_txn_apply(session, err) : BASE_OK;
+    if (rc != BASE_OK)
+        return rc;
+    if (is_alone || (scope == NODE_INSERT_ONLY_ROW && !nodei_has_validated_reads(session) &&
+                     session->txn.count == 0))
         return write_if_absent(session, table, &target, spec->consistency, spec->local_serial, err);
-    int rc = check_absent(session, table, &target, spec->consistency, err);
+    rc = check_absent(session, table, &target, spec->consistency, err);
     if (rc != BASE_OK)
         return rc;
     /* A transactional table needs no guard, because the commit validates the read. */
-    if (scope == NODE_INSERT_IN_TRANSACTION || table->options.transactional ||
-        node_session_is_batch_unlogged(session))
+    if (scope == NODE_INSERT_UNGUARDED || table->options.transactional)
         return nodei_write_above_stored(session, table, spec, err);
     return write_with_guard(session, table, spec, &target, err);
 }
@@ -165,8 +169,8 @@ int node_insert_if_absent(struct node_session *session, const struct base_table 
 static int report_race(struct base_err *err)
 {
     return base_err_set(err, BASE_E_CONFLICT,
-                        "another connection inserted one of the statement's rows first; nothing "
-                        "was written: run the statement again");
+                        "another connection inserted one of the new rows first; nothing was "
+                        "written: run the statement or the transaction again");
 }
 
 /* Decodes the mutation of the transaction's guard number `guard` from `spec`, the transaction's
@@ -264,7 +268,9 @@ static int put_unguarded(struct node_session *session, const struct base_mutatio
     return rc == BASE_OK ? base_buf_put_slice(out, bytes) : rc;
 }
 
-/* Appends the mutations of `spec` that have no guard to `out`, and adds their number to *count. */
+/* Appends the mutations of `spec` that have no guard to `out`, and adds their number to *count.
+ * A guarded mutation is repeated among them if it sets static values, which an earlier one of them
+ * could otherwise overwrite. */
 static int collect_unguarded(struct node_session *session, const struct base_write *spec,
                              struct base_buf *out, size_t *count)
 {
@@ -276,11 +282,11 @@ static int collect_unguarded(struct node_session *session, const struct base_wri
     for (size_t guard = 0; rc == BASE_OK && base_reader_left(&in);) {
         const size_t offset = (size_t)(in.p - spec->mutations.data);
         struct base_mutation m;
+        const bool is_guarded = guard < txn->guard_count && txn->guards[guard] == offset;
+        guard += is_guarded;
         if (!base_mutation_decode(&in, &m)) {
             rc = BASE_E_CORRUPT;
-        } else if (guard < txn->guard_count && txn->guards[guard] == offset) {
-            guard++;
-        } else {
+        } else if (!is_guarded || (*count && m.static_row.len)) {
             const uint8_t *start = spec->mutations.data + offset;
             rc = put_unguarded(session, &m, base_slice(start, (size_t)(in.p - start)), &arena, out);
             ++*count;

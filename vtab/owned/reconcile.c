@@ -4,7 +4,11 @@
 #include <stdio.h>
 
 #include "node/client.h"
+#include "vtab/owned/ownership.h"
 
+SQLITE_EXTENSION_INIT3
+
+#define ORPHAN_PREFIX "orphan_"
 #define ID_SUFFIX_BYTES 6
 #define STEM_LEN_MAX (BASE_NAME_LEN_MAX - 1 - 2 * ID_SUFFIX_BYTES)
 
@@ -52,6 +56,37 @@ bool vtabi_needs_reconciling(const struct base_schema *schema, const struct vtab
     return !base_slice_equal(table->name, base_slice_str(preferred.text));
 }
 
+int vtabi_set_orphan_aside(struct node *node, const struct base_table *orphan, const char *owner,
+                           struct base_err *err)
+{
+    char stem[sizeof ORPHAN_PREFIX + BASE_NAME_LEN_MAX];
+    snprintf(stem, sizeof stem, ORPHAN_PREFIX "%.*s", BASE_SLICE_ARG(orphan->name));
+    const struct vtabi_cql_name name = vtabi_make_provisional_name(stem, orphan->id);
+    sqlite3_log(
+        SQLITE_WARNING,
+        "ringlet: no definition owns table %.*s in %s; its rows are kept as " NODE_DEFAULT_KEYSPACE
+        ".%s",
+        BASE_SLICE_ARG(orphan->name), node_dir(node), name.text);
+    return node_rename_owned_table(node, orphan->id, owner, base_slice_str(name.text), err);
+}
+
+/* Sets aside the orphan, if there is one, that has the name which the record's table needs. */
+static int free_preferred_name(struct node *node, const struct vtabi_records *records,
+                               const struct vtabi_record *record, const char *owner,
+                               struct base_err *err)
+{
+    struct base_schema *schema = node_schema(node);
+    const struct vtabi_cql_name name = vtabi_make_preferred_name(record->name, record->id);
+    const struct base_table *holder =
+        base_schema_table(schema, BASE_SLICE_LIT(NODE_DEFAULT_KEYSPACE), base_slice_str(name.text));
+    const int rc = holder && vtabi_needs_reconciling(schema, record, owner) &&
+                           vtabi_is_orphan(holder, records, owner)
+                       ? vtabi_set_orphan_aside(node, holder, owner, err)
+                       : BASE_OK;
+    base_schema_release(schema);
+    return rc;
+}
+
 /* Gives the table its preferred name if that is free, and otherwise its provisional one. */
 static int rename_table(struct node *node, const struct vtabi_record *record, const char *owner,
                         struct base_err *err)
@@ -73,8 +108,9 @@ int vtabi_reconcile(struct node *node, const struct vtabi_records *records, cons
 {
     int rc = BASE_OK;
     for (size_t i = 0; rc == BASE_OK && i < records->count; i++)
-        if (!records->items[i].name)
-            rc = node_drop_owned_table(node, records->items[i].id, owner, err);
+        rc = records->items[i].name
+                 ? free_preferred_name(node, records, &records->items[i], owner, err)
+                 : node_drop_owned_table(node, records->items[i].id, owner, err);
     /* Tables may have exchanged their names. After the first pass, none has another's name. */
     for (int pass = 0; pass < 2; pass++)
         for (size_t i = 0; rc == BASE_OK && i < records->count; i++)

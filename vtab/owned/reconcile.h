@@ -22,9 +22,14 @@ struct vtabi_cql_name vtabi_make_provisional_name(const char *sql_name, struct b
  * or given its preferred name. */
 bool vtabi_needs_reconciling(const struct base_schema *schema, const struct vtabi_record *record,
                              const char *owner);
-/* Drops the tables that `records` lists as dropped and renames the others. The caller must know
- * that the records are committed. Tables that do not belong to `owner` are ignored. The call is
- * idempotent, and may be interrupted by a crash at any point. */
+/* Renames a table of `owner` that has no record to orphan_NAME_ID, so that its name becomes free,
+ * and logs the new name. The rows are kept. */
+BASE_MUST int vtabi_set_orphan_aside(struct node *node, const struct base_table *orphan,
+                                     const char *owner, struct base_err *err);
+/* Drops the tables that `records` lists as dropped and renames the others, setting aside the
+ * orphans that have their names. The caller must know that the records are committed. Tables that
+ * do not belong to `owner` are ignored. The call is idempotent, and may be interrupted by a crash
+ * at any point. */
 BASE_MUST int vtabi_reconcile(struct node *node, const struct vtabi_records *records,
                               const char *owner, struct base_err *err);
 

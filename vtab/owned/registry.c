@@ -7,8 +7,8 @@
 SQLITE_EXTENSION_INIT3
 
 #define REGISTRY "ringlet_owned_tables"
-/* The sqlite3 shell's .schema adds IF NOT EXISTS to a quoted name. Its output needs that, because
- * the first CREATE VIRTUAL TABLE in it creates the registry. */
+/* The name is quoted because the sqlite3 shell then adds IF NOT EXISTS in .schema and .dump. When
+ * that output is replayed, an earlier CREATE VIRTUAL TABLE has already created the registry. */
 #define REGISTRY_DEFINITION                                                                        \
     "\"" REGISTRY "\"(id TEXT PRIMARY KEY, name TEXT NOT NULL COLLATE NOCASE, "                    \
     "state TEXT NOT NULL, node TEXT NOT NULL) WITHOUT ROWID"
@@ -23,6 +23,24 @@ static struct id_text format_id(struct base_uuid id)
     struct id_text out;
     base_uuid_print(id, out.text);
     return out;
+}
+
+const struct vtabi_record *vtabi_records_find_id(const struct vtabi_records *records,
+                                                 struct base_uuid id)
+{
+    for (size_t i = 0; i < records->count; i++)
+        if (base_uuid_equal(records->items[i].id, id))
+            return &records->items[i];
+    return NULL;
+}
+
+const struct vtabi_record *vtabi_records_find_name(const struct vtabi_records *records,
+                                                   const char *name)
+{
+    for (size_t i = 0; i < records->count; i++)
+        if (records->items[i].name && sqlite3_stricmp(records->items[i].name, name) == 0)
+            return &records->items[i];
+    return NULL;
 }
 
 static const char *get_text(sqlite3_stmt *statement, int column)
@@ -115,26 +133,18 @@ int vtabi_registry_find(sqlite3 *db, const char *schema, const char *name, bool 
     return is_valid ? rc : fail_corrupt(schema, err);
 }
 
-int vtabi_registry_add(sqlite3 *db, const char *schema, const char *name, struct base_uuid id,
-                       struct base_slice node_spec, struct base_err *err)
+int vtabi_registry_put(sqlite3 *db, const char *schema, struct base_uuid id, const char *name,
+                       bool is_dropped, struct base_slice node_spec, struct base_err *err)
 {
     bool exists;
     int rc = test_registry_exists(db, schema, &exists, err);
     if (rc == BASE_OK && !exists)
         rc = vtabi_exec(db, err, "CREATE TABLE \"%w\"." REGISTRY_DEFINITION, schema);
     if (rc == BASE_OK)
-        rc = vtabi_exec(db, err,
-                        "INSERT OR IGNORE INTO \"%w\"." REGISTRY " VALUES(%Q, %Q, 'live', '%.*q')",
-                        schema, format_id(id).text, name, (int)node_spec.len,
-                        node_spec.len ? (const char *)node_spec.data : "");
+        rc = vtabi_exec(db, err, "REPLACE INTO \"%w\"." REGISTRY " VALUES(%Q, %Q, %Q, '%.*q')",
+                        schema, format_id(id).text, name, is_dropped ? "dropped" : "live",
+                        (int)node_spec.len, node_spec.len ? (const char *)node_spec.data : "");
     return rc == BASE_OK ? rc : base_err_wrap(err, rc, "record table %s in " REGISTRY, name);
-}
-
-int vtabi_registry_update(sqlite3 *db, const char *schema, struct base_uuid id, const char *name,
-                          struct base_err *err)
-{
-    return vtabi_exec(db, err, "UPDATE \"%w\"." REGISTRY " SET %s = %Q WHERE id = %Q", schema,
-                      name ? "name" : "state", name ? name : "dropped", format_id(id).text);
 }
 
 int vtabi_registry_forget(sqlite3 *db, const char *schema, const char *name, struct base_err *err)

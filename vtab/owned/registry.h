@@ -20,6 +20,13 @@ struct vtabi_records {
     size_t count;
 };
 
+/* Returns the record of `id`, or NULL. */
+const struct vtabi_record *vtabi_records_find_id(const struct vtabi_records *records,
+                                                 struct base_uuid id);
+/* Returns the record of the virtual table `name`, or NULL. Dropped tables are ignored. */
+const struct vtabi_record *vtabi_records_find_name(const struct vtabi_records *records,
+                                                   const char *name);
+
 /* Reads all records into `arena`. A database without a registry has none. Returns CORRUPT if a
  * record is malformed, and LIMIT if there are too many. */
 BASE_MUST int vtabi_registry_read(sqlite3 *db, const char *schema, struct base_arena *arena,
@@ -27,14 +34,11 @@ BASE_MUST int vtabi_registry_read(sqlite3 *db, const char *schema, struct base_a
 /* Sets *found, and *id if the virtual table `name` has a record. */
 BASE_MUST int vtabi_registry_find(sqlite3 *db, const char *schema, const char *name, bool *found,
                                   struct base_uuid *id, struct base_err *err);
-/* Adds a record unless `id` has one, and creates the registry if necessary. `node_spec` is the
+/* Adds or replaces the record of `id`, and creates the registry if necessary. `node_spec` is the
  * definition's node= option. It fails if another object has the name of the registry. */
-BASE_MUST int vtabi_registry_add(sqlite3 *db, const char *schema, const char *name,
-                                 struct base_uuid id, struct base_slice node_spec,
+BASE_MUST int vtabi_registry_put(sqlite3 *db, const char *schema, struct base_uuid id,
+                                 const char *name, bool is_dropped, struct base_slice node_spec,
                                  struct base_err *err);
-/* Changes the name in the record of `id`, or marks it as dropped if `name` is NULL. */
-BASE_MUST int vtabi_registry_update(sqlite3 *db, const char *schema, struct base_uuid id,
-                                    const char *name, struct base_err *err);
 /* Removes the record of the virtual table `name`, if there is one. This deletes no data. */
 BASE_MUST int vtabi_registry_forget(sqlite3 *db, const char *schema, const char *name,
                                     struct base_err *err);

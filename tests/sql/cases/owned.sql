@@ -61,6 +61,33 @@ INSERT INTO u VALUES (1);
 DROP TABLE u;
 DROP TABLE w;
 SELECT ringlet_cql('SELECT k FROM u');
+-- a table that is found by its CQL name cannot reach one that the commit will delete
+CREATE VIRTUAL TABLE x USING ringlet(k INT PRIMARY KEY);
+CREATE VIRTUAL TABLE alias USING ringlet(public.x);
+BEGIN;
+INSERT INTO alias VALUES (1);
+SAVEPOINT s;
+DROP TABLE x;
+INSERT INTO alias VALUES (2);
+SELECT k FROM alias WHERE k = 1;
+CREATE VIRTUAL TABLE x USING ringlet(keyspace='public', k INT PRIMARY KEY);
+ROLLBACK TO s;
+INSERT INTO alias VALUES (3);
+CREATE VIRTUAL TABLE y USING ringlet(k INT PRIMARY KEY);
+ROLLBACK TO s;
+SELECT ringlet_cql('INSERT INTO y (k) VALUES (4)');
+-- a RENAME that fails changes nothing
+ALTER TABLE x RENAME TO u;
+COMMIT;
+SELECT k FROM x WHERE k IN (1, 2, 3);
+SELECT * FROM ringlet_query('SELECT k FROM x WHERE k = 1');
+-- DDL keeps last_insert_rowid()
+CREATE TABLE plain(x);
+INSERT INTO plain(rowid) VALUES (42);
+CREATE VIRTUAL TABLE y USING ringlet(k INT PRIMARY KEY);
+ALTER TABLE y RENAME TO z;
+DROP TABLE z;
+SELECT last_insert_rowid();
 -- temp has tables of its own
 CREATE VIRTUAL TABLE temp.u USING ringlet(k INT PRIMARY KEY);
 INSERT INTO u VALUES (2);

@@ -1,0 +1,96 @@
+/* Determines which tables of a store belong to which definitions of a database (ownership.h). */
+#include "vtab/owned/ownership.h"
+
+#include "node/client.h"
+#include "vtab/owned/reconcile.h"
+#include "vtab/sqlite/value.h"
+
+SQLITE_EXTENSION_INIT3
+
+const char *vtabi_make_relative_path(const char *directory, const char *file,
+                                     struct base_arena *arena)
+{
+    size_t common = 0; /* the position of the slash after the last common component */
+    for (size_t i = 0; file[i]; i++) {
+        if (file[i] == '/' && (directory[i] == '/' || !directory[i]))
+            common = i;
+        if (file[i] != directory[i])
+            break;
+    }
+    struct base_buf path;
+    int rc = BASE_OK;
+    base_buf_init_in_arena(&path, arena, VTABI_BUF_MAX);
+    for (const char *p = directory + common; rc == BASE_OK && *p; p++)
+        if (*p == '/')
+            rc = base_buf_put_str(&path, "../");
+    if (rc == BASE_OK)
+        rc = base_buf_put_str(&path, file + common + 1);
+    return rc == BASE_OK ? base_arena_strdup(arena, base_buf_view(&path)) : NULL;
+}
+
+bool vtabi_is_orphan(const struct base_table *table, const struct vtabi_records *records,
+                     const char *owner)
+{
+    return node_is_table_owner(table, owner) && !vtabi_records_find_id(records, table->id);
+}
+
+static bool is_named_after(const struct base_table *table, const char *sql_name)
+{
+    const struct vtabi_cql_name preferred = vtabi_make_preferred_name(sql_name, table->id),
+                                provisional = vtabi_make_provisional_name(sql_name, table->id);
+    return base_slice_equal(table->name, base_slice_str(preferred.text)) ||
+           base_slice_equal(table->name, base_slice_str(provisional.text));
+}
+
+/* Appends a record for the definition `name` if an orphan is named after it. `records` has room for
+ * all orphans. */
+static int add_lost_record(const char *name, const struct base_schema *store, const char *owner,
+                           struct base_arena *arena, struct vtabi_records *records,
+                           struct base_err *err)
+{
+    for (size_t i = 0; i < store->table_count; i++) {
+        const struct base_table *table = store->tables_by_id[i];
+        if (!vtabi_is_orphan(table, records, owner) || !is_named_after(table, name))
+            continue;
+        const char *copy = base_arena_strdup(arena, base_slice_str(name));
+        if (!copy)
+            return base_err_no_memory(err, NULL);
+        records->items[records->count++] = (struct vtabi_record){.id = table->id, .name = copy};
+        break;
+    }
+    return BASE_OK;
+}
+
+int vtabi_read_ownership(sqlite3 *db, const char *schema, const struct base_schema *store,
+                         const char *owner, struct base_arena *arena, struct vtabi_records *out,
+                         struct base_err *err)
+{
+    size_t orphan_count = 0;
+    int rc = vtabi_registry_read(db, schema, arena, out, err);
+    for (size_t i = 0; rc == BASE_OK && i < store->table_count; i++)
+        orphan_count += vtabi_is_orphan(store->tables_by_id[i], out, owner);
+    if (rc != BASE_OK || !orphan_count)
+        return rc;
+    struct vtabi_record *items =
+        base_arena_alloc(arena, (out->count + orphan_count) * sizeof *items);
+    if (!items)
+        return base_err_no_memory(err, NULL);
+    for (size_t i = 0; i < out->count; i++)
+        items[i] = out->items[i];
+    out->items = items;
+
+    sqlite3_stmt *definitions;
+    rc = vtabi_prepare(db, &definitions, err,
+                       "SELECT name FROM \"%w\".sqlite_schema WHERE type = 'table' AND "
+                       "rootpage = 0 AND instr(lower(sql), 'ringlet')",
+                       schema);
+    while (rc == BASE_OK && sqlite3_step(definitions) == SQLITE_ROW) {
+        const char *name = (const char *)sqlite3_column_text(definitions, 0);
+        if (name && !vtabi_records_find_name(out, name))
+            rc = add_lost_record(name, store, owner, arena, out, err);
+    }
+    if (rc == BASE_OK)
+        return vtabi_finalize(db, definitions, err);
+    sqlite3_finalize(definitions);
+    return rc;
+}

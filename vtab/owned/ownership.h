@@ -1,0 +1,24 @@
+/* Determines which tables of a store belong to which definitions of a database. */
+#ifndef VTAB_OWNED_OWNERSHIP_H
+#define VTAB_OWNED_OWNERSHIP_H
+
+#include "base/schema/schema.h"
+#include "vtab/owned/registry.h"
+
+/* Returns the path of `file` relative to `directory`, allocated in `arena`, or NULL if memory is
+ * exhausted. Both arguments must be absolute and canonical. */
+const char *vtabi_make_relative_path(const char *directory, const char *file,
+                                     struct base_arena *arena);
+
+/* Returns true if `table` belongs to `owner`, but has no record. */
+bool vtabi_is_orphan(const struct base_table *table, const struct vtabi_records *records,
+                     const char *owner);
+
+/* Works like vtabi_registry_read(), and adds the records that the registry has lost, because SQLite
+ * cannot prevent a user from dropping it. A definition without a record gets the table of `store`
+ * that belongs to `owner`, has no record either, and is named after the definition. */
+BASE_MUST int vtabi_read_ownership(sqlite3 *db, const char *schema, const struct base_schema *store,
+                                   const char *owner, struct base_arena *arena,
+                                   struct vtabi_records *out, struct base_err *err);
+
+#endif
