@@ -474,15 +474,15 @@ static int check_guard(struct guard_check *c, struct base_slice ckey, struct bas
         return rc;
     if (newest_live != BASE_TS_NONE)
         return base_err_set(err, BASE_E_CONFLICT,
-                            "another connection inserted one of the statement's rows first; "
-                            "nothing was written: run the statement again");
+                            "another connection inserted one of the new rows first; "
+                            "nothing was written: run the transaction again");
     if (!base_row_stats(row, &own))
         return base_err_set(err, BASE_E_CORRUPT, "a spilled row is corrupt");
     return newest < own.ts_max
                ? BASE_OK
                : base_err_set(err, BASE_E_CONFLICT,
-                              "one of the statement's rows was deleted with a later timestamp; "
-                              "nothing was written: run the statement again inside BEGIN");
+                              "one of the new rows was deleted with a later timestamp; "
+                              "nothing was written: insert it in a smaller transaction");
 }
 
 static int check_run_guards(struct guard_check *c, const struct lsm_spill_run *run,
