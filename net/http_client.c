@@ -17,6 +17,7 @@ struct net_http_client {
     CURLM *multi;
     struct net_timer timer;
     struct net_http_exchange *exchanges; /* in flight */
+    struct neti_transfer *unwatched;     /* transfers whose socket the loop could not watch */
 };
 
 /* The libcurl state of one call in flight. */
@@ -48,10 +49,35 @@ static void on_socket_ready(struct net_watch *watch, int events)
     complete_finished_transfers(client);
 }
 
-/* libcurl's CURLMOPT_SOCKETFUNCTION. Starts, changes or stops watching a socket. */
+/* Returns the link to `transfer` in client->unwatched, or the NULL link that ends that list. */
+static struct neti_transfer **find_unwatched(struct net_http_client *client,
+                                             const struct neti_transfer *transfer)
+{
+    struct neti_transfer **link = &client->unwatched;
+    while (*link && *link != transfer)
+        link = &(*link)->next_unwatched;
+    return link;
+}
+
+/* Makes complete_finished_transfers() fail the transfer of `easy`. libcurl need not report the
+ * socket again, so the transfer would otherwise stall until its timeout. */
+static void mark_unwatched(struct net_http_client *client, CURL *easy)
+{
+    struct neti_transfer *transfer = NULL;
+    curl_easy_getinfo(easy, CURLINFO_PRIVATE, (char **)&transfer);
+    if (!transfer || !transfer->active) /* libcurl is closing the connection */
+        return;
+    struct neti_transfer **link = find_unwatched(client, transfer);
+    if (!*link) {
+        transfer->next_unwatched = NULL;
+        *link = transfer;
+    }
+}
+
+/* libcurl's CURLMOPT_SOCKETFUNCTION. Starts, changes or stops watching a socket. It never returns
+ * an error, because that would abort every transfer of the multi handle. */
 static int on_socket(CURL *easy, curl_socket_t fd, int what, void *ctx, void *socket_ctx)
 {
-    (void)easy;
     struct net_http_client *client = ctx;
     struct socket_watch *w = socket_ctx;
     if (what == CURL_POLL_REMOVE) {
@@ -62,12 +88,7 @@ static int on_socket(CURL *easy, curl_socket_t fd, int what, void *ctx, void *so
         }
         return 0;
     }
-    if (!w) {
-        w = calloc(1, sizeof *w);
-        if (!w)
-            /* Returning an error would abort the whole multi handle, so let this transfer time out
-             * instead. */
-            return 0;
+    if (!w && (w = calloc(1, sizeof *w))) {
         w->client = client;
         w->watch.fd = fd;
         w->watch.ready = on_socket_ready;
@@ -75,8 +96,8 @@ static int on_socket(CURL *easy, curl_socket_t fd, int what, void *ctx, void *so
     }
     int events =
         (what & CURL_POLL_IN ? NET_READABLE : 0) | (what & CURL_POLL_OUT ? NET_WRITABLE : 0);
-    int rc = net_loop_watch(client->loop, &w->watch, events, NULL);
-    (void)rc; /* ignored for the same reason */
+    if (!w || net_loop_watch(client->loop, &w->watch, events, NULL) != BASE_OK)
+        mark_unwatched(client, easy);
     return 0;
 }
 
@@ -173,6 +194,11 @@ static void complete_finished_transfers(struct net_http_client *client)
         neti_transfer_cancel(client, transfer);
         transfer->done(transfer, code);
     }
+    while (client->unwatched) {
+        struct neti_transfer *transfer = client->unwatched;
+        neti_transfer_cancel(client, transfer);
+        transfer->done(transfer, CURLE_OUT_OF_MEMORY);
+    }
 }
 
 int neti_transfer_start(struct net_http_client *client, struct neti_transfer *transfer)
@@ -192,6 +218,9 @@ void neti_transfer_cancel(struct net_http_client *client, struct neti_transfer *
     if (!transfer->active)
         return;
     transfer->active = false;
+    struct neti_transfer **link = find_unwatched(client, transfer);
+    if (*link)
+        *link = transfer->next_unwatched;
     curl_multi_remove_handle(client->multi, transfer->easy);
 }
 

@@ -19,6 +19,7 @@ struct neti_transfer {
     /* Called when the transfer is no longer active. May restart it. */
     void (*done)(struct neti_transfer *transfer, CURLcode code);
     bool active;
+    struct neti_transfer *next_unwatched; /* private to the client */
 };
 
 /* Starts an inactive transfer. Returns NOMEM or INVALID on failure. */
