@@ -182,8 +182,8 @@ int main(int argc, char **argv)
     double needed = difference(before, after);
     printf("%zu nodes, %zu joining, %zu leaving, %zu replaced concurrently: %.4f of the data "
            "streamed, %.4f changed owner: ratio %.3f; %zu steps\n",
-           nodes, kinds[0], kinds[1], kinds[2], moved / REPLICAS, needed / REPLICAS, moved / needed,
-           steps);
+           nodes, kinds[0], kinds[1], kinds[2], moved / (double)REPLICAS, needed / (double)REPLICAS,
+           moved / needed, steps);
     ring_placement_release(before);
     ring_placement_release(after);
     ring_state_release(state);

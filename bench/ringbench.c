@@ -155,8 +155,8 @@ static void table(void)
             continue;
         double under_rf = max_to_mean(state, options.rf, &placement_ms);
         printf("| %zu | %.3f | %.3f | %.3f | %.3f | %.2f | %.2f |\n", n + 1, under_rf,
-               sums[n] / RANDOM_CLUSTERS, max_to_mean(state, 1, &(double){0}),
-               alone[n] / RANDOM_CLUSTERS, ms, placement_ms);
+               sums[n] / (double)RANDOM_CLUSTERS, max_to_mean(state, 1, &(double){0}),
+               alone[n] / (double)RANDOM_CLUSTERS, ms, placement_ms);
     }
     ring_state_release(state);
     free(sums);

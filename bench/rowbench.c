@@ -108,7 +108,7 @@ static void bench_merge(const char *what, uint32_t count, bool shared, bool only
     static struct bench_source sources[8];
     struct base_source *list[8], *merge = NULL;
     struct base_merge_options options = {.purge = {.now_s = 100}};
-    uint64_t done = 0, opens = 0;
+    uint64_t done = 0;
     double begin = now_ns();
     while (done < wanted) {
         for (uint32_t i = 0; i < count; i++) {
@@ -127,7 +127,6 @@ static void bench_merge(const char *what, uint32_t count, bool shared, bool only
         else
             must(base_merge_open(list, count, &options, &merge, NULL));
         drain(merge, &done);
-        opens++;
     }
     printf("%-52s %7.1f ns per row\n", what, (now_ns() - begin) / (double)done);
     merge->ops->close(merge);

@@ -179,7 +179,7 @@ int main(int argc, char **argv)
     options.commitlog_total_size = (uint64_t)1 << 30;
     uint64_t start = base_clock_mono(node_real_clock()).ns;
     fill(0, 1, 0, NULL); /* measure the cost of building mutations, to subtract it later */
-    double less = (double)(base_clock_mono(node_real_clock()).ns - start) / 1e3 / ROWS;
+    double less = (double)(base_clock_mono(node_real_clock()).ns - start) / 1e3 / (double)ROWS;
     struct lsm_table_desc desc = lsm_table_desc(table_id, "bench.t");
     desc.compaction_enabled = false;
     must(lsm_open(&options, &store, &err), &err);

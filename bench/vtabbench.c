@@ -199,7 +199,7 @@ static void run_round(enum side side, int round)
     bench_exec(db, "BEGIN");
     scan_partition(db, 3);
     cpu_start = cpu_now_us();
-    measure(side, SCAN, round, scan_partition(db, 20), 20.0 * SCAN_ROWS);
+    measure(side, SCAN, round, scan_partition(db, 20), 20 * SCAN_ROWS);
     bench_exec(db, "COMMIT");
     sqlite3_close(db);
 }

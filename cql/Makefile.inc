@@ -106,7 +106,7 @@ libcql_la_SOURCES = \
 # output does not compile with the project's warnings. NDEBUG omits its tracing, which writes to a FILE.
 libcql_grammar_la_CPPFLAGS = $(AM_CPPFLAGS) -DNDEBUG
 libcql_grammar_la_CFLAGS = $(AM_CFLAGS) -Wno-conversion -Wno-sign-conversion -Wno-unused-parameter -Wno-unused-function -Wno-unused-variable \
-	-Wno-missing-prototypes -Wno-sign-compare
+	-Wno-missing-prototypes -Wno-sign-compare -Wno-type-limits
 nodist_libcql_grammar_la_SOURCES = cql/parse/grammar.c cql/parse/lexer.c
 BUILT_SOURCES += cql/parse/grammar.h
 # Automake applies BUILT_SOURCES only to the targets all, check and install. This rule covers the others.

@@ -465,23 +465,24 @@ static int timestamp_from_cql(const struct basei_kind *kind, struct base_slice t
     day += 6; /* -mm-dd */
     if (text.len < day || !is_date_form(base_slice(text.data, day)))
         return BASE_E_INVALID;
-    int rc = base_buf_put(&padded, text.data, day);
+    if (base_buf_put(&padded, text.data, day) != BASE_OK)
+        return BASE_E_INVALID;
     text = base_slice(text.data + day, text.len - day);
-    if (rc == BASE_OK && text.len > 1 &&
+    bool is_end_of_day = false;
+    if (text.len > 1 &&
         (text.data[0] == 'T' || (text.data[0] == ' ' && basei_is_digit(text.data[1])))) {
         text = base_slice(text.data + 1, text.len - 1);
-        rc = base_buf_put_u8(&padded, 'T');
-        if (rc != BASE_OK || !consume_padded_time(&text, true, &padded))
+        if (base_buf_put_u8(&padded, 'T') != BASE_OK || !consume_padded_time(&text, true, &padded))
             return BASE_E_INVALID;
+        uint8_t *hour = padded.data + day + 1;
+        is_end_of_day = memcmp(hour, "24:00", 5) == 0 &&
+                        (padded.len == day + 6 || memcmp(hour + 5, ":00", 3) == 0);
+        if (is_end_of_day)
+            memcpy(hour, "00", 2);
     }
-    char *hour = bytes + day + 1;
-    const bool is_end_of_day = padded.len > day && memcmp(hour, "24:00", 5) == 0 &&
-                               (padded.len == day + 6 || memcmp(hour + 5, ":00", 3) == 0);
-    if (is_end_of_day)
-        memcpy(hour, "00", 2);
-    if (rc != BASE_OK || !is_zone(text) || base_buf_put_slice(&padded, text) != BASE_OK)
+    if (!is_zone(text) || base_buf_put_slice(&padded, text) != BASE_OK)
         return BASE_E_INVALID;
-    rc = kind->from_text(kind, basei_trim(base_buf_view(&padded)), out);
+    const int rc = kind->from_text(kind, basei_trim(base_buf_view(&padded)), out);
     if (rc == BASE_OK && is_end_of_day)
         base_put_be64(out->data + start, base_get_be64(out->data + start) + 86400000);
     return rc;

@@ -36,7 +36,7 @@ static struct cql_value *find_value_slot(struct cqli_update *u, struct cql_value
     for (size_t i = 0; i < u->m->operation_count; i++)
         if (u->m->operations[i].column == column)
             return &u->operands[i].value;
-    BASE_ASSERT(!"INSERT JSON has an operation for every column");
+    BASE_ASSERT(false); /* INSERT JSON has an operation for every column */
     return NULL;
 }
 

@@ -256,7 +256,7 @@ static int add_prefix_ranges(struct slice_builder *s, const struct prefixes *pre
 {
     int rc = BASE_OK;
     for (size_t i = 0; rc == BASE_OK && i < prefixes->count; i++) {
-        struct base_slice lo, hi, key = prefixes->items[i].key;
+        struct base_slice lo = {0}, hi, key = prefixes->items[i].key;
         if (whole && s->r->use != CQLI_FOR_SELECT)
             rc = base_key_check_length(prefixes->items[i].len, s->eval->err);
         if (rc == BASE_OK)

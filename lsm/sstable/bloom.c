@@ -113,9 +113,8 @@ static int allocate_filter(struct lsmi_bloom_builder *b, uint64_t count)
     b->section = calloc(1, b->section_len);
     if (!b->section)
         return BASE_E_NOMEM;
-    b->section[0] = (uint8_t)(probes < 1                       ? 1
-                              : probes > LSMI_BLOOM_PROBES_MAX ? LSMI_BLOOM_PROBES_MAX
-                                                               : probes);
+    const double probes_max = LSMI_BLOOM_PROBES_MAX;
+    b->section[0] = (uint8_t)(probes < 1 ? 1 : probes > probes_max ? probes_max : probes);
     for (uint64_t i = 0; i < b->count; i++)
         add_token(b->section, (uint32_t)lines, b->tokens[i]);
     free(b->tokens);

@@ -377,7 +377,7 @@ int node_scan_next(struct node_scan *scan, struct base_slice *row, double *done,
     if (rc != BASE_OK || !scan->page)
         return rc;
     pthread_mutex_lock(&scan->mutex);
-    *done = (double)scan->done / RANGE_COUNT;
+    *done = (double)scan->done / (double)RANGE_COUNT;
     pthread_mutex_unlock(&scan->mutex);
     bool found = base_get_bytes(&scan->rows, row);
     BASE_ASSERT(found);

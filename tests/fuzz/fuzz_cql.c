@@ -14,8 +14,8 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 static const char *const prelude[] = {
     "CREATE KEYSPACE k WITH replication = {'class': 'SimpleStrategy', 'replication_factor': 1}",
     "CREATE TYPE k.u (a int, b list<text>)",
-    "CREATE TABLE k.t (p int, c text, s int static, v map<text, frozen<u>>, PRIMARY KEY (p, c)) "
-    "WITH CLUSTERING ORDER BY (c DESC)",
+    ("CREATE TABLE k.t (p int, c text, s int static, v map<text, frozen<u>>, PRIMARY KEY (p, c)) "
+     "WITH CLUSTERING ORDER BY (c DESC)"),
 };
 
 static bool run(struct base_arena *arena, struct base_schema **schema, struct base_slice text)

@@ -19,15 +19,15 @@ static void require(bool holds)
 
 static const char *const tables[] = {
     "CREATE KEYSPACE k WITH replication = {'class': 'SimpleStrategy', 'replication_factor': 1}",
-    "CREATE TABLE k.t (p int, c text, d decimal, v int, s int static, PRIMARY KEY (p, c, d)) WITH "
-    "CLUSTERING ORDER BY (c DESC, d ASC)",
+    ("CREATE TABLE k.t (p int, c text, d decimal, v int, s int static, PRIMARY KEY (p, c, d)) WITH "
+     "CLUSTERING ORDER BY (c DESC, d ASC)"),
     "CREATE TABLE k.o (a text, b int, v int, PRIMARY KEY ((a, b)))",
 };
 static const char *const statements[] = {
     "SELECT * FROM k.t",
     "SELECT * FROM k.t WHERE p IN (1, 2, 3) AND c > 'b'",
-    "SELECT * FROM k.t WHERE p = 1 AND (c, d) IN (('a', 1), ('b', 2), ('c', 3)) PER PARTITION "
-    "LIMIT 2",
+    ("SELECT * FROM k.t WHERE p = 1 AND (c, d) IN (('a', 1), ('b', 2), ('c', 3)) PER PARTITION "
+     "LIMIT 2"),
     "SELECT * FROM k.t WHERE p = 1 ORDER BY c ASC LIMIT 5",
     "SELECT DISTINCT p, s FROM k.t WHERE token(p) > 0",
     "SELECT p, c FROM k.t GROUP BY p, c PER PARTITION LIMIT 3",

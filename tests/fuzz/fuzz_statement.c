@@ -155,8 +155,8 @@ static const char *const prelude[] = {
     "tu tuple<int, text>, v vector<float, 2>, bl blob, n varint, PRIMARY KEY (a, b, c)) WITH "
     "CLUSTERING ORDER BY (b DESC, c ASC)",
     "CREATE INDEX ON k.t (d)",
-    "CREATE TABLE k.x (a int, b int, s int static, v int, w text, l list<int>, m map<text, int>, "
-    "PRIMARY KEY (a, b)) WITH transactional_mode = 'full'",
+    ("CREATE TABLE k.x (a int, b int, s int static, v int, w text, l list<int>, m map<text, int>, "
+     "PRIMARY KEY (a, b)) WITH transactional_mode = 'full'"),
 };
 
 static struct base_schema *make_schema(struct base_arena *arena)

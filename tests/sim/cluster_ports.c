@@ -650,8 +650,8 @@ static void answer(struct cluster_op *op)
     struct repl_store_op *store = op->store;
     struct repl_meta_op *meta = op->meta;
     trace_add(&op->node->world->trace, store ? "store" : "meta", op->node->address,
-              store ? store->kind : meta->kind, (uint64_t)(store ? store->rc : meta->rc),
-              (struct base_slice){0});
+              store ? (uint64_t)store->kind : (uint64_t)meta->kind,
+              (uint64_t)(store ? store->rc : meta->rc), (struct base_slice){0});
     *op->prev = op->next;
     if (op->next)
         op->next->prev = op->prev;

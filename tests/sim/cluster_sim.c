@@ -348,9 +348,10 @@ static void draw_scene(struct run *r, const struct settings *s, uint64_t seed)
     struct rng rng = rng_seeded(seed ^ 0x7363656e65);
     r->scene = s->scene;
     if (r->scene == SCENE_DRAWN)
-        r->scene = s->canary || is_regression(seed) || s->nodes || !rng_one_in(&rng, 12)
-                       ? SCENE_NONE
-                       : SCENE_RECOVER + rng_below(&rng, SCENE_DROP_DC - SCENE_RECOVER);
+        r->scene =
+            s->canary || is_regression(seed) || s->nodes || !rng_one_in(&rng, 12)
+                ? SCENE_NONE
+                : (enum scene)(SCENE_RECOVER + rng_below(&rng, SCENE_DROP_DC - SCENE_RECOVER));
     if (r->scene == SCENE_NONE)
         return;
     r->world.coordinator_only_count = 0;

@@ -390,8 +390,8 @@ START_TEST(secret_files)
         "\n",
         "0123456789abcdef0123456789ABCDE\n",
         "0123456789abcdef\t0123456789ABCDEF\n",
-        "0123456789abcdef0123456789ABCDEF\n0123456789abcdef0123456789ABCDEF\n"
-        "0123456789abcdef0123456789ABCDEF\n",
+        ("0123456789abcdef0123456789ABCDEF\n0123456789abcdef0123456789ABCDEF\n"
+         "0123456789abcdef0123456789ABCDEF\n"),
         "0123456789abcdef0123456789ABCDEF\nshort\n"};
     for (size_t i = 0; i < BASE_COUNT(wrong); i++)
         ck_assert_int_eq(read_secrets(wrong[i], 0600, &out), BASE_E_CONFIG);

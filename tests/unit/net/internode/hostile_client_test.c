@@ -428,8 +428,8 @@ START_TEST(not_http)
         "POST",
         "POST /internode/v1/messages HTTP/1.1\r\nHost: evil\r\nContent-Length: 4\r\n\r\nabcd",
         "POST /internode/v1/messages HTTP/1.1\r\nContent-Length: 99999999999\r\n\r\n",
-        "POST /internode/v1/messages HTTP/1.1\r\nTransfer-Encoding: "
-        "chunked\r\n\r\nffffffffffffffff\r\n",
+        ("POST /internode/v1/messages HTTP/1.1\r\nTransfer-Encoding: "
+         "chunked\r\n\r\nffffffffffffffff\r\n"),
         "\x16\x03\x01\x02\x00",
         "PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n"};
     static uint8_t in[4000];

@@ -232,8 +232,8 @@ START_TEST(ordinary_role_is_restricted)
         "APPLY BATCH",
         "TRUNCATE system_auth.roles",
         "CREATE INDEX ON system_auth.roles (salted_hash)",
-        "CREATE MATERIALIZED VIEW system_auth.v AS SELECT * FROM system_auth.roles WHERE role IS "
-        "NOT NULL AND salted_hash IS NOT NULL PRIMARY KEY (salted_hash, role)",
+        ("CREATE MATERIALIZED VIEW system_auth.v AS SELECT * FROM system_auth.roles WHERE role IS "
+         "NOT NULL AND salted_hash IS NOT NULL PRIMARY KEY (salted_hash, role)"),
         "ALTER KEYSPACE system_auth WITH durable_writes = false",
     };
     for (size_t i = 0; i < BASE_COUNT(refused); i++)

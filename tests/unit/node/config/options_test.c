@@ -284,8 +284,8 @@ START_TEST(missing_protections_are_refused)
         "tables_fail_threshold: -1\ntables_warn_threshold: 100",
         "write_consistency_levels_disallowed: []",
         "startup_checks: {check_data_resurrection: {enabled: false, heartbeat_file: x}}",
-        "role_manager: {class_name: org.apache.cassandra.auth.CassandraRoleManager, parameters: "
-        "{a: b}}",
+        ("role_manager: {class_name: org.apache.cassandra.auth.CassandraRoleManager, parameters: "
+         "{a: b}}"),
         "concurrent_reads: &n 32\nconcurrent_writes: *n",
     };
     for (size_t i = 0; i < BASE_COUNT(refused_lines); i++)
