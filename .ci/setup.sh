@@ -5,7 +5,10 @@ build_packages="build-essential autoconf automake libtool pkg-config re2c lemon
 libsqlite3-dev sqlite3 liblmdb-dev libcurl4-gnutls-dev libmicrohttpd-dev libgnutls28-dev
 check libgmp-dev nettle-dev liblz4-dev libzstd-dev libsnappy-dev libxxhash-dev libyaml-dev libcrypt-dev
 libedit-dev zlib1g-dev"
-test_packages="faketime gdb mold python3 python3-venv iproute2 curl gnutls-bin openssl clang-14 clang-format-14 clang-tools-14 libclang-rt-14-dev chromium"
+# The names carry no version, because each release of Debian has different versions of LLVM.
+test_packages="faketime gdb mold python3 python3-venv iproute2 procps curl gnutls-bin openssl chromium
+clang clang-format clang-tools libclang-rt-dev"
+node_packages="nodejs npm libnode-dev"
 # Only `./runtests packages` needs these.
 packaging_packages="debhelper lintian mmdebstrap python3-yaml skopeo"
 

@@ -7,6 +7,7 @@ EXTRA_DIST += \
 	tests/packages/common.sh \
 	tests/packages/container \
 	tests/packages/debian \
+	tests/packages/debian13 \
 	tests/packages/monitoring \
 	tests/packages/npm \
 	tests/packages/npm_test.js \
