@@ -27,7 +27,7 @@ static const struct node_command_flag global_flags[] = {
     {"-h, --host HOST", "Contact the node at this address (default 127.0.0.1)"},
     {"-p, --port PORT", "Contact the node on this HTTP port (default 7000)"},
     {"--json", "Print results as JSON instead of tables"},
-    {"--timeout SECONDS", "Stop waiting for a node or a development cluster after this long"},
+    {"--timeout SECONDS", "Give up if the command has not finished after this long"},
     {"--secret-file FILE", "Read the cluster secret or the node's token from FILE"},
     {"--ssl", "Use TLS and trust the system's certificate authorities"},
     {"--cacert FILE", "Use TLS and trust the certificate authorities in FILE (PEM)"},

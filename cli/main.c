@@ -9,8 +9,11 @@
 #include <unistd.h>
 
 #include "cli/command_table.h"
+#include "cli/copy/copy.h"
 #include "cli/core/command.h"
 #include "cli/shell/shell.h"
+#include "cli/sql/sql.h"
+#include "cli/stress/stress.h"
 #include "node/client.h"
 
 enum { TIMEOUT_S_MAX = 2000000 };
@@ -33,7 +36,7 @@ static const struct option global_options[] = {
 int cli_parse_port(const char *text, unsigned short *port)
 {
     unsigned value;
-    if (cli_parse_number(NULL, "--port", text, 65535, &value) != CLI_OK)
+    if (cli_parse_number(NULL, "--port", text, 1, 65535, &value) != CLI_OK)
         return CLI_USAGE;
     *port = (unsigned short)value;
     return CLI_OK;
@@ -89,6 +92,9 @@ static int report_unknown_command(const char *name)
  * CLI_OK or CLI_USAGE. */
 static int apply_global_option(struct cli_options *options, int code, const char *value)
 {
+    for (const struct option *option = global_options; option->name; option++)
+        if (option->val == code && option->has_arg && !*value) /* an unset shell variable */
+            return cli_usage(NULL, "option --%s requires a value", option->name);
     switch (code) {
     case 'h':
         options->host = value;
@@ -99,7 +105,7 @@ static int apply_global_option(struct cli_options *options, int code, const char
         options->json = true;
         break;
     case 't':
-        return cli_parse_number(NULL, "--timeout", value, TIMEOUT_S_MAX, &options->timeout_s);
+        return cli_parse_number(NULL, "--timeout", value, 1, TIMEOUT_S_MAX, &options->timeout_s);
     case 's':
         options->secret_file = value;
         options->has_secret_file_argument = true;
@@ -142,9 +148,9 @@ static bool is_shadowed(const struct cli_command *command, const struct option *
                         const char *word)
 {
     bool takes_value;
-    if (option->val == 'j' || option->val == 'H')
+    if (option->val == 'j' || option->val == 'H' || option->val == 'V')
         return false;
-    return option->val == 'V' || command->run == cli_node || command->run == cli_config ||
+    return command->run == cli_node || command->run == cli_config ||
            cli_find_flag(command, word, &takes_value);
 }
 
@@ -156,9 +162,9 @@ static char *take_word(char ***words, int *count)
 
 /* Applies the global options among the arguments of `command`, up to any "--", and removes them.
  * If the first remaining argument is a subcommand, it replaces *command, so that help and usage
- * errors are about the subcommand. Stops at --help and sets *wants_help. */
+ * errors are about the subcommand. Stops at --help or --version, and sets *request to its code. */
 static int extract_global_options(struct cli_options *options, struct cli_command *command,
-                                  int *argc, char **argv, bool *wants_help)
+                                  int *argc, char **argv, int *request)
 {
     char **rest = argv;
     int left = *argc, kept = 0;
@@ -176,8 +182,8 @@ static int extract_global_options(struct cli_options *options, struct cli_comman
             argv[kept++] = word;
             if (cli_find_flag(command, word, &takes_value) && takes_value && !value && left > 0)
                 argv[kept++] = take_word(&rest, &left);
-        } else if (option->val == 'H') {
-            *wants_help = true;
+        } else if (option->val == 'H' || option->val == 'V') {
+            *request = option->val;
             return CLI_OK;
         } else if (option->has_arg && !value && left == 0) {
             return cli_unknown_option(command, word);
@@ -193,6 +199,13 @@ static int extract_global_options(struct cli_options *options, struct cli_comman
     return CLI_OK;
 }
 
+static bool accepts_timeout(const struct cli_command *command)
+{
+    return command->run == cli_nodetool || command->run == cli_dispatch_cluster ||
+           command->run == cli_copy || command->run == cli_shell || command->run == cli_sql ||
+           command->run == cli_stress;
+}
+
 /* Runs the command named by argv[0] with the remaining arguments and returns the exit code. */
 static int run_command(struct cli_options *options, int argc, char **argv)
 {
@@ -206,19 +219,23 @@ static int run_command(struct cli_options *options, int argc, char **argv)
     argc--;
     argv++;
     const bool as_cqlsh = command->run == cli_shell && argc > 0; /* cqlsh also accepts -h and -v */
-    if (as_cqlsh && (strcmp(argv[0], "-v") == 0 || strcmp(argv[0], "--version") == 0))
-        return cli_version(options, command, 0, NULL);
-    bool wants_help = as_cqlsh && strcmp(argv[0], "-h") == 0;
-    if (!wants_help && extract_global_options(options, command, &argc, argv, &wants_help) != CLI_OK)
+    int request = 0;
+    if (as_cqlsh && strcmp(argv[0], "-v") == 0)
+        request = 'V';
+    else if (as_cqlsh && strcmp(argv[0], "-h") == 0)
+        request = 'H';
+    else if (extract_global_options(options, command, &argc, argv, &request) != CLI_OK)
         return CLI_USAGE;
-    if (wants_help) {
+    if (request == 'V')
+        return cli_version(options, command, 0, NULL);
+    if (request == 'H') {
         cli_print_help(command);
         return CLI_OK;
     }
     options->ssl = options->ssl || options->cacert || options->cert;
     if (options->key && !options->cert)
         return cli_usage(NULL, "--key requires --cert");
-    if (options->timeout_s && command->run != cli_nodetool && command->run != cli_dispatch_cluster)
+    if (options->timeout_s && !accepts_timeout(command))
         return cli_usage(command, "%s does not accept --timeout", command->name);
     return command->run(options, command, argc, argv);
 }

@@ -69,6 +69,20 @@ static int extract_program_option(const struct cli_command *command, struct argu
     return CLI_OK;
 }
 
+/* An invalid option is a usage error on the command line, unlike in a configuration file. */
+static int check_options(const struct node_daemon_config *config)
+{
+    struct base_err err = {0};
+    const struct node_option listen = {"listen", config->listen};
+    int rc = listen.value ? node_config_check_option(&listen, &err) : BASE_OK;
+    for (size_t i = 0; rc == BASE_OK && i < config->node.option_count; i++)
+        rc = node_config_check_option(&config->node.options[i], &err);
+    if (rc == BASE_OK)
+        return CLI_OK;
+    cli_fail(&err);
+    return CLI_USAGE;
+}
+
 /* Parses all arguments into `config`, which borrows from `a` and argv. */
 static int parse_options(const struct cli_command *command, int argc, char **argv,
                          struct arguments *a, struct node_daemon_config *config)
@@ -84,21 +98,7 @@ static int parse_options(const struct cli_command *command, int argc, char **arg
     }
     config->node.options = a->options;
     config->node.option_count = a->count;
-    return CLI_OK;
-}
-
-/* Prints the error and returns the exit code. An unknown option is a usage error if it is on the
- * command line rather than in a configuration file. */
-static int report_failure(const struct arguments *a, const struct base_err *err)
-{
-    const int code = cli_fail(err);
-    for (size_t i = 0; i < a->count; i++) {
-        char text[sizeof a->names[0] + 32];
-        snprintf(text, sizeof text, "unknown option \"%.63s\"", a->options[i].name);
-        if (strstr(base_err_text(err), text))
-            return CLI_USAGE;
-    }
-    return code;
+    return check_options(config);
 }
 
 int cli_node(const struct cli_options *options, const struct cli_command *command, int argc,
@@ -115,7 +115,7 @@ int cli_node(const struct cli_options *options, const struct cli_command *comman
         return CLI_USAGE;
     int rc = node_daemon_run(&config, &err);
     cli_log_flush();
-    return rc == BASE_OK ? CLI_OK : report_failure(&a, &err);
+    return rc == BASE_OK ? CLI_OK : cli_fail(&err);
 }
 
 /* `ringlet config`. */
@@ -172,5 +172,5 @@ int cli_config(const struct cli_options *options, const struct cli_command *comm
     if (rc == BASE_OK && t.as_json && (rc = base_json_finish(&t.json)) == BASE_OK)
         printf("%.*s\n", BASE_SLICE_ARG(base_buf_view(&t.json_text)));
     base_buf_fini(&t.json_text);
-    return rc == BASE_OK ? CLI_OK : report_failure(&a, &err);
+    return rc == BASE_OK ? CLI_OK : cli_fail(&err);
 }

@@ -27,8 +27,7 @@ static bool is_flag(const struct node_command_flag *flag, const char *first_name
 static int check_jobs(const struct cli_command *command, const char *name, const char *value)
 {
     unsigned jobs = 0;
-    if (strcmp(value, "0") != 0 &&
-        cli_parse_number(command, name, value, JOBS_MAX, &jobs) != CLI_OK)
+    if (cli_parse_number(command, name, value, 0, JOBS_MAX, &jobs) != CLI_OK)
         return CLI_USAGE;
     if (jobs > 1)
         fprintf(stderr, "ringlet: %s %u has no effect: %s runs as one job\n", name, jobs,

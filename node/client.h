@@ -333,6 +333,10 @@ int node_metrics(struct node *node,
 /* Runs a node in the foreground until SIGTERM or SIGINT, then drains it. */
 BASE_MUST int node_daemon_run(const struct node_daemon_config *config, struct base_err *err);
 
+/* Checks one option by itself, without reading any file. Returns CONFIG if its name is unknown or
+ * its value is invalid. */
+BASE_MUST int node_config_check_option(const struct node_option *option, struct base_err *err);
+
 /* Calls `each` for every option, with the value that a daemon started with `config` would use. Does
  * not open a node. If `only` is not NULL, reports just that option. Returns CONFIG if there is no
  * such option (the message suggests the closest name) or if the configuration is invalid. Otherwise

@@ -441,6 +441,7 @@ static void token_function(sqlite3_context *context, int argc, sqlite3_value **a
                    : base_err_set(&err, BASE_E_NOTFOUND, "ringlet_token: table %.*s does not exist",
                                   BASE_SLICE_ARG(name));
         base_schema_release(schema);
+        rc = vtabi_suggest_connect(link, rc, &err);
     }
     if (rc == BASE_OK)
         sqlite3_result_int64(context, token);
@@ -644,6 +645,7 @@ static int import_keyspace(struct vtabi_host *host, const char *name, struct bas
              ? attach_memory_database(host->db, name, err)
              : base_err_set(err, BASE_E_NOTFOUND,
                             "ringlet_import: keyspace %s does not exist in %s", name, link->dir);
+    rc = vtabi_suggest_connect(link, rc, err);
     for (size_t i = 0; rc == BASE_OK && i < keyspace->table_count; i++)
         rc = import_table(host, name, keyspace->tables[i], err);
     if (rc == BASE_OK)

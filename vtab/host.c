@@ -10,6 +10,7 @@
  *    the end the node is abandoned instead of closed.
  * 3. Links live as long as the host. Only their nodes are opened and closed. */
 #include "base/consistency.h"
+#include "base/schema/schema.h"
 #include "server/server.h"
 #include "vtab/sqlite/statement.h"
 #include "vtab/vtab_private.h"
@@ -586,6 +587,32 @@ int vtabi_host_connect(struct vtabi_host *host, const struct node_location *loca
         }
     }
     return rc;
+}
+
+/* Returns true if the user has created no keyspace or table in the link's store. */
+static bool is_store_empty(const struct vtabi_link *link)
+{
+    struct base_schema *schema = node_schema(link->node);
+    bool is_empty = true;
+    for (size_t i = 0; is_empty && i < schema->keyspace_count; i++) {
+        const struct base_keyspace *keyspace = &schema->keyspaces[i];
+        is_empty = base_slice_equal(keyspace->name, BASE_SLICE_LIT(NODE_DEFAULT_KEYSPACE)) &&
+                   keyspace->table_count == 0;
+    }
+    base_schema_release(schema);
+    return is_empty;
+}
+
+int vtabi_suggest_connect(const struct vtabi_link *link, int rc, struct base_err *err)
+{
+    if (rc == BASE_OK || !err || link->location || link->host->default_link ||
+        !strstr(base_err_message(err, rc), " does not exist") || !is_store_empty(link))
+        return rc;
+    const struct base_err cause = *err;
+    return base_err_set(err, rc,
+                        "%s (the embedded store is empty; to use a cluster, run SELECT "
+                        "ringlet_connect(URL) before the first query)",
+                        base_err_message(&cause, rc));
 }
 
 int vtabi_host_open_default_link(struct vtabi_host *host, bool create, struct vtabi_link **out,

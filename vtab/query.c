@@ -97,15 +97,18 @@ static int run_statement(struct vtabi_host *host, int argc, sqlite3_value **argv
     if (rc == BASE_OK)
         rc = vtabi_owned_check_cql(link, text_of(argv[0]), err);
     if (rc == BASE_OK)
-        rc = node_query_prepare(link->session, text_of(argv[0]), &query, err);
+        rc = vtabi_suggest_connect(
+            link, node_query_prepare(link->session, text_of(argv[0]), &query, err), err);
     if (rc != BASE_OK)
         return rc;
     values_init(&values);
     rc = values_serialize(&values, query, argc - 1, argv + 1, err);
     if (rc == BASE_OK && writes_rows(query))
         rc = vtabi_txn_prepare_cql_write(link, err);
-    if (rc == BASE_OK)
+    if (rc == BASE_OK) {
         rc = node_query_run(query, values.items, (size_t)argc - 1, &options, &result, err);
+        rc = vtabi_suggest_connect(link, rc, err); /* DDL resolves its names only now */
+    }
     if (rc == BASE_OK) {
         *rows = result->kind == CQL_RESULT_ROWS;
         rc = node_query_text(query, result, out, err);
@@ -310,7 +313,8 @@ static int start_query(struct query_cursor *c, int argc, sqlite3_value **argv, s
     if (rc == BASE_OK)
         rc = vtabi_owned_check_cql(link, text_of(argv[0]), err);
     if (rc == BASE_OK)
-        rc = node_query_prepare(link->session, text_of(argv[0]), &c->query, err);
+        rc = vtabi_suggest_connect(
+            link, node_query_prepare(link->session, text_of(argv[0]), &c->query, err), err);
     if (rc == BASE_OK && !returns_rows(node_query_prepared(c->query)))
         rc = base_err_set(err, BASE_E_INVALID,
                           "ringlet_query requires a statement that returns rows; use SELECT "

@@ -171,9 +171,10 @@ static int fail_table_not_found(const struct vtabi_table *table, struct base_err
                             "replaced the table, retry in a new transaction; otherwise open the "
                             "data directory that belongs to this database file",
                             table->name, table->link->dir);
-    return base_err_set(err, BASE_E_NOTFOUND, "table %.*s.%.*s does not exist in %s",
-                        BASE_SLICE_ARG(table->keyspace), BASE_SLICE_ARG(table->cql_name),
-                        table->link->dir);
+    const int rc = base_err_set(err, BASE_E_NOTFOUND, "table %.*s.%.*s does not exist in %s",
+                                BASE_SLICE_ARG(table->keyspace), BASE_SLICE_ARG(table->cql_name),
+                                table->link->dir);
+    return table->node_spec.len ? rc : vtabi_suggest_connect(table->link, rc, err);
 }
 
 static const struct base_table *find_in_schema(const struct vtabi_table *table,

@@ -728,12 +728,12 @@ static int parse_arguments(struct job *job, int argc, char **argv)
             rc = parse_setting(job, optarg);
             break;
         case 'n':
-            rc = cli_parse_number(job->command, "-n", optarg, CLI_CLUSTER_NODES_MAX - 1,
+            rc = cli_parse_number(job->command, "-n", optarg, 1, CLI_CLUSTER_NODES_MAX - 1,
                                   &job->count);
             break;
         case 'r':
-            rc =
-                cli_parse_number(job->command, "--rf", optarg, CLI_CLUSTER_NODES_MAX - 1, &job->rf);
+            rc = cli_parse_number(job->command, "--rf", optarg, 1, CLI_CLUSTER_NODES_MAX - 1,
+                                  &job->rf);
             break;
         default:
             return cli_unknown_option(job->command, argv[optind - 1]);

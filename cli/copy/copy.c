@@ -16,6 +16,7 @@
 #include "cli/copy/copy.h"
 #include "cli/copy/copy_private.h"
 #include "cli/core/command.h"
+#include "cli/core/wait.h"
 #include "node/client.h"
 #include "server/server.h"
 
@@ -76,9 +77,10 @@ static int open_side(const struct job *job, struct cli_side *side, const char *s
         rc = node_open(&config, &side->node, err);
     if (rc == BASE_OK)
         rc = node_session_new(side->node, &side->session, err);
-    if (rc == BASE_OK)
-        rc = node_wait_ready(side->session, err);
-    return rc;
+    if (rc != BASE_OK)
+        return rc;
+    node_session_on_interrupt(side->session, cli_copy_is_interrupted, NULL);
+    return node_wait_ready(side->session, err);
 }
 
 static void close_side(struct cli_side *side)
@@ -195,13 +197,14 @@ static void print_table_result(const struct job *job, const struct cli_table_cop
                pass->number, copy->name, rows, seconds, changed, deleted,
                (unsigned long long)copy->kept);
     else if (job->follows && (pass->number == 1 || copy->different))
-        printf("%s: %llu rows in %.1f s, %llu written, %llu deleted\n", copy->name, rows, seconds,
-               changed, deleted);
+        printf("%s: %llu row%s in %.1f s, %llu written, %llu deleted\n", copy->name, rows,
+               rows == 1 ? "" : "s", seconds, changed, deleted);
     else if (!job->follows && job->options->json)
         printf("{\"table\": \"%s\", \"rows\": %llu, \"seconds\": %.3f, \"different\": %u}\n",
                copy->name, rows, seconds, copy->different);
     else if (!job->follows)
-        printf("%s: %llu rows in %.1f s, %s\n", copy->name, rows, seconds, state);
+        printf("%s: %llu row%s in %.1f s, %s\n", copy->name, rows, rows == 1 ? "" : "s", seconds,
+               state);
     (void)!fflush(stdout);
     if (copy->value_mismatches || copy->time_mismatches)
         fprintf(stderr, "%s: rows that differ: %llu in values, %llu only in write times or TTLs\n",
@@ -362,9 +365,12 @@ static int copy_once(struct job *job, struct base_err *err)
 static int run(struct job *job, struct base_err *err)
 {
     struct base_err ignored = {0};
+    cli_wait_begin(job->options, "the source and the target to open", "nothing was copied");
     int rc = open_side(job, &job->from, job->from_secret, true, err);
     if (rc == BASE_OK)
         rc = open_side(job, &job->to, job->to_secret, false, err);
+    cli_wait_end();
+    cli_limit_time(job->options, "the copy to finish", "run the same command again to resume it");
     if (rc == BASE_OK && job->from.node == job->to.node)
         rc = base_err_set(err, BASE_E_INVALID, "the source and the target are the same");
     if (rc == BASE_OK && open_progress_file(job, &ignored) != BASE_OK)

@@ -215,6 +215,8 @@ struct cli_table_copy {
  * for them. Returns the first error of any thread, or INTERRUPTED after a signal. */
 BASE_MUST int cli_copy_parts(struct cli_table_copy *copy, struct base_err *err);
 extern volatile sig_atomic_t cli_copy_interrupted;
+/* Returns that flag, as a callback for node_session_on_interrupt(). `ctx` is unused. */
+bool cli_copy_is_interrupted(void *ctx);
 
 /* The state of one worker thread. */
 struct cli_copy_worker {

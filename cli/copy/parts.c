@@ -28,7 +28,7 @@ struct pool { /* state shared by the workers; `next` is the next part to claim *
     struct base_err *err;
 };
 
-static bool is_interrupted(void *ctx)
+bool cli_copy_is_interrupted(void *ctx)
 {
     (void)ctx;
     return cli_copy_interrupted != 0;
@@ -122,8 +122,8 @@ static int open_worker(struct cli_copy_worker *w, struct base_err *err)
     if (rc == BASE_OK)
         rc = cli_row_copy_init(&w->row, copy->source, copy->target, copy->now_us, err);
     if (rc == BASE_OK) {
-        node_session_on_interrupt(w->from, is_interrupted, NULL);
-        node_session_on_interrupt(w->to, is_interrupted, NULL);
+        node_session_on_interrupt(w->from, cli_copy_is_interrupted, NULL);
+        node_session_on_interrupt(w->to, cli_copy_is_interrupted, NULL);
     }
     return rc;
 }

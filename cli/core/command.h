@@ -51,10 +51,10 @@ int cli_usage(const struct cli_command *command, const char *fmt, ...) BASE_PRIN
 /* Reports `argument` as an unknown option, without its value, which may be a password. */
 int cli_unknown_option(const struct cli_command *command, const char *argument);
 
-/* Parses `text`, the value of `option`, as a whole number from 1 to `max`. Returns CLI_OK, or
+/* Parses `text`, the value of `option`, as a whole number from `min` to `max`. Returns CLI_OK, or
  * prints an error and returns CLI_USAGE. `command` may be NULL. */
 int cli_parse_number(const struct cli_command *command, const char *option, const char *text,
-                     unsigned max, unsigned *out);
+                     unsigned min, unsigned max, unsigned *out);
 
 /* Overwrites the string `argument` of the command line from offset `from` on, so that `ps` no
  * longer shows that part. */

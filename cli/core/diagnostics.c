@@ -62,12 +62,12 @@ int cli_unknown_option(const struct cli_command *command, const char *argument)
 }
 
 int cli_parse_number(const struct cli_command *command, const char *option, const char *text,
-                     unsigned max, unsigned *out)
+                     unsigned min, unsigned max, unsigned *out)
 {
     char *end;
     unsigned long value = strtoul(text, &end, 10);
-    if (!*text || *text == '-' || *end || value == 0 || value > max)
-        return cli_usage(command, "%s must be a number from 1 to %u, not \"%s\"", option, max,
+    if (!*text || *text == '-' || *end || value < min || value > max)
+        return cli_usage(command, "%s must be a number from %u to %u, not \"%s\"", option, min, max,
                          text);
     *out = (unsigned)value;
     return CLI_OK;

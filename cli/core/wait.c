@@ -5,6 +5,7 @@
 #include <signal.h>
 #include <stdio.h>
 #include <string.h>
+#include <time.h>
 #include <unistd.h>
 
 #include "base/bytes.h"
@@ -18,6 +19,8 @@ static struct {
     char notice[MESSAGE_SIZE], timed_out[MESSAGE_SIZE], interrupted[MESSAGE_SIZE];
     volatile sig_atomic_t is_notice_next; /* the next alarm is for the notice, not the timeout */
     unsigned after_notice_s;              /* from the notice to the timeout; 0 if there is none */
+    struct timespec began;                /* when the current wait began */
+    double waited_s;                      /* the total length of the waits that have ended */
     struct sigaction previous[BASE_COUNT(signals)];
 } state;
 
@@ -44,18 +47,25 @@ static void on_signal(int number)
     errno = saved_errno;
 }
 
-void cli_wait_begin(const struct cli_options *options, const char *what, const char *outcome)
+static const struct sigaction action = {.sa_handler = on_signal, .sa_flags = SA_RESTART};
+
+static void format_messages(unsigned timeout_s, const char *what, const char *outcome)
 {
     const char *erase = isatty(STDERR_FILENO) ? "\r\033[K" : ""; /* removes a progress line */
-    const unsigned timeout_s = options->timeout_s;
     snprintf(state.notice, MESSAGE_SIZE, "%sringlet: waiting for %s\n", erase, what);
     snprintf(state.timed_out, MESSAGE_SIZE, "%sringlet: timed out after %u s waiting for %s; %s\n",
              erase, timeout_s, what, outcome);
     snprintf(state.interrupted, MESSAGE_SIZE, "%sringlet: interrupted while waiting for %s; %s\n",
              erase, what, outcome);
+}
+
+void cli_wait_begin(const struct cli_options *options, const char *what, const char *outcome)
+{
+    const unsigned timeout_s = options->timeout_s;
+    format_messages(timeout_s, what, outcome);
+    clock_gettime(CLOCK_MONOTONIC, &state.began);
     state.is_notice_next = !options->json && (timeout_s == 0 || timeout_s > NOTICE_AFTER_S);
     state.after_notice_s = timeout_s > NOTICE_AFTER_S ? timeout_s - NOTICE_AFTER_S : 0;
-    const struct sigaction action = {.sa_handler = on_signal, .sa_flags = SA_RESTART};
     for (size_t i = 0; i < BASE_COUNT(signals); i++) {
         sigaction(signals[i], NULL, &state.previous[i]);
         /* A shell starts its background jobs with SIGINT ignored. */
@@ -67,7 +77,22 @@ void cli_wait_begin(const struct cli_options *options, const char *what, const c
 
 void cli_wait_end(void)
 {
+    struct timespec now;
     alarm(0);
+    clock_gettime(CLOCK_MONOTONIC, &now);
+    state.waited_s += (double)(now.tv_sec - state.began.tv_sec) +
+                      (double)(now.tv_nsec - state.began.tv_nsec) / 1e9;
     for (size_t i = 0; i < BASE_COUNT(signals); i++)
         sigaction(signals[i], &state.previous[i], NULL);
+}
+
+void cli_limit_time(const struct cli_options *options, const char *what, const char *outcome)
+{
+    const unsigned timeout_s = options->timeout_s, waited_s = (unsigned)state.waited_s;
+    if (timeout_s == 0)
+        return;
+    format_messages(timeout_s, what, outcome);
+    state.is_notice_next = false;
+    sigaction(SIGALRM, &action, NULL);
+    alarm(timeout_s > waited_s ? timeout_s - waited_s : 1);
 }

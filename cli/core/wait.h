@@ -16,4 +16,9 @@ void cli_wait_begin(const struct cli_options *options, const char *what, const c
 /* Ends the wait and restores the previous handling of the signals. */
 void cli_wait_end(void);
 
+/* Applies --timeout, if it was given, to the rest of the program, for a command that reports its
+ * progress and handles SIGINT itself. The time of earlier waits counts towards the limit. `what`
+ * and `outcome` are as for cli_wait_begin(). No wait may be in progress or begin afterwards. */
+void cli_limit_time(const struct cli_options *options, const char *what, const char *outcome);
+
 #endif

@@ -5,6 +5,7 @@
 #include "base/redact/redact.h"
 #include "cli/core/command.h"
 #include "cli/core/password.h"
+#include "cli/core/wait.h"
 #include "cli/shell/shell_private.h"
 #include "cli/text/format.h"
 #include "cli/text/statement.h"
@@ -530,7 +531,8 @@ static int parse_arguments(struct cli_shell *shell, struct arguments *a,
 
 /* Prompts for a missing password and connects. An interactive shell also prints the banner and
  * opens the line editor. */
-static int start_shell(struct cli_shell *shell, const struct arguments *a, struct base_err *err)
+static int start_shell(struct cli_shell *shell, const struct cli_options *options,
+                       const struct arguments *a, struct base_err *err)
 {
     if (shell->user && !shell->password) {
         shell->password = cli_shell_prompt_password("Password: ");
@@ -541,6 +543,8 @@ static int start_shell(struct cli_shell *shell, const struct arguments *a, struc
                 err, BASE_E_INVALID,
                 "cannot prompt for the password without a terminal; use --password-file");
     }
+    cli_limit_time(options, "the statements to finish",
+                   "a statement that has begun may still take effect");
     int rc = cli_shell_connect(shell, err);
     if (rc != BASE_OK || !shell->tty || a->execute || a->file)
         return rc;
@@ -604,12 +608,15 @@ int cli_shell(const struct cli_options *options, const struct cli_command *comma
         rc = parse_arguments(&shell, &a, command, argc, argv);
     if (rc == CLI_OK && is_url(shell.config.host)) /* from --host or $CQLSH_HOST */
         rc = refuse_url(command);
+    shell.tty = (isatty(STDIN_FILENO) && !a.execute && !a.file) || a.force_tty;
+    if (rc == CLI_OK && options->timeout_s && shell.tty && !a.execute && !a.file)
+        rc =
+            cli_usage(command, "--timeout would end an interactive session; use --request-timeout");
     if (rc == CLI_OK) {
         struct sigaction action = {.sa_handler = on_interrupt};
         sigaction(SIGINT, &action, NULL);
-        shell.tty = (isatty(STDIN_FILENO) && !a.execute && !a.file) || a.force_tty;
         shell.colours = a.colours || (!a.no_colours && shell.tty && isatty(STDOUT_FILENO));
-        int failed = start_shell(&shell, &a, &err);
+        int failed = start_shell(&shell, options, &a, &err);
         if (failed == BASE_OK)
             failed = run_input(&shell, &a, &err);
         rc = failed != BASE_OK ? cli_fail(&err) : shell.failed && !shell.editor ? 2 : CLI_OK;

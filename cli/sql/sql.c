@@ -18,6 +18,7 @@
 #include "base/arena.h"
 #include "base/redact/redact.h"
 #include "cli/core/command.h"
+#include "cli/core/wait.h"
 #include "cli/sql/sql.h"
 #include "cli/sql/sql_private.h"
 #include "node/client.h"
@@ -113,6 +114,7 @@ static int run_statements(struct cli_sql *sql, const char *text, struct base_err
             cli_sql_progress_begin(sql);
             rc = cli_sql_run_and_print(sql, statement, err);
             cli_sql_progress_end();
+            fflush(stdout); /* --timeout may end the process during the next statement */
         }
         sqlite3_finalize(statement);
     }
@@ -328,8 +330,12 @@ int cli_sql(const struct cli_options *options, const struct cli_command *command
     if (parse_arguments(&sql, &a, command, argc, argv) != CLI_OK)
         return CLI_USAGE;
     int rc = open_db(&sql, &err);
+    cli_wait_begin(options, "the cluster or data directory to open", "no statement was run");
     if (rc == BASE_OK)
         rc = open_location(&sql, options, a.target, &err);
+    cli_wait_end();
+    cli_limit_time(options, "the statements to finish",
+                   "a statement that has begun may still take effect");
     if (rc == BASE_OK && sql.safe)
         rc = cli_sql_confine_connection(sql.db, loaded_host, &err);
     if (rc == BASE_OK && a.consistency)

@@ -6,6 +6,7 @@
 
 #include "base/json.h"
 #include "cli/core/command.h"
+#include "cli/core/wait.h"
 #include "cli/stress/stress.h"
 #include "cli/stress/stress_private.h"
 #include "driver/client.h"
@@ -355,12 +356,11 @@ static int run_on_cluster(struct cli_stress_run *r, struct result *result, struc
     return rc;
 }
 
-/* Sets up the workload and discovers the cluster through one contact node, then runs the load. */
-static int run_stress(const struct cli_stress_options *o, struct cli_stress_workload *workload,
-                      struct result *result, struct base_err *err)
+/* Sets up the workload and discovers the cluster through one contact node. */
+static int prepare_run(const struct cli_stress_options *o, struct cli_stress_workload *workload,
+                       struct cli_stress_cluster *cluster, struct result *result,
+                       struct base_err *err)
 {
-    struct cli_stress_cluster cluster;
-    struct cli_stress_run r = {.options = o, .workload = workload, .cluster = &cluster};
     struct driver_connection contact;
     int rc = cli_stress_open_contact_node(o, &contact, err);
     if (rc != BASE_OK)
@@ -368,13 +368,26 @@ static int run_stress(const struct cli_stress_options *o, struct cli_stress_work
     result->version = contact.version;
     rc = cli_stress_workload_init(workload, o, &contact, err);
     if (rc == BASE_OK) {
-        rc = cli_stress_cluster_init(&cluster, o, &contact, err);
+        rc = cli_stress_cluster_init(cluster, o, &contact, err);
         if (rc != BASE_OK)
             cli_stress_workload_fini(workload);
     }
     driver_close(&contact);
+    return rc;
+}
+
+static int run_stress(const struct cli_options *options, const struct cli_stress_options *o,
+                      struct cli_stress_workload *workload, struct result *result,
+                      struct base_err *err)
+{
+    struct cli_stress_cluster cluster;
+    struct cli_stress_run r = {.options = o, .workload = workload, .cluster = &cluster};
+    cli_wait_begin(options, "the cluster to respond", "the load has not started");
+    int rc = prepare_run(o, workload, &cluster, result, err);
+    cli_wait_end();
     if (rc != BASE_OK)
         return rc;
+    cli_limit_time(options, "the load to finish", "it has been stopped");
     rc = run_on_cluster(&r, result, err);
     cli_stress_cluster_fini(&cluster);
     cli_stress_workload_fini(workload);
@@ -398,7 +411,7 @@ int cli_stress(const struct cli_options *options, const struct cli_command *comm
     struct sigaction action = {.sa_handler = on_signal, .sa_flags = (int)SA_RESETHAND};
     sigaction(SIGINT, &action, NULL);
     sigaction(SIGTERM, &action, NULL);
-    rc = run_stress(&o, &workload, result, &err);
+    rc = run_stress(options, &o, &workload, result, &err);
     if (rc != BASE_OK)
         rc = cli_fail(&err);
     else if (result->total.errors || result->total.wrong || result->total.missing) {

@@ -192,6 +192,16 @@ static int run_command(struct nodei_admin *call, const struct nodei_command *com
     return rc;
 }
 
+/* Makes the message begin with the command's name. Lower layers may already have named it. */
+static int prefix_error(const char *command, int rc, struct base_err *err)
+{
+    const char *text = base_err_message(err, rc);
+    const size_t len = strlen(command);
+    if (strncmp(text, command, len) == 0 && (text[len] == ':' || text[len] == ' '))
+        return rc;
+    return base_err_wrap(err, rc, "%s", command);
+}
+
 /* Validates the command and runs it in this process. Two kinds of handle cannot run every command:
  *  - A secondary instance (`is_secondary`) has opened the store read-only, so it rejects commands
  *    that change state.
@@ -223,7 +233,7 @@ static int run_locally(struct node *node, const char *command, const char *const
         return rc;
     rc = run_command(&call, entry, json);
     nodei_session_internal_free(call.session);
-    return rc == BASE_OK ? BASE_OK : base_err_wrap(err, rc, "%s", command);
+    return rc == BASE_OK ? BASE_OK : prefix_error(command, rc, err);
 }
 
 /* If another process owns the data directory, `remote_owner` is set and the command is forwarded to

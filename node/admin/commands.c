@@ -367,8 +367,8 @@ const struct nodei_command nodei_commands[] = {
       .description =
           "Removes a member that is down. The members that take over its token ranges stream "
           "the rows from the remaining replicas; netstats shows their progress. If the removed "
-          "member returns, it is notified of its removal. `removenode status` shows the removals "
-          "that are in progress, and the members that they are waiting for.\n" ADDRESS_HELP,
+          "member returns, it is notified of its removal. `removenode status` shows the members "
+          "that have yet to stream those rows.\n" ADDRESS_HELP,
       .flags = NODE_COMMAND_FLAGS(
           {"-f, --force",
            "Proceed even if a keyspace would have fewer replicas than its replication "

@@ -262,6 +262,8 @@ static int remove_member(struct nodei_admin *call, bool is_assassinate)
     struct nodei_snapshot snapshot;
     struct base_uuid host_id = {{0}};
     int rc = parse_arguments(call, &name, &force);
+    if (rc == BASE_OK && !is_assassinate && strcmp(name, "status") == 0)
+        rc = base_err_set(call->err, BASE_E_SYNTAX, "status does not accept --force");
     if (rc != BASE_OK)
         return rc;
     rc = open_snapshot(call, &snapshot);
@@ -294,38 +296,30 @@ static int remove_member(struct nodei_admin *call, bool is_assassinate)
     return rc;
 }
 
-/* Returns true if the member with this ring index has yet to stream a pending range. */
-static bool is_streaming(const struct ring_state *ring, size_t member)
+/* Returns true if the member with this ring index has yet to stream a range that is short of
+ * replicas. A member that is excluded from repair only fetches its own ranges again. */
+static bool is_restoring_replicas(const struct ring_state *ring, size_t member)
 {
-    for (size_t g = 0; g < ring->moves_count; g++)
-        for (size_t i = 0; i < ring->moves[g].count; i++)
-            if (ring_set_has(&ring->moves[g].moves[i].lacking, (uint16_t)member))
+    for (size_t g = 0; !ring->members[member].excluded && g < ring->moves_count; g++)
+        for (size_t i = 0; i < ring->moves[g].count; i++) {
+            const struct ring_move *move = &ring->moves[g].moves[i];
+            if (move->to.count > move->from.count && ring_set_has(&move->lacking, (int)member))
                 return true;
+        }
     return false;
 }
 
-/* Writes the removed members that are still in the ring, and the members whose streams keep them
- * there. */
+/* Writes the members that have yet to take over ranges. The ring drops a removed member at once, so
+ * the missing replicas are the only trace of a removal. */
 static int put_removal_status(struct nodei_admin *call)
 {
     struct nodei_snapshot snapshot;
-    bool is_removing = false;
     int rc = open_snapshot(call, &snapshot);
-    const size_t count = rc == BASE_OK ? snapshot.ring->member_count : 0;
     base_json_open_object(&call->json);
-    base_json_key(&call->json, "removing");
-    base_json_open_array(&call->json);
-    for (size_t i = 0; i < count; i++) {
-        if (!snapshot.ring->members[i].gone)
-            continue;
-        base_json_string(&call->json, snapshot.ring->members[i].address);
-        is_removing = true;
-    }
-    base_json_close_array(&call->json);
     base_json_key(&call->json, "waiting_for");
     base_json_open_array(&call->json);
-    for (size_t i = 0; is_removing && i < count; i++)
-        if (is_streaming(snapshot.ring, i))
+    for (size_t i = 0; rc == BASE_OK && i < snapshot.ring->member_count; i++)
+        if (is_restoring_replicas(snapshot.ring, i))
             base_json_string(&call->json, snapshot.ring->members[i].address);
     base_json_close_array(&call->json);
     base_json_close_object(&call->json);
@@ -352,16 +346,15 @@ static void put_addresses(struct nodei_renderer *l, struct base_slice array)
 
 void nodei_show_removenode(struct nodei_renderer *l, struct base_slice json)
 {
-    const struct base_slice removing = base_json_member(json, "removing");
-    if (!removing.len) {
+    const struct base_slice members = base_json_member(json, "waiting_for");
+    if (!members.len) {
         nodei_show_result(l, json);
-    } else if (base_slice_equal(removing, BASE_SLICE_LIT("[]"))) {
+    } else if (base_slice_equal(members, BASE_SLICE_LIT("[]"))) {
         nodei_put(l, "RemovalStatus: No token removals in process.\n");
     } else {
-        nodei_put(l, "RemovalStatus: Removing node (");
-        put_addresses(l, removing);
-        nodei_put(l, "). Waiting for replication confirmation from [");
-        put_addresses(l, base_json_member(json, "waiting_for"));
+        nodei_put(l,
+                  "RemovalStatus: Restoring replicas. Waiting for replication confirmation from [");
+        put_addresses(l, members);
         nodei_put(l, "].\n");
     }
 }

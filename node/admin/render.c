@@ -288,8 +288,8 @@ void nodei_show_info(struct nodei_renderer *l, struct base_slice json)
     put_line(l, "Data Center", base_json_member(json, "data_center"));
     put_line(l, "Rack", base_json_member(json, "rack"));
     put_line(l, "Schema epoch", base_json_member(json, "schema_epoch"));
-    nodei_put(l, "%-23s: %.0f (%.0f SSTables)\n", "Tables", nodei_get_number(json, "tables"),
-              nodei_get_number(json, "sstables"));
+    nodei_put(l, "%-23s: %.0f (%.0f SSTable%s)\n", "Tables", nodei_get_number(json, "tables"),
+              NODEI_COUNT_ARG(json, "sstables"));
     nodei_put(
         l, "%-23s: entries %.0f, size %s, capacity %s, %.0f hits, %.0f requests, %.3f hit rate\n",
         "Block Cache", nodei_get_number(cache, "entries"),
@@ -297,10 +297,10 @@ void nodei_show_info(struct nodei_renderer *l, struct base_slice json)
         nodei_format_size(nodei_get_number(cache, "capacity_bytes"), b, sizeof b),
         nodei_get_number(cache, "hits"), nodei_get_number(cache, "requests"),
         nodei_get_number(cache, "hit_rate"));
-    nodei_put(l, "%-23s: %s in %.0f segments, %.0f records, %.0f syncs\n", "Commit Log",
+    nodei_put(l, "%-23s: %s in %.0f segment%s, %.0f record%s, %.0f sync%s\n", "Commit Log",
               nodei_format_size(nodei_get_number(log, "size_bytes"), a, sizeof a),
-              nodei_get_number(log, "segments"), nodei_get_number(log, "records"),
-              nodei_get_number(log, "syncs"));
+              NODEI_COUNT_ARG(log, "segments"), NODEI_COUNT_ARG(log, "records"),
+              NODEI_COUNT_ARG(log, "syncs"));
     if (nodei_is_true(json, "disk_full"))
         nodei_put(l, "%-23s: FULL; operations that need space are retried until it is available\n",
                   "Disk");
@@ -313,9 +313,8 @@ void nodei_show_info(struct nodei_renderer *l, struct base_slice json)
 
 static void render_maintenance(struct nodei_renderer *l, const char *done, struct base_slice json)
 {
-    double tables = nodei_get_number(json, "tables");
-    nodei_put(l, "%s %.0f table%s: %.0f SSTables before, %.0f now\n", done, tables,
-              tables == 1 ? "" : "s", nodei_get_number(json, "sstables_before"),
+    nodei_put(l, "%s %.0f table%s: %.0f SSTable%s before, %.0f now\n", done,
+              NODEI_COUNT_ARG(json, "tables"), NODEI_COUNT_ARG(json, "sstables_before"),
               nodei_get_number(json, "sstables_after"));
 }
 

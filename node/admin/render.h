@@ -32,6 +32,10 @@ void nodei_format_address(struct base_slice json_string, char *text, size_t size
 double nodei_get_number(struct base_slice object, const char *key);
 /* Returns true if the member `key` of a JSON object is the literal true. */
 bool nodei_is_true(struct base_slice object, const char *key);
+/* Expands to the arguments for a format such as "%.0f table%s": the numeric member `key`, and the
+ * plural suffix for that number. */
+#define NODEI_COUNT_ARG(object, key)                                                               \
+    nodei_get_number(object, key), nodei_get_number(object, key) == 1 ? "" : "s"
 /* Formats a size in `text`, for example as "1.50 MiB", and returns `text`. */
 const char *nodei_format_size(double bytes, char *text, size_t size);
 

@@ -524,12 +524,12 @@ void nodei_show_netstats(struct nodei_renderer *l, struct base_slice json)
     struct base_slice streams = base_json_member(json, "streams");
     if (nodei_get_number(streams, "ranges_left") > 0)
         nodei_put(
-            l, "Receiving %.0f ranges; %.0f already received, %s\n",
-            nodei_get_number(streams, "ranges_left"), nodei_get_number(streams, "ranges_received"),
+            l, "Receiving %.0f range%s; %.0f already received, %s\n",
+            NODEI_COUNT_ARG(streams, "ranges_left"), nodei_get_number(streams, "ranges_received"),
             nodei_format_size(nodei_get_number(streams, "bytes_received"), copied, sizeof copied));
     else if (nodei_get_number(streams, "ranges_moving") > 0)
-        nodei_put(l, "%.0f ranges are being streamed between other nodes\n",
-                  nodei_get_number(streams, "ranges_moving"));
+        nodei_put(l, "Streaming %.0f range%s between other nodes\n",
+                  NODEI_COUNT_ARG(streams, "ranges_moving"));
     else
         nodei_put(l, "Not sending any streams.\n");
     struct base_slice files = base_json_member(streams, "files");
@@ -616,8 +616,9 @@ void nodei_show_handoff(struct nodei_renderer *l, struct base_slice json)
               !nodei_is_true(json, "running") ? "not running"
               : nodei_is_true(json, "paused") ? "paused"
                                               : "running");
-    if (nodei_get_number(json, "hints") > 0)
-        nodei_put(l, "%.0f hints are pending (%s)\n", nodei_get_number(json, "hints"),
+    const double hints = nodei_get_number(json, "hints");
+    if (hints > 0)
+        nodei_put(l, "%.0f %s pending (%s)\n", hints, hints == 1 ? "hint is" : "hints are",
                   nodei_format_size(nodei_get_number(json, "hints_bytes"), size, sizeof size));
 }
 
@@ -655,6 +656,5 @@ void nodei_show_drain(struct nodei_renderer *l, struct base_slice json)
 
 void nodei_show_truncatehints(struct nodei_renderer *l, struct base_slice json)
 {
-    double hosts = nodei_get_number(json, "hosts");
-    nodei_put(l, "hints for %.0f host%s are being removed\n", hosts, hosts == 1 ? "" : "s");
+    nodei_put(l, "hints for %.0f host%s are being removed\n", NODEI_COUNT_ARG(json, "hosts"));
 }

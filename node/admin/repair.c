@@ -154,6 +154,8 @@ static int run_job(struct nodei_admin *call, struct repair_call *r, const char *
         return rc;
     while (!atomic_load(&r->is_done)) /* Stopping the node ends all jobs. */
         nanosleep(&(struct timespec){.tv_nsec = POLL_NS}, NULL);
+    if (repair->outcome.rc != BASE_OK && repair->ranges == 0)
+        return base_err_set(call->err, repair->outcome.rc, "%s", repair->outcome.err.text);
     if (repair->outcome.rc != BASE_OK)
         return base_err_set(call->err, repair->outcome.rc,
                             "%s stopped after %llu of %llu ranges: %s", kind,
@@ -185,10 +187,10 @@ int nodei_admin_repair(struct nodei_admin *call)
 void nodei_show_repair(struct nodei_renderer *l, struct base_slice json)
 {
     char size[32];
-    nodei_put(l, "repaired %.0f ranges: %s compared, %.0f differences repaired\n",
-              nodei_get_number(json, "ranges"),
+    nodei_put(l, "repaired %.0f range%s: %s compared, %.0f difference%s repaired\n",
+              NODEI_COUNT_ARG(json, "ranges"),
               nodei_format_size(nodei_get_number(json, "compared_bytes"), size, sizeof size),
-              nodei_get_number(json, "differences"));
+              NODEI_COUNT_ARG(json, "differences"));
 }
 
 /* The rebuild command. */
@@ -235,7 +237,7 @@ int nodei_admin_rebuild(struct nodei_admin *call)
 void nodei_show_rebuild(struct nodei_renderer *l, struct base_slice json)
 {
     char size[32];
-    nodei_put(l, "rebuilt %.0f ranges: %s received\n", nodei_get_number(json, "ranges"),
+    nodei_put(l, "rebuilt %.0f range%s: %s received\n", NODEI_COUNT_ARG(json, "ranges"),
               nodei_format_size(nodei_get_number(json, "received_bytes"), size, sizeof size));
 }
 

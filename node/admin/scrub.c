@@ -203,9 +203,9 @@ static void show_findings(struct nodei_renderer *l, struct base_slice json, cons
 {
     struct base_json_walk range;
     char size[32];
-    nodei_put(l, "%s %.0f tables: %.0f SSTables, %.0f index files, %s\n", verb,
-              nodei_get_number(json, "tables"), nodei_get_number(json, "sstables"),
-              nodei_get_number(json, "index_files"),
+    nodei_put(l, "%s %.0f table%s: %.0f SSTable%s, %.0f index file%s, %s\n", verb,
+              NODEI_COUNT_ARG(json, "tables"), NODEI_COUNT_ARG(json, "sstables"),
+              NODEI_COUNT_ARG(json, "index_files"),
               nodei_format_size(nodei_get_number(json, "bytes"), size, sizeof size));
     double sstables = nodei_get_number(json, "corrupt_sstables");
     double index_files = nodei_get_number(json, "corrupt_index_files");

@@ -95,6 +95,13 @@ int nodei_settings_resolve(const struct node_config *config, const struct nodei_
     return rc;
 }
 
+int node_config_check_option(const struct node_option *option, struct base_err *err)
+{
+    struct nodei_settings settings;
+    nodei_settings_init(&settings);
+    return nodei_settings_set(&settings, option->name, option->value, err);
+}
+
 int node_config_list_options(const struct node_daemon_config *config, const char *only,
                              int (*each)(void *ctx, const struct node_option_info *option),
                              void *ctx, struct base_err *err)

@@ -570,6 +570,9 @@ static void start_job(struct repl *repl, struct repl_repair *repair, bool is_reb
     repair->bytes_compared = repair->repaired = 0;
     if (repl->closing || repl->draining || !repl->repairs || repli_self_index(repl) < 0)
         refuse(repair, BASE_E_CLOSED, "this node is not an active member of a cluster");
+    else if (is_rebuild && repl->ring->members[repli_self_index(repl)].state != RING_MEMBER_NORMAL)
+        refuse(repair, BASE_E_INVALID,
+               "this node is joining or leaving the cluster; see netstats for its progress");
     else if (check_dcs(repl, repair, is_rebuild))
         refuse(repair, BASE_E_INVALID, check_dcs(repl, repair, is_rebuild));
     else if (!(job = calloc(1, sizeof *job)))

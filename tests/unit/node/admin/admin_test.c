@@ -63,7 +63,7 @@ START_TEST(flush_compact_and_tablestats)
         OK(admin("flush", "lab", "readings"));
         JSON_HAS("\"tables\": 1");
     }
-    TEXT_HAS("flushed 1 table: 1 SSTables before, 2 now");
+    TEXT_HAS("flushed 1 table: 1 SSTable before, 2 now");
     OK(admin("tablestats", "lab.readings", NULL));
     JSON_HAS("\"sstable_count\": 2");
     TEXT_HAS("Keyspace: lab");
