@@ -128,8 +128,9 @@ int vtabi_convert_operand(const struct vtabi_table *table, const struct base_col
         vtabi_value_get_numeric(in, &sql);
     else
         apply_affinity(column->type, in, &sql);
-    int rc = sqlite3_value_type(in) == SQLITE_TEXT && format == VTABI_FORMAT_DATETIME
-                 ? vtabi_convert_datetime_operand(sql.bytes, operand, out, err)
+    int rc = sql.kind == BASE_SQL_TEXT
+                 ? vtabi_convert_text_operand(column->type, format == VTABI_FORMAT_DATETIME,
+                                              sql.bytes, operand, out, err)
                  : base_operand_from_sql(column->type, &sql, operand, out, err);
     if (rc == BASE_OK && *operand == BASE_OPERAND_ABOVE_ALL &&
         sqlite3_value_type(in) == SQLITE_TEXT &&

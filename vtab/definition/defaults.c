@@ -73,7 +73,8 @@ static void check_default(struct vtabi_parser *p, const struct vtabi_declared_co
     struct base_buf bytes;
     struct base_err err = {0};
     base_buf_init_in_arena(&bytes, p->arena, p->columns.len_max);
-    vtabi_default_evaluate(&column->default_value, 0, &now, &value);
+    /* The sample time is not midnight, which a date would accept as CURRENT_TIMESTAMP. */
+    vtabi_default_evaluate(&column->default_value, 1, &now, &value);
     const int rc = base_value_from_sql(type, &value, &bytes, &err);
     if (rc != BASE_OK)
         vtabi_parser_fail(p, rc, "column %.*s: invalid DEFAULT: %s",

@@ -11,9 +11,12 @@
 
 SQLITE_EXTENSION_INIT3
 
-/* The beginnings of the years 0 and 10000, in milliseconds since 1970. */
-#define YEAR_0_MS INT64_C(-62167219200000)
-#define YEAR_10000_MS INT64_C(253402300800000)
+/* The first days of the years 0 and 10000, counted from 1970. Years between them have four
+ * digits. */
+#define YEAR_0_DAY INT64_C(-719528)
+#define YEAR_10000_DAY INT64_C(2932897)
+#define DAY_MS INT64_C(86400000)
+#define DATE_OF_1970 (INT64_C(1) << 31) /* the stored form of the date 1970-01-01 */
 
 /* The state of one collation on one connection. SQLite calls it under the connection's mutex. */
 struct collation {
@@ -45,52 +48,84 @@ size_t vtabi_rewrite_as_datetime(uint8_t *text, size_t len)
     return len - strlen("Z");
 }
 
-/* Sets *ms to the last time whose DATETIME text sorts before `text`, by binary search. Text order
- * equals time order only for four-digit years, so the result is limited to these, and is
- * YEAR_0_MS - 1 if there is no such time. */
-static int find_last_time_before(struct base_slice text, int64_t *ms, struct base_err *err)
+/* The values of a type whose texts sort in the same order as they do, in the integer form that SQL
+ * accepts for the type. */
+struct text_ordered_range {
+    int64_t first, last;
+};
+
+/* Returns the range of a type for dates or times, or NULL for any other type. */
+static const struct text_ordered_range *get_text_ordered_range(const struct base_type *type)
 {
-    struct base_buf scratch;
-    int64_t before = YEAR_0_MS - 1, after = YEAR_10000_MS;
+    static const struct text_ordered_range timestamps = {YEAR_0_DAY * DAY_MS,
+                                                         YEAR_10000_DAY * DAY_MS - 1};
+    static const struct text_ordered_range dates = {DATE_OF_1970 + YEAR_0_DAY,
+                                                    DATE_OF_1970 + YEAR_10000_DAY - 1};
+    static const struct text_ordered_range times = {0, DAY_MS * 1000000 - 1};
+    return type->kind == BASE_TYPE_TIMESTAMP ? &timestamps
+           : type->kind == BASE_TYPE_DATE    ? &dates
+           : type->kind == BASE_TYPE_TIME    ? &times
+                                             : NULL;
+}
+
+static int put_integer_form(const struct base_type *type, int64_t integer, struct base_buf *out,
+                            struct base_err *err)
+{
+    const struct base_sql_value sql = {.kind = BASE_SQL_INTEGER, .integer = integer};
+    return base_value_from_sql(type, &sql, out, err);
+}
+
+/* Sets *found to the last value in `range` whose text sorts before `text`, by binary search, or to
+ * range->first - 1 if there is none. */
+static int find_last_value_before(const struct base_type *type, bool is_datetime,
+                                  const struct text_ordered_range *range, struct base_slice text,
+                                  int64_t *found, struct base_err *err)
+{
+    struct base_buf value, scratch;
+    int64_t before = range->first - 1, after = range->last + 1;
     int rc = BASE_OK;
+    base_buf_init(&value, SIZE_MAX / 2);
     base_buf_init(&scratch, SIZE_MAX / 2);
     while (after - before > 1) {
         const int64_t middle = before + (after - before) / 2;
-        struct base_sql_value iso;
-        uint8_t value[8];
-        base_put_be64(value, (uint64_t)middle);
+        struct base_sql_value shown;
+        base_buf_reset(&value);
         base_buf_reset(&scratch);
-        rc = base_value_to_sql(base_type_scalar(BASE_TYPE_TIMESTAMP),
-                               base_slice(value, sizeof value), &iso, &scratch, err);
+        rc = put_integer_form(type, middle, &value, err);
+        if (rc == BASE_OK)
+            rc = base_value_to_sql(type, base_buf_view(&value), &shown, &scratch, err);
         if (rc != BASE_OK)
             break;
-        const size_t len = vtabi_rewrite_as_datetime(scratch.data, iso.bytes.len);
-        if (base_slice_compare(base_slice(scratch.data, len), text) < 0)
+        if (is_datetime)
+            shown.bytes.len = vtabi_rewrite_as_datetime(scratch.data, shown.bytes.len);
+        if (base_slice_compare(shown.bytes, text) < 0)
             before = middle;
         else
             after = middle;
     }
+    base_buf_fini(&value);
     base_buf_fini(&scratch);
-    *ms = before;
+    *found = before;
     return rc;
 }
 
-int vtabi_convert_datetime_operand(struct base_slice text, enum base_operand *operand,
-                                   struct base_buf *out, struct base_err *err)
+int vtabi_convert_text_operand(const struct base_type *type, bool is_datetime,
+                               struct base_slice text, enum base_operand *operand,
+                               struct base_buf *out, struct base_err *err)
 {
-    const struct base_type *type = base_type_scalar(BASE_TYPE_TIMESTAMP);
-    struct base_sql_value sql = {.kind = BASE_SQL_TEXT, .bytes = text};
+    const struct base_sql_value sql = {.kind = BASE_SQL_TEXT, .bytes = text};
+    const struct text_ordered_range *range = get_text_ordered_range(type);
+    int64_t found;
     int rc = base_operand_from_sql(type, &sql, operand, out, err);
-    if (rc == BASE_OK && *operand == BASE_OPERAND_ROUNDED_DOWN)
+    if (rc == BASE_OK && is_datetime && *operand == BASE_OPERAND_ROUNDED_DOWN)
         *operand = BASE_OPERAND_EXACT;
-    if (rc != BASE_OK || *operand != BASE_OPERAND_ABOVE_ALL)
+    if (rc != BASE_OK || !range || *operand != BASE_OPERAND_ABOVE_ALL)
         return rc;
-    sql = (struct base_sql_value){.kind = BASE_SQL_INTEGER};
-    rc = find_last_time_before(text, &sql.integer, err);
-    if (rc != BASE_OK || sql.integer == YEAR_10000_MS - 1)
+    rc = find_last_value_before(type, is_datetime, range, text, &found, err);
+    if (rc != BASE_OK || found == range->last)
         return rc;
-    *operand = sql.integer < YEAR_0_MS ? BASE_OPERAND_BELOW_ALL : BASE_OPERAND_ROUNDED_DOWN;
-    return sql.integer < YEAR_0_MS ? BASE_OK : base_value_from_sql(type, &sql, out, err);
+    *operand = found < range->first ? BASE_OPERAND_BELOW_ALL : BASE_OPERAND_ROUNDED_DOWN;
+    return found < range->first ? BASE_OK : put_integer_form(type, found, out, err);
 }
 
 /* Converts the text to a serialized value in `out`. Returns BASE_OPERAND_EXACT if the text is a
@@ -99,12 +134,10 @@ int vtabi_convert_datetime_operand(struct base_slice text, enum base_operand *op
 static enum base_operand convert_text_operand(const struct collation *collation,
                                               struct base_slice text, struct base_buf *out)
 {
-    const struct base_sql_value sql = {.kind = BASE_SQL_TEXT, .bytes = text};
     enum base_operand operand;
     base_buf_reset(out);
-    const int rc = collation->for_datetime
-                       ? vtabi_convert_datetime_operand(text, &operand, out, NULL)
-                       : base_operand_from_sql(collation->type, &sql, &operand, out, NULL);
+    const int rc = vtabi_convert_text_operand(collation->type, collation->for_datetime, text,
+                                              &operand, out, NULL);
     return rc == BASE_OK ? operand : BASE_OPERAND_ABOVE_ALL;
 }
 

@@ -14,12 +14,14 @@
 /* Changes the SQL text of a timestamp, "YYYY-MM-DDTHH:MM:SS.SSSZ", to the format of DATETIME in
  * place, and returns its new length. */
 size_t vtabi_rewrite_as_datetime(uint8_t *text, size_t len);
-/* Converts text for comparison with a DATETIME column, as base_operand_from_sql() does for other
- * columns. A time is truncated to milliseconds, as in a write. Other text, such as '2026-01', sorts
- * among the times as it would among their texts in a plain SQLite table. Appends the serialized
- * timestamp, if there is one, to `out`. */
-BASE_MUST int vtabi_convert_datetime_operand(struct base_slice text, enum base_operand *operand,
-                                             struct base_buf *out, struct base_err *err);
+/* Converts text for comparison with a column, like base_operand_from_sql(), with two additions. For
+ * a DATETIME column, a time is truncated to milliseconds, as in a write. For a date, time or
+ * timestamp, text that is not a value of the type, such as '2026-01', sorts among the values as it
+ * would among their texts in a plain SQLite table. Appends the serialized value, if there is one,
+ * to `out`. */
+BASE_MUST int vtabi_convert_text_operand(const struct base_type *type, bool is_datetime,
+                                         struct base_slice text, enum base_operand *operand,
+                                         struct base_buf *out, struct base_err *err);
 
 /* Registers all collations on the connection. Returns an SQLite result code. */
 int vtabi_collations_register(sqlite3 *db);

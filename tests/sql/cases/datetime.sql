@@ -47,3 +47,23 @@ SELECT '=', group_concat((SELECT count(*) FROM d WHERE p = 1 AND day = x) || (SE
   || (SELECT sum(day = x) FROM d WHERE p = 1), ' ') FROM operands;
 SELECT '>=', group_concat((SELECT count(*) FROM d WHERE p = 1 AND day >= x) || (SELECT count(*) FROM d WHERE p = 1 AND v >= x)
   || (SELECT sum(day >= x) FROM d WHERE p = 1), ' ') FROM operands;
+-- Text that is not a date or a time is compared with the returned text, as in an ordinary table. For each operand the
+-- four digits must agree: a clustering column, a filter, the collation and an ordinary table.
+CREATE VIRTUAL TABLE days USING ringlet(keyspace='lab', p INT, k DATE, v DATE, PRIMARY KEY (p, k));
+CREATE VIRTUAL TABLE s USING ringlet(keyspace='lab', p INT, k TIMESTAMP, v TIMESTAMP, PRIMARY KEY (p, k));
+CREATE VIRTUAL TABLE c USING ringlet(keyspace='lab', p INT, k TIME, v TIME, PRIMARY KEY (p, k));
+INSERT INTO days SELECT 1, value, value FROM json_each('["2026-01-15", "2026-02-28", "2026-03-01", "2030-01-01"]');
+INSERT INTO s SELECT * FROM days WHERE p = 1;
+INSERT INTO c SELECT 1, value, value FROM json_each('["00:00:00", "09:00:00", "09:00:01", "23:59:59.999999999"]');
+CREATE TABLE texts(t TEXT, k TEXT);
+INSERT INTO texts SELECT 'days', k FROM days WHERE p = 1 UNION ALL SELECT 's', k FROM s WHERE p = 1
+  UNION ALL SELECT 'c', k FROM c WHERE p = 1;
+DELETE FROM operands;
+INSERT INTO operands VALUES ('2026-02'), ('2026-02-31'), ('2026-'), ('09:00:00Z'), ('09:'), ('later'), ('!');
+SELECT 'days', group_concat((SELECT count(*) FROM days WHERE p = 1 AND k < x) || (SELECT count(*) FROM days WHERE p = 1 AND v < x)
+  || (SELECT sum(k < x) FROM days WHERE p = 1) || (SELECT sum(k < x) FROM texts WHERE t = 'days'), ' ') FROM operands;
+SELECT 's', group_concat((SELECT count(*) FROM s WHERE p = 1 AND k < x) || (SELECT count(*) FROM s WHERE p = 1 AND v < x)
+  || (SELECT sum(k < x) FROM s WHERE p = 1) || (SELECT sum(k < x) FROM texts WHERE t = 's'), ' ') FROM operands;
+SELECT 'c', group_concat((SELECT count(*) FROM c WHERE p = 1 AND k < x) || (SELECT count(*) FROM c WHERE p = 1 AND v < x)
+  || (SELECT sum(k < x) FROM c WHERE p = 1) || (SELECT sum(k < x) FROM texts WHERE t = 'c'), ' ') FROM operands;
+CREATE VIRTUAL TABLE bad USING ringlet(keyspace='lab', p INT PRIMARY KEY, day DATE DEFAULT CURRENT_TIMESTAMP);
