@@ -139,6 +139,17 @@ static int commit_at_backend(struct node_session *session, struct lsm_spill *spi
     }
 }
 
+/* Returns LIMIT if a transaction that has spilled could not commit after a write to `table`. A
+ * daemon may have taken the store over since it began. */
+static int check_can_continue(const struct node_session *session, const struct base_table *table,
+                              struct base_err *err)
+{
+    if (!node_is_standalone(session->node))
+        return nodei_describe_full_buffer(session, BASE_E_LIMIT, err);
+    const int rc = check_table(session->node, table, err);
+    return rc == BASE_OK ? check_reads(session, err) : rc;
+}
+
 /* Creates txn.spill if the transaction could be committed that way, and otherwise returns LIMIT. */
 static int begin_spill(struct node_session *session, const struct base_table *table,
                        struct base_err *err)
@@ -237,10 +248,8 @@ int nodei_spill_if_needed(struct node_session *session, const struct base_table 
     struct nodei_txn *txn = &session->txn;
     const size_t size_max = txn->buf.len_max / (txn->spill ? NODEI_SPILL_DIVISOR : 1);
     const bool is_full = txn->buf.len > 0 && txn->buf.len + len > size_max;
-    int rc = BASE_OK;
+    int rc = txn->spill ? check_can_continue(session, table, err) : BASE_OK;
     *has_spilled = false;
-    if (txn->spill && (rc = check_table(session->node, table, err)) == BASE_OK)
-        rc = check_reads(session, err);
     if (rc != BASE_OK || !(is_full || (!txn->spill && should_spill_early(session))))
         return rc;
     if (!txn->spill)
@@ -257,7 +266,8 @@ int nodei_spill_if_needed(struct node_session *session, const struct base_table 
     }
     /* After SQLITE_FULL, SQLITE_IOERR or SQLITE_NOMEM, SQLite would roll back and run the caller's
      * remaining statements in autocommit mode. LIMIT instead aborts the transaction. */
-    return rc == BASE_E_LIMIT ? rc : base_err_wrap(err, BASE_E_LIMIT, "the transaction is aborted");
+    return rc == BASE_E_LIMIT ? rc
+                              : base_err_wrap(err, BASE_E_LIMIT, "cannot continue the transaction");
 }
 
 void nodei_spill_rollback(struct node_session *session, size_t count)
