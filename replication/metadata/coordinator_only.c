@@ -505,11 +505,20 @@ static void refresh_liveness(struct repl *repl)
     schedule_request(repl);
 }
 
+/* Returns true while the entries up to the epoch of the latest liveness report are being fetched. */
+static bool is_behind_report(const struct repl *repl)
+{
+    const struct repli_coordinator_only *node = repl->coordinator_only;
+    return repl_epoch(repl) < node->lease_epoch && repl_epoch(repl) < node->target_epoch;
+}
+
 bool repli_coordinator_only_await_liveness(struct repl *repl, uint64_t since_ns)
 {
     struct repli_coordinator_only *node = repl->coordinator_only;
-    if (!node || !node->ready || node->liveness_checked_ns >= since_ns)
+    if (!node || !node->ready)
         return false;
+    if (node->liveness_checked_ns >= since_ns)
+        return is_behind_report(repl); /* the members may be alive at new addresses */
     if (node->sweep_tries == 0) {
         /* The first pass over the contacts skips dead members, and the second includes them. */
         node->sweep_tries = 2 * contact_count(repl);
@@ -539,7 +548,7 @@ bool repli_coordinator_only_await_schema(struct repl *repl, uint64_t since_ns, b
     const bool is_leased = since_ns < node->lease_end_ns;
     const bool pending =
         ((force || !is_leased) && repli_coordinator_only_await_liveness(repl, since_ns)) ||
-        (repl_epoch(repl) < node->lease_epoch && repl_epoch(repl) < node->target_epoch);
+        is_behind_report(repl);
     if (!is_leased) {
         /* If this check has already taken more than half a lease, the contacts are slow or not
          * responding. The statement may check again at its next step and would then suffer the same

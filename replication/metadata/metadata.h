@@ -88,8 +88,8 @@ const char *repli_divergence_get_refusal_reason(const struct repl *repl);
  * a contact. */
 void repli_coordinator_only_catch_up(struct repl *repl, uint64_t epoch);
 /* Returns true while a liveness report that was requested at or after `since_ns` is awaited, and
- * requests one if necessary. Returns false once it has arrived or every contact has failed, and
- * always on a member. */
+ * requests one if necessary. Returns false once it has arrived, with the log entries up to its
+ * epoch, or every contact has failed. Always returns false on a member. */
 bool repli_coordinator_only_await_liveness(struct repl *repl, uint64_t since_ns);
 /* Implements repl_check_schema() on a member (freshness.c): makes sure that this node has every
  * schema change that completed before `since_ns`. Returns true while the caller must wait and call
