@@ -138,8 +138,24 @@ static void put_clustering_order(struct vtabi_parser *p)
     }
 }
 
+/* Refuses DECIMAL(p,s) in the partition key. CQL stores 1.5 and 1.50 in different partitions, and
+ * as numbers they could neither be looked up separately nor be kept unique. */
+static void check_partition_key(struct vtabi_parser *p)
+{
+    for (size_t i = 0; p->rc == BASE_OK && i < p->partition_key_count; i++) {
+        const struct vtabi_declared_column *column = find_column(p, p->key[i].name);
+        if (column && column->format == VTABI_FORMAT_NUMBER)
+            vtabi_parser_fail(p, BASE_E_INVALID,
+                              "partition key column %.*s cannot be %.*s, because 1.5 and 1.50 are "
+                              "different partitions; declare it as INTEGER, as REAL, or as DECIMAL "
+                              "without a size, which is text that keeps its scale",
+                              BASE_SLICE_ARG(column->name), BASE_SLICE_ARG(column->written_type));
+    }
+}
+
 void vtabi_finish_primary_key(struct vtabi_parser *p)
 {
+    check_partition_key(p);
     if (p->out->rejects_duplicates && p->has_counters)
         vtabi_parser_fail(p, BASE_E_INVALID,
                           "ON CONFLICT ABORT is not supported on counter tables, where INSERT adds "

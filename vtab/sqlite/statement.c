@@ -269,11 +269,28 @@ static bool is_row_value(struct base_slice text)
     return false;
 }
 
-/* Returns true if `text`, which follows the word IN, is a subquery that contains COLLATE. */
+/* Returns true if `text`, which follows the word IN, is a subquery whose result may have an
+ * explicit collation. A COLLATE in the subquery's own WHERE or HAVING clause cannot give it one. */
 static bool is_collated_subquery(struct base_slice text)
 {
-    return vtabi_token_is(vtabi_next_token(&text), "(") && starts_subquery(text) &&
-           skip_parenthesized(&text);
+    if (!vtabi_token_is(vtabi_next_token(&text), "(") || !starts_subquery(text))
+        return false;
+    bool in_condition = false;
+    while (text.len) {
+        const struct base_slice token = vtabi_next_token(&text);
+        if (vtabi_token_is(token, ")"))
+            break;
+        if (vtabi_token_is(token, "where") || vtabi_token_is(token, "having"))
+            in_condition = true;
+        else if (vtabi_token_is(token, "select") || vtabi_token_is(token, "values") ||
+                 vtabi_token_is(token, "order"))
+            in_condition = false;
+        const bool has_collate = vtabi_token_is(token, "(") ? skip_parenthesized(&text)
+                                                            : vtabi_token_is(token, "collate");
+        if (has_collate && !in_condition)
+            return true;
+    }
+    return false;
 }
 
 /* Returns true if `text`, which follows "(", starts the left operand of a row-value IN that has a
