@@ -86,9 +86,14 @@ const csv = await same(async database => {
 });
 assert.equal(csv.length, 26);
 
+/* The table page links to a BLOB by the hidden key. The row pages above and the view below need the plugin for it. */
+await open('/app/readings');
+const blob = await fetch(url + (await page.locator('td.col-raw a').first().getAttribute('href')));
+assert.deepEqual([...new Uint8Array(await blob.arrayBuffer())], [1, 255]);
+
 /* A view has no hidden columns. */
 await open('/app/readings_view');
-assert.deepEqual((await page.locator('table.rows-and-columns th').allInnerTexts()).map(name => name.trim()), columns.readings);
+assert.deepEqual((await page.locator('table.rows-and-columns th').allInnerTexts()).map(name => name.trim()), [...columns.readings, 'raw']);
 assert.equal(new Set((await readPages('readings')).flat()).size, 25);
 
 await browser.close();

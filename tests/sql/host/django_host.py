@@ -32,8 +32,8 @@ from django.contrib.auth.models import User
 from django.core.management import call_command
 from django.core.paginator import Paginator
 from django.db import IntegrityError, OperationalError, connection, connections, transaction
-from django.db.models import Avg, Count, F, Max, Min, Q, Sum
-from django.db.models.functions import TruncDay
+from django.db.models import Avg, Count, F, Max, Min, OuterRef, Q, Subquery, Sum, Value, Window
+from django.db.models.functions import Coalesce, Greatest, TruncDay
 from django.test import Client, TestCase
 from django.urls import path
 from shop.models import Account, Order, PlainNote, PlainOrder, PlainReading, Reading
@@ -138,6 +138,34 @@ class SingleKey(Orders):
             self.same_rows(**{lookup: value})
         self.same(lambda rows: list(rows.values(day=TruncDay("at")).annotate(Count("pk")).order_by("day")))
         self.same(lambda rows: rows.aggregate(Min("at"), Max("due"), Max("opens"), span=Max("at") - Min("at")))
+
+    def test_filters_on_annotations(self):
+        """Each expression equals its column, so a filter on it selects what the ordinary table's column selects."""
+        def keys(rows):
+            return sorted(rows.values_list("pk", flat=True))
+
+        orders = Order.objects
+        for name, value in ("at", START + timedelta(hours=28, seconds=1)), ("opens", time(0, 30)), ("id", make_id(4)):
+            expressions = [Max(name), Coalesce(name, name), Greatest(name, name), Window(Min(name), partition_by="name"),
+                           Coalesce(Value(None, type(Order._meta.get_field(name))()), name),
+                           Subquery(orders.filter(pk=OuterRef("pk")).values(name))]
+            for lookup, operand in ("exact", value), ("gt", value), ("lte", value), ("in", [value]), ("range", (value, value)):
+                expected = keys(PlainOrder.objects.filter(**{f"{name}__{lookup}": operand}))
+                self.assertTrue(expected)
+                for expression in expressions:
+                    with self.subTest(expression=expression, lookup=lookup):
+                        self.assertEqual(keys(orders.annotate(x=expression).filter(**{f"x__{lookup}": operand})), expected)
+        first = orders.annotate(x=Max("at")).filter(x=START).values("pk")
+        self.assertEqual(keys(orders.filter(pk__in=first)), [make_id(0)])
+        first = orders.annotate(x=Window(Min("at"), partition_by="name")).filter(x=START).values_list("pk", flat=True)
+        self.assertRaisesRegex(OperationalError, "COLLATE", keys, orders.filter(pk__in=first))
+        self.assertEqual(keys(orders.filter(pk__in=list(first))), [make_id(0)])
+        self.assertEqual(orders.annotate(x=TruncDay("at", tzinfo=timezone.utc)).filter(x=START.replace(hour=0, minute=0)).count(), 1)
+
+    def test_database_default(self):
+        self.assertEqual(self.same(lambda rows: rows.create(id=make_id(50), at=START).quantity), 1)
+        self.assertEqual(self.same(lambda rows: [order.quantity for order in rows.bulk_create(
+            rows.model(id=make_id(i), at=START) for i in (51, 52))]), [1, 1])
 
     def test_value_with_microseconds_is_found_again(self):
         at = datetime(2027, 1, 1, 10, 0, 0, 123999, timezone.utc)
@@ -249,6 +277,7 @@ class Accounts(TestCase):
         accounts = Account.objects.filter(pk__in=keys)
         self.assertEqual([account.balance for account in accounts.order_by("balance")], balances)
         self.assertEqual(accounts.get(balance__gt=balances[1]).pk, keys[2])
+        self.assertEqual(accounts.annotate(top=Max("balance")).get(top__gt=balances[1]).pk, keys[2])
         self.assertEqual(accounts.aggregate(top=Max("balance")), {"top": balances[2]})
 
     def test_foreign_key_from_an_ordinary_table(self):

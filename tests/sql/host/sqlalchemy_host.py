@@ -2,19 +2,22 @@
 import os
 import unittest
 import uuid
-from datetime import date, datetime, timedelta
+from datetime import date, datetime, time, timedelta
 from decimal import Decimal
 
-from sqlalchemy import Column, Date, MetaData, Table, Uuid, create_engine, delete, event, func, inspect, select, update
+from sqlalchemy import (BinaryExpression, Column, Date, DateTime, Integer, MetaData, Table, Time, Uuid, create_engine,
+                        delete, event, func, inspect, literal_column, select, update)
 from sqlalchemy.exc import IntegrityError
 from sqlalchemy.ext.automap import automap_base
 from sqlalchemy.orm import DeclarativeBase, Session
+from sqlalchemy.sql import operators
 
 TABLES = {
     "items": "id INTEGER NOT NULL PRIMARY KEY ON CONFLICT ABORT, name VARCHAR(40) NOT NULL, price DECIMAL(10,2), "
              "weight REAL, sold BOOLEAN, added DATETIME, stock INTEGER DEFAULT 7, label BLOB",
     "readings": "sensor TEXT, ts DATETIME, celsius REAL, PRIMARY KEY (sensor, ts DESC)",
     "tickets": "id UUID PRIMARY KEY, day DATE",
+    "visits": "id UUID PRIMARY KEY, at DATETIME, opens TIME, guests INTEGER DEFAULT 2",
 }
 START = datetime(2026, 12, 1, 10, 0, 0, 250000)
 
@@ -27,6 +30,28 @@ def load_ringlet(connection, record):
     connection.load_extension(os.environ["RINGLET_BUILD"] + "/ringlet")
     connection.enable_load_extension(False)
     connection.execute("SELECT ringlet_allow_filtering(1)")
+
+
+@event.listens_for(Table, "after_parent_attach")
+def disable_implicit_returning(table, metadata):
+    table.implicit_returning = False
+
+
+class RingletCompiler(ringlet.dialect.statement_compiler):
+    """Gives an expression the collation that a column of its type has."""
+    collations = {DateTime: "ringlet_datetime", Time: "ringlet_time", Uuid: "ringlet_uuid"}
+
+    def visit_binary(self, binary, **options):
+        left = binary.left
+        if operators.is_comparison(binary.operator) and not isinstance(getattr(left, "table", None), Table):
+            for kind, name in self.collations.items():
+                if isinstance(left.type, kind):
+                    collated = left.op("COLLATE")(literal_column(name))
+                    binary = BinaryExpression(collated, binary.right, binary.operator, modifiers=binary.modifiers)
+        return super().visit_binary(binary, **options)
+
+
+ringlet.dialect.statement_compiler = RingletCompiler
 
 
 def setUpModule():
@@ -47,7 +72,7 @@ class Reflection(unittest.TestCase):
         for table in "items", "readings":
             self.same(lambda engine: [(column["name"], repr(column["type"])) for column in inspect(engine).get_columns(table)])
         inspector = inspect(ringlet)
-        self.assertEqual([inspector.get_pk_constraint(table)["constrained_columns"] for table in TABLES], [["id"], [], ["id"]])
+        self.assertEqual([inspector.get_pk_constraint(table)["constrained_columns"] for table in TABLES], [["id"], [], ["id"], ["id"]])
         self.assertEqual([repr(column["type"]) for column in inspector.get_columns("tickets")], ["TEXT()", "TEXT()"])
 
     def test_automap_writes(self):
@@ -99,6 +124,33 @@ class Reflection(unittest.TestCase):
 
         count, early, pages = self.same(read)
         self.assertEqual((count, len(early), [len(page) for page in pages]), (24, 2, [10, 10, 4]))
+
+    def test_defaults_and_expressions(self):
+        class Base(DeclarativeBase):
+            pass
+
+        class Visit(Base):
+            __table__ = Table("visits", Base.metadata, Column("id", Uuid, primary_key=True), Column("at", DateTime),
+                              Column("opens", Time), Column("guests", Integer, server_default="2"))
+
+        def change(engine):
+            with Session(engine) as session:
+                visits = [Visit(id=uuid.UUID(int=0xABC0 + i, version=4), at=datetime(2026, 12, 1, i), opens=time(i)) for i in range(4)]
+                session.add_all(visits)
+                session.flush()
+                self.assertEqual([visit.guests for visit in visits], [2] * 4)
+                for column in Visit.id, Visit.at, Visit.opens:
+                    value = getattr(visits[1], column.key)
+                    inner = select(func.max(column).label("x")).group_by(Visit.id).subquery()
+                    for x in func.coalesce(column, column), inner.c.x:
+                        counts = [len(session.execute(select(x).where(condition)).all()) for condition in (
+                            x == value, x != value, x > value, x >= value, x.in_([value]), x.between(value, value))]
+                        self.assertEqual(counts, [1, 3, 2, 3, 1, 1], x)
+                # The ORM cannot evaluate these conditions in Python, so it asks the database which rows they affect.
+                session.execute(update(Visit).where(func.abs(Visit.guests) == 2).values(guests=5))
+                return visits[0].guests, session.execute(delete(Visit).where(func.abs(Visit.guests) == 5)).rowcount
+
+        self.assertEqual(self.same(change), (5, 4))
 
     def test_overridden_types(self):
         def read(engine):

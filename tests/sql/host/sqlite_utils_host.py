@@ -37,6 +37,7 @@ class Commands(unittest.TestCase):
         self.same("insert", "sensors", "-", "--csv", text="id,name,price\n2,kitchen,10.00\n3,attic,0.25\n")
         self.same("insert", "sensors", "-", text='{"id": 1, "name": "duplicate"}', status=1)
         self.same("insert", "sensors", "-", "--ignore", text='[{"id": 1, "name": "ignored"}, {"id": 4, "name": "hall"}]')
+        self.same("query", "INSERT OR IGNORE INTO sensors(id, name) VALUES (1, 'ignored')")
         self.same("insert", "sensors", "-", "--replace", text='{"id": 2, "name": "replaced"}')
         rows = self.same("rows", "sensors", "--order", "id")
         self.assertEqual([row["name"] for row in rows], ["cellar", "replaced", "attic", "hall"])

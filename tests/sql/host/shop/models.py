@@ -10,7 +10,7 @@ class OrderFields(models.Model):
     name = models.CharField(max_length=40)
     at = models.DateTimeField()
     price = models.DecimalField(max_digits=10, decimal_places=2, null=True, blank=True)
-    quantity = models.IntegerField(default=1)
+    quantity = models.IntegerField(db_default=1)
     paid = models.BooleanField(default=False)
     due = models.DateField(null=True, blank=True)
     opens = models.TimeField(null=True, blank=True)
@@ -53,6 +53,8 @@ class PlainReading(ReadingFields):
 
 class ExactDecimalField(models.DecimalField):
     """A field for a DECIMAL without a size, whose values are text with every digit."""
+
+    ringlet_collation = "ringlet_decimal"
 
     def get_internal_type(self):
         return "TextField"
