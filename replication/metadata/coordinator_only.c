@@ -505,7 +505,7 @@ static void refresh_liveness(struct repl *repl)
     schedule_request(repl);
 }
 
-/* Returns true while the entries up to the epoch of the latest liveness report are being fetched. */
+/* Returns true while entries up to the epoch of the latest liveness report are being fetched. */
 static bool is_behind_report(const struct repl *repl)
 {
     const struct repli_coordinator_only *node = repl->coordinator_only;
