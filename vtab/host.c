@@ -608,11 +608,10 @@ int vtabi_suggest_connect(const struct vtabi_link *link, int rc, struct base_err
     if (rc == BASE_OK || !err || link->location || link->host->default_link ||
         !strstr(base_err_message(err, rc), " does not exist") || !is_store_empty(link))
         return rc;
-    const struct base_err cause = *err;
     return base_err_set(err, rc,
                         "%s (the embedded store is empty; to use a cluster, run SELECT "
                         "ringlet_connect(URL) before the first query)",
-                        base_err_message(&cause, rc));
+                        base_err_message(err, rc));
 }
 
 int vtabi_host_open_default_link(struct vtabi_host *host, bool create, struct vtabi_link **out,

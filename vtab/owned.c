@@ -3,9 +3,10 @@
  * A table is removed from the store in exactly three cases, and only if it has this database as its
  * owner:
  *  1. A committed record says that it was dropped.
- *  2. This connection created it, and its record was rolled back. If a COMMIT had failed before
- *     that, the table must also be empty: xSync has applied the transaction's writes, which may
- *     have moved the only copy of some rows to it.
+ *  2. This connection created it, and its record is gone when the transaction ends. If a COMMIT
+ *     was attempted, the table must also be empty. xSync has then applied the transaction's writes,
+ *     which may have moved the only copy of some rows to it, and the record may have been deleted
+ *     rather than rolled back.
  *  3. It has no record and no rows, and a statement that holds the database's write lock finds it.
  *
  * The records include those that vtabi_read_ownership() infers after the registry was emptied.
@@ -425,7 +426,7 @@ static void apply_changes(const struct vtabi_link *link, const struct vtabi_owne
     for (size_t at = 0; rc == BASE_OK && at < changes->created.len; at += sizeof id) {
         memcpy(&id, changes->created.data + at, sizeof id);
         if (!vtabi_records_find_id(records, id) &&
-            (!changes->is_in_doubt || is_empty_table(link, id)))
+            ((!changes->is_prepared && !changes->is_in_doubt) || is_empty_table(link, id)))
             rc = node_drop_owned_table(link->node, id, changes->owner, &err);
     }
     if (rc == BASE_OK)

@@ -207,21 +207,30 @@ int nodei_file_get_descriptor(struct base_file *file)
     return posix_file(file)->fd;
 }
 
-int nodei_file_from_descriptor(int fd, const char *name, struct base_file **out,
-                               struct base_err *err)
+/* Returns a file that has no descriptor yet, or NULL if memory runs out. */
+static struct posix_file *new_file(const char *name)
 {
     const size_t len = strlen(name) + 1;
     struct posix_file *file = malloc(sizeof *file + len);
+    if (!file)
+        return NULL;
+    file->file.ops = &posix_file_ops;
+    file->fd = file->direct_fd = -1;
+    file->has_early_writeback = false;
+    memcpy(file->path, name, len);
+    return file;
+}
+
+int nodei_file_from_descriptor(int fd, const char *name, struct base_file **out,
+                               struct base_err *err)
+{
+    struct posix_file *file = new_file(name);
     *out = NULL;
     if (!file) {
         close(fd);
         return base_err_set(err, BASE_E_NOMEM, "open %s: out of memory", name);
     }
-    file->file.ops = &posix_file_ops;
     file->fd = fd;
-    file->direct_fd = -1;
-    file->has_early_writeback = false;
-    memcpy(file->path, name, len);
     *out = &file->file;
     return BASE_OK;
 }
@@ -238,16 +247,18 @@ static int posix_open(struct base_fs *fs, const char *path, int flags, struct ba
     int how = flags & BASE_OPEN_WRITE ? O_RDWR : O_RDONLY;
     how |= flags & BASE_OPEN_CREATE ? O_CREAT : 0;
     how |= flags & BASE_OPEN_EXCLUSIVE ? O_EXCL : 0;
-    int fd;
-    int rc = nodei_open_file(path, how, &fd, err);
-    if (rc == BASE_OK)
-        rc = nodei_file_from_descriptor(fd, path, out, err);
-    if (rc != BASE_OK)
+    struct posix_file *file = new_file(path); /* first, so that a failure creates nothing */
+    if (!file)
+        return base_err_set(err, BASE_E_NOMEM, "open %s: out of memory", path);
+    const int rc = nodei_open_file(path, how, &file->fd, err);
+    if (rc != BASE_OK) {
+        free(file);
         return rc;
-    struct posix_file *file = posix_file(*out);
+    }
     file->has_early_writeback = flags & BASE_OPEN_STREAM;
     if ((flags & BASE_OPEN_DIRECT) && (flags & BASE_OPEN_WRITE)) /* O_DIRECT may be unsupported */
         (void)!nodei_open_file(path, O_WRONLY | O_DIRECT, &file->direct_fd, NULL);
+    *out = &file->file;
     return BASE_OK;
 }
 
