@@ -208,6 +208,11 @@ void vtabi_get_new_value(struct vtabi_write *w, int column, struct base_sql_valu
         vtabi_value_get_numeric(w->argv[column], out);
     else
         vtabi_value_get(w->argv[column], out);
+    /* Comparisons convert a REAL to SQLite's text, so a write must store that text too. */
+    if (out->kind == BASE_SQL_REAL && vtabi_write_get_column(w, column) &&
+        base_type_is_textual(vtabi_write_get_column(w, column)->type))
+        *out = (struct base_sql_value){.kind = BASE_SQL_TEXT,
+                                       .bytes = vtabi_value_get_text(w->argv[column])};
     /* A CSV file has an empty field for NULL, which an import passes as empty text. */
     if (out->kind == BASE_SQL_TEXT && out->bytes.len == 0 && w->insert &&
         !base_type_is_textual(vtabi_write_get_column(w, column)->type))

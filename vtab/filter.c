@@ -37,17 +37,10 @@ bool vtabi_has_value_index(const struct base_table *table, const struct base_col
     return false;
 }
 
-static struct base_slice text_of(sqlite3_value *value)
-{
-    /* Fetch the text before its length, which the conversion may change. */
-    const unsigned char *text = sqlite3_value_text(value);
-    return base_slice(text, (size_t)sqlite3_value_bytes(value));
-}
-
 bool vtabi_is_valid_text(const struct base_type *type, sqlite3_value *in)
 {
     return sqlite3_value_type(in) == SQLITE_TEXT &&
-           base_value_validate(type, text_of(in), NULL) == BASE_OK;
+           base_value_validate(type, vtabi_value_get_text(in), NULL) == BASE_OK;
 }
 
 /* Returns true if SQLite may compare the text column with `in` numerically, so that 5 equals '05'.
@@ -95,7 +88,7 @@ static void apply_affinity(const struct base_type *type, sqlite3_value *in,
         (void)sqlite3_value_numeric_type(in);
     vtabi_value_get(in, out);
     if (base_type_is_textual(type) && (out->kind == BASE_SQL_INTEGER || out->kind == BASE_SQL_REAL))
-        *out = (struct base_sql_value){.kind = BASE_SQL_TEXT, .bytes = text_of(in)};
+        *out = (struct base_sql_value){.kind = BASE_SQL_TEXT, .bytes = vtabi_value_get_text(in)};
 }
 
 /* Converts a text operand that is not a number for comparison with a float or double column. SQLite

@@ -333,6 +333,27 @@ int vtabi_owned_create(struct vtabi_table *table, struct base_slice columns, str
                                    base_slice_str(name.text), columns, with, err);
 }
 
+int vtabi_owned_prepare_attach(const struct vtabi_table *table, struct base_err *err)
+{
+    struct base_schema *schema = node_schema(table->link->node);
+    const struct base_table *stored = base_schema_table(schema, table->keyspace, table->cql_name);
+    struct base_arena arena;
+    struct vtabi_records records;
+    base_arena_init(&arena);
+    int rc = vtabi_registry_forget(table->host->db, table->schema, table->name, err);
+    if (rc == BASE_OK)
+        rc = vtabi_registry_read(table->host->db, table->schema, &arena, &records, err);
+    if (rc == BASE_OK && stored && vtabi_records_find_id(&records, stored->id))
+        rc = base_err_set(
+            err, BASE_E_EXISTS,
+            "the CQL table %.*s.%.*s belongs to a table that was renamed or dropped, which the "
+            "store could not complete before it joined a cluster; choose another name",
+            BASE_SLICE_ARG(stored->keyspace), BASE_SLICE_ARG(stored->name));
+    base_arena_fini(&arena);
+    base_schema_release(schema);
+    return rc;
+}
+
 void vtabi_owned_cancel_create(struct vtabi_table *table)
 {
     struct base_err err = {0};

@@ -165,7 +165,7 @@ static int binding_fill(struct vtabi_binding *b, const struct vtabi_table *table
 
 static int fail_table_not_found(const struct vtabi_table *table, struct base_err *err)
 {
-    if (table->is_owned)
+    if (table->is_owned && node_is_standalone(table->link->node))
         return base_err_set(err, BASE_E_NOTFOUND,
                             "the data of table %s are not in %s; if another connection has "
                             "replaced the table, retry in a new transaction; otherwise open the "
@@ -177,11 +177,19 @@ static int fail_table_not_found(const struct vtabi_table *table, struct base_err
     return table->node_spec.len ? rc : vtabi_suggest_connect(table->link, rc, err);
 }
 
+/* An owned table is found by its ID. A cluster to which it was copied gives it another ID, so there
+ * it is also found by name. */
 static const struct base_table *find_in_schema(const struct vtabi_table *table,
                                                const struct base_schema *schema)
 {
-    return table->is_owned ? base_schema_table_by_id(schema, table->id)
-                           : base_schema_table(schema, table->keyspace, table->cql_name);
+    if (!table->is_owned)
+        return base_schema_table(schema, table->keyspace, table->cql_name);
+    const struct base_table *found = base_schema_table_by_id(schema, table->id);
+    if (found || node_is_standalone(table->link->node))
+        return found;
+    const struct vtabi_cql_name name = vtabi_make_preferred_name(table->name, table->id);
+    return base_schema_table(schema, BASE_SLICE_LIT(NODE_DEFAULT_KEYSPACE),
+                             base_slice_str(name.text));
 }
 
 /* Looks the table up in the node's current schema, and refreshes the schema from the cluster before
@@ -447,7 +455,7 @@ static int create_in_node(struct vtabi_table *table, struct vtabi_definition def
     if (owns)
         table->keyspace = definition.keyspace = BASE_SLICE_LIT(NODE_DEFAULT_KEYSPACE);
     else if (is_anonymous(&definition))
-        rc = vtabi_registry_forget(table->host->db, table->schema, table->name, err);
+        rc = vtabi_owned_prepare_attach(table, err);
     if (rc == BASE_OK && !owns)
         rc = vtabi_owned_check_alias(table, err);
     if (rc != BASE_OK || definition.attach)
@@ -714,7 +722,7 @@ static int module_disconnect(sqlite3_vtab *vtab)
 }
 
 /* Renames an owned table, or drops it if `name` is NULL. This works without the store. In a cluster
- * it changes only the registry, so that DROP TABLE detaches the table like any other. */
+ * RENAME is refused, and DROP only removes the record, which detaches the table like any other. */
 static int change_owned_table(struct vtabi_table *table, const char *name, struct base_err *err)
 {
     struct vtabi_link *link;
@@ -725,10 +733,14 @@ static int change_owned_table(struct vtabi_table *table, const char *name, struc
                          vtabi_get_access(link, table->schema) != VTABI_ACCESS_NONE &&
                          vtabi_link_open(link, NULL, 0, false, NULL) == BASE_OK;
     const bool is_cluster = link->location || (is_open && !node_is_standalone(link->node));
-    if (is_cluster && !name)
+    if (is_cluster && name)
+        return base_err_set(err, BASE_E_INVALID,
+                            "cannot rename table %s, because a cluster cannot rename its data; "
+                            "create a new table and copy the rows",
+                            table->name);
+    if (is_cluster)
         return vtabi_registry_forget(table->host->db, table->schema, table->name, err);
-    const bool may_change =
-        is_open && !is_cluster && vtabi_check_files_writable(link, NULL) == BASE_OK;
+    const bool may_change = is_open && vtabi_check_files_writable(link, NULL) == BASE_OK;
     return vtabi_owned_change(table, may_change ? link : NULL, name, err);
 }
 

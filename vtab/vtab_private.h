@@ -396,6 +396,9 @@ struct base_slice vtabi_column_name(const struct vtabi_table *table, int column)
  * a table of another owner has the name. */
 BASE_MUST int vtabi_owned_create(struct vtabi_table *table, struct base_slice columns,
                                  struct base_slice with, struct base_err *err);
+/* Prepares for a definition without a keyspace that cannot own its table, as in a cluster. Returns
+ * EXISTS if the CQL table of that name belongs to a definition that was renamed or dropped. */
+BASE_MUST int vtabi_owned_prepare_attach(const struct vtabi_table *table, struct base_err *err);
 /* Undoes vtabi_owned_create() in the store after a later step of xCreate has failed. */
 void vtabi_owned_cancel_create(struct vtabi_table *table);
 /* Records the new name of an owned table, or its removal if `name` is NULL. `link` is the table's

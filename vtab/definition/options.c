@@ -17,7 +17,7 @@ static bool parse_boolean(struct vtabi_parser *p, struct base_slice name, struct
 }
 
 /* Parses a number of seconds, or a duration such as "30d" or "1h30m". Returns -1 if the text is
- * malformed or the result exceeds INT32_MAX. */
+ * malformed or the result exceeds INT32_MAX. Capital units are refused, because "6M" may be meant as months. */
 static int64_t parse_seconds(struct base_slice text)
 {
     static const char units[] = "smhdw";
@@ -29,9 +29,7 @@ static int64_t parse_seconds(struct base_slice text)
         int64_t count = 0;
         while (at < text.len && isdigit(text.data[at]) && count <= INT32_MAX)
             count = count * 10 + (text.data[at++] - '0');
-        const char *unit = at < text.len ? strchr(units, tolower(text.data[at]))
-                           : from == 0   ? units
-                                         : NULL;
+        const char *unit = at < text.len ? strchr(units, text.data[at]) : from == 0 ? units : NULL;
         if (at == from || !unit)
             return -1;
         total_s += count * unit_s[unit - units];

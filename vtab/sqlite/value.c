@@ -36,6 +36,13 @@ void vtabi_value_get(sqlite3_value *in, struct base_sql_value *out)
     }
 }
 
+struct base_slice vtabi_value_get_text(sqlite3_value *in)
+{
+    /* Fetch the text before its length, which the conversion may change. */
+    const unsigned char *text = sqlite3_value_text(in);
+    return base_slice(text, text ? (size_t)sqlite3_value_bytes(in) : 0);
+}
+
 void vtabi_value_get_numeric(sqlite3_value *in, struct base_sql_value *out)
 {
     (void)sqlite3_value_numeric_type(in);

@@ -13,6 +13,8 @@ struct base_table;
 
 /* Converts an SQLite value. Text and blobs in `out` are borrowed from `in`. */
 void vtabi_value_get(sqlite3_value *in, struct base_sql_value *out);
+/* Returns the text to which SQLite converts the value, borrowed from `in`. It is empty for NULL. */
+struct base_slice vtabi_value_get_text(sqlite3_value *in);
 /* Like vtabi_value_get(), but first applies NUMERIC affinity: text that is a number becomes that
  * number, also in `in`, and a REAL without a fraction becomes an INTEGER. */
 void vtabi_value_get_numeric(sqlite3_value *in, struct base_sql_value *out);

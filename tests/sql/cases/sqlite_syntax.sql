@@ -69,8 +69,13 @@ CREATE VIRTUAL TABLE e USING ringlet(keyspace='lab', a PRIMARY KEY);
 CREATE VIRTUAL TABLE e USING ringlet(keyspace='lab', a INT PRIMARY KEY b INT);
 CREATE VIRTUAL TABLE e USING ringlet(keyspace='lab', a INT PRIMARY KEY, b LIST<INT);
 CREATE VIRTUAL TABLE e USING ringlet(keyspace='lab', a INT PRIMARY KEY, ttl='1 month');
+CREATE VIRTUAL TABLE e USING ringlet(keyspace='lab', a INT PRIMARY KEY, ttl='6M');
 CREATE VIRTUAL TABLE e USING ringlet(keyspace='lab', a INT PRIMARY KEY, ttl='99999999999d');
 CREATE VIRTUAL TABLE e USING ringlet(keyspace='lab', a INT PRIMARY KEY, compaction='LeveledCompactionStrategy');
 CREATE VIRTUAL TABLE e USING ringlet(keyspace='lab', a INT PRIMARY KEY, colour=1);
 CREATE VIRTUAL TABLE e USING ringlet(keyspace='lab', a INT PRIMARY KEY, allow_filtering=2);
 CREATE VIRTUAL TABLE e USING ringlet(keyspace='lab', r, ttl=60);
+-- A REAL in a text column is found by the same number.
+CREATE VIRTUAL TABLE reals USING ringlet(keyspace='lab', k TEXT PRIMARY KEY, v TEXT);
+INSERT INTO reals VALUES (1.0 / 3, 0.00001);
+SELECT v FROM reals WHERE k = 1.0 / 3 AND v = 0.00001;
