@@ -17,7 +17,8 @@ static bool parse_boolean(struct vtabi_parser *p, struct base_slice name, struct
 }
 
 /* Parses a number of seconds, or a duration such as "30d" or "1h30m". Returns -1 if the text is
- * malformed or the result exceeds INT32_MAX. Capital units are refused, because "6M" may be meant as months. */
+ * malformed or the result exceeds INT32_MAX. Capital units are refused, because "6M" may be meant
+ * as months. */
 static int64_t parse_seconds(struct base_slice text)
 {
     static const char units[] = "smhdw";
