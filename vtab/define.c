@@ -27,18 +27,31 @@ bool vtabi_is_declared_as(const struct vtabi_declared_column *declared,
            strcmp(declared->collation, vtabi_collation_name(type)) == 0;
 }
 
+/* Returns the column's place in the primary key, counted from 1, or 0 if it is outside the key. */
+static size_t get_key_position(const struct base_table *schema, const struct base_column *column)
+{
+    if (column->kind == BASE_COLUMN_CLUSTERING)
+        return schema->partition_key_count + (size_t)column->position + 1;
+    return column->kind == BASE_COLUMN_PARTITION_KEY ? (size_t)column->position + 1 : 0;
+}
+
 struct vtabi_declared_column vtabi_describe_column(const struct base_table *schema,
                                                    const struct base_column *column,
                                                    const struct vtabi_declared_column *recorded,
                                                    int recorded_count)
 {
     struct vtabi_declared_column declared = {.name = column->name};
+    const size_t key_position = get_key_position(schema, column);
     bool has_recorded_type = false;
     for (int i = 0; i < recorded_count; i++) {
-        if (base_slice_equal(recorded[i].name, column->name)) {
-            declared = recorded[i];
-            has_recorded_type = vtabi_is_declared_as(&declared, column->type);
-        }
+        const bool has_same_name = base_slice_equal(recorded[i].name, column->name);
+        if (recorded[i].key_position != key_position || (!key_position && !has_same_name))
+            continue;
+        declared = recorded[i];
+        declared.name = column->name;
+        if (!has_same_name)
+            declared.written_name.len = 0;
+        has_recorded_type = vtabi_is_declared_as(&declared, column->type);
     }
     if (!has_recorded_type) {
         declared.sql_type = vtabi_sql_type(column->type);
@@ -64,7 +77,7 @@ static int put_unique_name(const struct vtabi_declared_column *columns, int coun
         rc = base_buf_put(out, name, name_len);
         free_name = base_slice(out->data + start, out->len - start);
         for (int i = 0; rc == BASE_OK && i < count && !taken; i++)
-            taken = base_slice_equal_nocase(columns[i].name, free_name);
+            taken = base_slice_equal_nocase(vtabi_get_sql_name(&columns[i]), free_name);
         if (taken) {
             out->len -= name_len;
             rc = base_buf_put(out, "ringlet_", 8);
@@ -80,14 +93,49 @@ const char *const vtabi_hidden_names[VTABI_HIDDEN_KINDS][VTABI_HIDDEN_NAMES] = {
     [VTABI_WRITETIME] = {"ringlet_writetime", "writetime"},
 };
 
-/* Returns true if a user column has this name, ignoring case. */
+/* Returns true if a user column has this name in SQL, ignoring case. */
 static bool has_column_named(const struct vtabi_declared_column *columns, int count,
-                             const char *name)
+                             struct base_slice name)
 {
     int i = 0;
-    while (i < count && !base_slice_equal_nocase(columns[i].name, base_slice_str(name)))
+    while (i < count && !base_slice_equal_nocase(vtabi_get_sql_name(&columns[i]), name))
         i++;
     return i < count;
+}
+
+/* Returns true if the column must yield its name, because SQL ignores case and CQL does not. A name
+ * that the definition lists takes precedence, and otherwise the earlier column does. */
+static bool needs_alias(const struct vtabi_declared_column *columns, int count, int index)
+{
+    for (int i = 0; i < count && !columns[index].written_name.len; i++)
+        if ((i < index || columns[i].written_name.len) &&
+            base_slice_equal_nocase(vtabi_get_sql_name(&columns[i]), columns[index].name))
+            return true;
+    return false;
+}
+
+/* Gives a column the first unused SQL name from NAME_2 to NAME_9. */
+static int assign_alias(struct vtabi_table *table, struct vtabi_declared_column *columns, int count,
+                        int index, struct base_err *err)
+{
+    const struct base_slice name = columns[index].name;
+    uint8_t *text = base_arena_zalloc(&table->arena, name.len + sizeof "_2");
+    if (!text)
+        return base_err_no_memory(err, NULL);
+    const struct base_slice alias = base_slice(text, name.len + 2);
+    memcpy(text, name.data, name.len);
+    text[name.len] = '_';
+    for (uint8_t digit = '2'; digit <= '9'; digit++) {
+        text[name.len + 1] = digit;
+        if (!has_column_named(columns, count, alias)) {
+            columns[index].written_name = alias;
+            return BASE_OK;
+        }
+    }
+    return base_err_set(err, BASE_E_INVALID,
+                        "cannot declare table %s: too many columns differ from %.*s only in case, "
+                        "which SQL ignores; drop or rename some with ringlet_cql('ALTER TABLE …')",
+                        table->name, BASE_SLICE_ARG(name));
 }
 
 /* Appends the hidden columns to the declaration, numbering them from *next and advancing it. */
@@ -103,7 +151,8 @@ static int declare_hidden_columns(struct vtabi_table *table,
             rc = base_buf_printf(sql, " HIDDEN, ");
         table->hidden[i][0] = (*next)++;
         table->hidden[i][1] = -1;
-        if (table->long_names_only || has_column_named(columns, count, short_name) || rc != BASE_OK)
+        if (table->long_names_only ||
+            has_column_named(columns, count, base_slice_str(short_name)) || rc != BASE_OK)
             continue;
         rc = base_buf_printf(sql, "%s HIDDEN, ", short_name);
         table->hidden[i][1] = (*next)++;
@@ -148,9 +197,15 @@ static int declare_user_column(const struct vtabi_declared_column *column, struc
  * columns. */
 #define WIDE_COLUMNS (60 - VTABI_HIDDEN_KINDS * VTABI_HIDDEN_NAMES)
 
-int vtabi_declare_table(struct vtabi_table *table, const struct vtabi_declared_column *columns,
-                        int count, struct base_err *err)
+int vtabi_declare_table(struct vtabi_table *table, struct vtabi_declared_column *columns, int count,
+                        struct base_err *err)
 {
+    for (int i = 0; i < count; i++) {
+        const int rc =
+            needs_alias(columns, count, i) ? assign_alias(table, columns, count, i, err) : BASE_OK;
+        if (rc != BASE_OK)
+            return rc;
+    }
     struct base_buf sql;
     bool wide = count > WIDE_COLUMNS;
     int next = 0;

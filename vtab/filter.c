@@ -55,7 +55,8 @@ bool vtabi_may_compare_as_number(const struct vtabi_table *table, const struct b
     const int kind = sqlite3_value_type(in);
     return (kind == SQLITE_INTEGER || kind == SQLITE_FLOAT) &&
            (!is_equality || !sqlite3_value_frombind(in) ||
-            vtabi_is_join_column(table->host->db, column->name));
+            vtabi_is_join_column(table->host->db,
+                                 vtabi_get_sql_name(vtabi_get_declaration(table, column))));
 }
 
 static enum vtabi_format get_format(const struct vtabi_table *table,

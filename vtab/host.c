@@ -123,21 +123,25 @@ void vtabi_host_expire_plans(struct vtabi_host *host)
 /* SQLite has no call that reloads its schema, but two statements have that effect. The pragma makes
  * SQLite forget that the transaction has changed the schema, which ROLLBACK needs to know. A write
  * transaction therefore undoes a schema change of its own instead. */
-void vtabi_host_reload_tables(struct vtabi_host *host)
+bool vtabi_host_reload_tables(struct vtabi_host *host)
 {
     sqlite3 *db = host->db;
     const int state = sqlite3_txn_state(db, NULL);
     int writable = 0;
-    if (!host->tables || (state != SQLITE_TXN_NONE && !vtabi_is_select_without_table(db)))
-        return;
+    int rc;
+    if (!host->tables)
+        return true;
+    if (state != SQLITE_TXN_NONE && !vtabi_is_select_without_table(db))
+        return false;
     if (state != SQLITE_TXN_WRITE) {
         sqlite3_db_config(db, SQLITE_DBCONFIG_WRITABLE_SCHEMA, -1, &writable);
-        (void)!vtabi_exec(db, NULL, "PRAGMA writable_schema = RESET");
+        rc = vtabi_exec(db, NULL, "PRAGMA writable_schema = RESET");
         sqlite3_db_config(db, SQLITE_DBCONFIG_WRITABLE_SCHEMA, writable, NULL);
-    } else if (vtabi_exec(db, NULL, "SAVEPOINT ringlet_reload") == BASE_OK) {
-        (void)!vtabi_exec(db, NULL, "CREATE TEMP VIEW ringlet_reload AS SELECT 1");
+    } else if ((rc = vtabi_exec(db, NULL, "SAVEPOINT ringlet_reload")) == BASE_OK) {
+        rc = vtabi_exec(db, NULL, "CREATE TEMP VIEW ringlet_reload AS SELECT 1");
         (void)!vtabi_exec(db, NULL, "ROLLBACK TO ringlet_reload; RELEASE ringlet_reload");
     }
+    return rc == BASE_OK;
 }
 
 /* Finding links. */

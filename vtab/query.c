@@ -74,11 +74,21 @@ static bool writes_rows(const struct node_query *query)
     return kind == CQL_INSERT || kind == CQL_UPDATE || kind == CQL_DELETE || kind == CQL_BATCH;
 }
 
-/* Returns true if the statement changes the columns or the plans of a virtual table. */
-static bool alters_table(const struct node_query *query)
+/* Reloads the virtual tables if the statement has changed their columns or plans. If that is not
+ * possible now, appends the remedy to the statement's result in `out`, because SQLite does not call
+ * an extension when the running statements end. */
+static int reload_altered_tables(struct vtabi_host *host, const struct node_query *query,
+                                 struct base_buf *out, struct base_err *err)
 {
     const enum cql_statement_kind kind = cql_prepared_kind(node_query_prepared(query));
-    return kind == CQL_ALTER_TABLE || kind == CQL_CREATE_INDEX || kind == CQL_DROP_INDEX;
+    if (kind != CQL_ALTER_TABLE && kind != CQL_CREATE_INDEX && kind != CQL_DROP_INDEX)
+        return BASE_OK;
+    if (vtabi_host_reload_tables(host) || kind != CQL_ALTER_TABLE || !out->len)
+        return BASE_OK;
+    const int rc = base_buf_put_str(
+        out, "; this connection keeps the old columns until you open the database again, or run "
+             "PRAGMA writable_schema = RESET when no statement or transaction is active");
+    return rc == BASE_OK ? rc : base_err_no_memory(err, NULL);
 }
 
 /* Executes the CQL text in argv[0] with the remaining arguments as bind values. Appends the result
@@ -113,8 +123,8 @@ static int run_statement(struct vtabi_host *host, int argc, sqlite3_value **argv
         *rows = result->kind == CQL_RESULT_ROWS;
         rc = node_query_text(query, result, out, err);
     }
-    if (rc == BASE_OK && alters_table(query))
-        vtabi_host_reload_tables(host);
+    if (rc == BASE_OK)
+        rc = reload_altered_tables(host, query, out, err);
     values_fini(&values);
     node_query_free(query);
     return rc;

@@ -525,15 +525,25 @@ static int get_schema_columns(struct vtabi_table *table, const struct vtabi_shad
     return rc;
 }
 
+static bool is_same_column(const struct vtabi_declared_column *a,
+                           const struct vtabi_declared_column *b, bool follows_renames)
+{
+    return follows_renames && (a->key_position || b->key_position)
+               ? a->key_position == b->key_position
+               : base_slice_equal(a->name, b->name);
+}
+
 /* Moves the recorded columns to the front, in their recorded order. The order of ids is not stable:
- * Apache Cassandra lists columns by name. */
-static void order_as_recorded(const struct vtabi_shadow *recorded,
+ * Apache Cassandra lists columns by name. A renamed key column counts as recorded only if
+ * `follows_renames` is set. */
+static void order_as_recorded(const struct vtabi_shadow *recorded, bool follows_renames,
                               struct vtabi_declared_column *columns, int count)
 {
     int at = 0;
     for (int i = 0; i < recorded->count; i++) {
         int from = at;
-        while (from < count && !base_slice_equal(columns[from].name, recorded->columns[i].name))
+        while (from < count &&
+               !is_same_column(&columns[from], &recorded->columns[i], follows_renames))
             from++;
         if (from == count)
             continue; /* the column has been dropped */
@@ -606,7 +616,12 @@ static int find_columns(struct vtabi_table *table, const struct vtabi_definition
     if (rc == BASE_OK)
         rc = get_schema_columns(table, &recorded, columns, count, err);
     if (rc == BASE_OK) {
-        order_as_recorded(&recorded, *columns, *count);
+        /* Release 0.2.1 put a renamed key column last, and positional INSERTs may rely on that. It
+         * had no default keyspace, so definitions that use it can keep the column in place. */
+        const bool uses_default =
+            definition->omits_keyspace &&
+            base_slice_equal(table->keyspace, BASE_SLICE_LIT(NODE_DEFAULT_KEYSPACE));
+        order_as_recorded(&recorded, uses_default, *columns, *count);
     } else if (create) {
         append_spelling_suggestion(table, definition, err);
     } else if (recorded.count) {

@@ -275,8 +275,9 @@ BASE_MUST int vtabi_host_connect(struct vtabi_host *host, const struct node_loca
  * and nothing is done while others run. */
 void vtabi_host_expire_plans(struct vtabi_host *host);
 /* Makes SQLite connect all tables and prepare all statements again, so that they use the current
- * CQL schema. Call it from an SQL function. It does nothing if a running statement uses a table. */
-void vtabi_host_reload_tables(struct vtabi_host *host);
+ * CQL schema. Call it from an SQL function. Returns false if the tables keep their declarations,
+ * which they do if a running statement uses a table. */
+bool vtabi_host_reload_tables(struct vtabi_host *host);
 /* Returns true if the connection stores and compares text as UTF-8. */
 bool vtabi_host_is_utf8(struct vtabi_host *host);
 /* Closes the node of every link except the temporary one, and clears the default link. Returns BUSY
@@ -327,17 +328,17 @@ bool vtabi_can_be_sql_key(const struct base_table *schema, const struct base_col
 bool vtabi_is_declared_as(const struct vtabi_declared_column *declared,
                           const struct base_type *type);
 /* Returns the declaration for a column of the schema. If `recorded`, the columns of the definition
- * or the shadow table, has one of that name, it supplies the properties that fit the schema. The
- * result borrows from `column` and `recorded`. */
+ * or the shadow table, has the column, it supplies the properties that fit the schema. A key
+ * column is identified by its place in the key, because CQL can rename it, and any other by its
+ * name. The result borrows from `column` and `recorded`. */
 struct vtabi_declared_column vtabi_describe_column(const struct base_table *schema,
                                                    const struct base_column *column,
                                                    const struct vtabi_declared_column *recorded,
                                                    int recorded_count);
 /* Declares the user columns and the hidden columns to SQLite, and sets the table's column
- * indexes. */
-BASE_MUST int vtabi_declare_table(struct vtabi_table *table,
-                                  const struct vtabi_declared_column *columns, int count,
-                                  struct base_err *err);
+ * indexes. Sets the `written_name` of columns that need an alias in SQL. */
+BASE_MUST int vtabi_declare_table(struct vtabi_table *table, struct vtabi_declared_column *columns,
+                                  int count, struct base_err *err);
 
 /* define.c: the shadow table NAME_columns, which records the declared columns of a table in the
  * attach form. For a table that has none, these functions do nothing. They return EXISTS if another

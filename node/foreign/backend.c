@@ -20,8 +20,9 @@ static int check_table(struct node_session *session, const struct base_table *ta
     return wait_ready(session->node, session, err);
 }
 
-/* Renders a schema change from CREATE VIRTUAL TABLE as CQL. Returns INVALID unless it creates a
- * keyspace or a table. */
+/* Renders a schema change as CQL. It comes from CREATE VIRTUAL TABLE, or from a CQL statement that
+ * was not forwarded because the transaction has buffered writes. Returns INVALID unless it creates
+ * a keyspace or a table. */
 static int format_change_as_cql(const struct base_change *change, struct base_buf *out,
                                 struct base_err *err)
 {
@@ -32,7 +33,8 @@ static int format_change_as_cql(const struct base_change *change, struct base_bu
         rc = cql_describe_table(change->table_new, out);
     else
         return base_err_set(err, BASE_E_INVALID,
-                            "this schema change must be sent to the cluster as a CQL statement");
+                            "this schema change cannot run over cassandra:// in a transaction that "
+                            "has written; commit first");
     return rc == BASE_OK ? rc
                          : base_err_set(err, rc, "cannot format the schema change as CQL: %s",
                                         base_err_describe(rc));

@@ -171,6 +171,9 @@ void vtabi_finish_primary_key(struct vtabi_parser *p)
         return;
     VTABI_PARSER_PRINT(p, &p->columns, "%sPRIMARY KEY ((", p->columns.len ? ", " : "");
     for (size_t i = 0; i < p->key_count; i++) {
+        struct vtabi_declared_column *column = find_column(p, p->key[i].name);
+        if (column)
+            column->key_position = i + 1;
         put_key_part(p, i, &p->columns);
         VTABI_PARSER_PRINT(p, &p->columns, "%s%s", i + 1 == p->partition_key_count ? ")" : "",
                            i + 1 < p->key_count ? ", " : ")");

@@ -36,11 +36,14 @@ struct vtabi_declared_column {
     struct base_slice name; /* in CQL */
     const char *sql_type;   /* vtabi_sql_type() of its CQL type */
     const char *collation;
+    /* `name` in the case in which a definition wrote it, or the alias that distinguishes it from
+     * another column in SQL, or empty */
+    struct base_slice written_name;
     /* The remaining members come from a definition. They are zero for other columns. */
-    struct base_slice written_name; /* `name` in the case in which it was written */
     struct base_slice written_type; /* the type to declare instead of `sql_type`, or empty */
     enum vtabi_format format;
-    bool is_sql_key; /* SQLite knows this column, instead of a hidden one, as the primary key */
+    size_t key_position; /* its place in the primary key, counted from 1; 0 outside the key */
+    bool is_sql_key;     /* SQLite knows this column, instead of a hidden one, as the primary key */
     bool is_not_null;
     struct vtabi_default default_value;
 };
