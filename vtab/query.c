@@ -60,12 +60,6 @@ static int values_serialize(struct values *v, const struct node_query *query, in
     return BASE_OK;
 }
 
-static struct base_slice text_of(sqlite3_value *value)
-{
-    const unsigned char *text = sqlite3_value_text(value);
-    return base_slice(text, text ? (size_t)sqlite3_value_bytes(value) : 0);
-}
-
 /* ringlet_cql. */
 
 static bool writes_rows(const struct node_query *query)
@@ -105,10 +99,11 @@ static int run_statement(struct vtabi_host *host, int argc, sqlite3_value **argv
     host->write_count++; /* the statement may write */
     int rc = vtabi_host_open_default_link(host, true, &link, err);
     if (rc == BASE_OK)
-        rc = vtabi_owned_check_cql(link, text_of(argv[0]), err);
+        rc = vtabi_owned_check_cql(link, vtabi_value_get_text(argv[0]), err);
     if (rc == BASE_OK)
         rc = vtabi_suggest_connect(
-            link, node_query_prepare(link->session, text_of(argv[0]), &query, err), err);
+            link, node_query_prepare(link->session, vtabi_value_get_text(argv[0]), &query, err),
+            err);
     if (rc != BASE_OK)
         return rc;
     values_init(&values);
@@ -321,10 +316,11 @@ static int start_query(struct query_cursor *c, int argc, sqlite3_value **argv, s
     struct vtabi_link *link;
     int rc = vtabi_host_open_default_link(table->host, true, &link, err);
     if (rc == BASE_OK)
-        rc = vtabi_owned_check_cql(link, text_of(argv[0]), err);
+        rc = vtabi_owned_check_cql(link, vtabi_value_get_text(argv[0]), err);
     if (rc == BASE_OK)
         rc = vtabi_suggest_connect(
-            link, node_query_prepare(link->session, text_of(argv[0]), &c->query, err), err);
+            link, node_query_prepare(link->session, vtabi_value_get_text(argv[0]), &c->query, err),
+            err);
     if (rc == BASE_OK && !returns_rows(node_query_prepared(c->query)))
         rc = base_err_set(err, BASE_E_INVALID,
                           "ringlet_query requires a statement that returns rows; use SELECT "
