@@ -7,7 +7,8 @@
  *     was attempted, the table must also be empty. xSync has then applied the transaction's writes,
  *     which may have moved the only copy of some rows to it, and the record may have been deleted
  *     rather than rolled back.
- *  3. It has no record and no rows, and a statement that holds the database's write lock finds it.
+ *  3. It has no record, no rows and no definition that attaches it, and a statement that holds the
+ *     database's write lock finds it.
  *
  * The records include those that vtabi_read_ownership() infers after the registry was emptied.
  *
@@ -49,6 +50,27 @@ static const char *make_owner(const struct vtabi_link *link, const char *schema,
     const char *owner = text ? base_arena_strdup(arena, base_slice_str(text)) : NULL;
     sqlite3_free(text);
     return owner;
+}
+
+const struct base_table *vtabi_owned_find(const struct vtabi_table *table,
+                                          const struct vtabi_link *link,
+                                          const struct base_schema *schema)
+{
+    const struct base_table *found = base_schema_table_by_id(schema, table->id);
+    if (found)
+        return found;
+    const struct vtabi_cql_name name = vtabi_make_preferred_name(table->name, table->id);
+    found = base_schema_table(schema, KEYSPACE, base_slice_str(name.text));
+    if (!found || !node_is_standalone(link->node))
+        return found;
+    /* A table that this database owns belongs to a later definition, which the connection's
+     * snapshot or an older copy of the file does not have. */
+    struct base_arena arena;
+    base_arena_init(&arena);
+    const char *owner = make_owner(link, table->schema, &arena);
+    const bool is_copy = owner && !node_is_table_owner(found, owner);
+    base_arena_fini(&arena);
+    return is_copy ? found : NULL;
 }
 
 static void log_failure(const struct vtabi_link *link, int rc, const struct base_err *err)
@@ -229,6 +251,7 @@ static int remove_leftovers(const struct vtabi_table *table, struct vtabi_link *
     for (size_t i = 0; rc == BASE_OK && i < schema->table_count; i++) {
         const struct base_table *orphan = schema->tables_by_id[i];
         if (vtabi_is_orphan(orphan, records, changes->owner) && !was_created(changes, orphan->id) &&
+            !vtabi_may_be_attached(link->host->db, table->schema, orphan) &&
             is_empty_table(link, orphan->id))
             rc = node_drop_owned_table(link->node, orphan->id, changes->owner, err);
     }
@@ -256,7 +279,13 @@ static int free_name(const struct vtabi_table *table, struct vtabi_link *link, c
     const struct base_table *holder = base_schema_table(schema, KEYSPACE, base_slice_str(name));
     int rc = BASE_OK;
     *is_free = !holder || vtabi_is_orphan(holder, records, owner);
-    if (holder && *is_free)
+    if (holder && *is_free && vtabi_may_be_attached(link->host->db, table->schema, holder))
+        rc = base_err_set(err, BASE_E_EXISTS,
+                          "table " NODE_DEFAULT_KEYSPACE
+                          ".%s already exists in %s, and another virtual table is attached to it; "
+                          "choose another name",
+                          name, link->dir);
+    else if (holder && *is_free)
         rc = vtabi_set_orphan_aside(link->node, holder, owner, err);
     else if (holder && !node_is_table_owner(holder, owner) &&
              !is_owned_by_sibling(table, link, holder, arena))
@@ -370,15 +399,15 @@ static int check_owner(const struct vtabi_table *table, const struct vtabi_link 
                        const char *owner, struct base_err *err)
 {
     struct base_schema *schema = node_schema(link->node);
-    const struct base_table *stored = base_schema_table_by_id(schema, table->id);
+    const struct base_table *stored = vtabi_owned_find(table, link, schema);
     const bool is_foreign = stored && !node_is_table_owner(stored, owner);
     base_schema_release(schema);
     if (!is_foreign)
         return BASE_OK;
     return base_err_set(err, BASE_E_INVALID,
-                        "cannot rename table %s: its data in %s belong to a database file at "
-                        "another path; put the file back in its place relative to that directory, "
-                        "or copy the rows to a new table",
+                        "cannot rename table %s: its data in %s are a copy, or belong to a "
+                        "database file at another path; copy the rows to a new table, or put the "
+                        "file back in its place relative to that directory",
                         table->name, link->dir);
 }
 

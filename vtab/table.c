@@ -96,11 +96,13 @@ static int check_declaration(const struct vtabi_table *table,
                *collation = vtabi_collation_name(column->type);
     return base_err_set(err, BASE_E_STALE,
                         "column %s.%.*s is declared as %s COLLATE %s, but %.*s.%.*s needs %s "
-                        "COLLATE %s: DROP TABLE %s, which %s its data, and create it again",
+                        "COLLATE %s: open the database again%s",
                         table->name, BASE_SLICE_ARG(column->name), declared->sql_type,
                         declared->collation, BASE_SLICE_ARG(table->keyspace),
-                        BASE_SLICE_ARG(table->cql_name), sql_type, collation, table->name,
-                        table->is_owned ? "deletes" : "keeps");
+                        BASE_SLICE_ARG(table->cql_name), sql_type, collation,
+                        table->is_owned ? ""
+                                        : "; if the error remains, DROP the virtual table, which "
+                                          "keeps its data, and create it again");
 }
 
 /* Returns a fingerprint of the primary key. The high half is a hash of the key columns. The low
@@ -177,19 +179,11 @@ static int fail_table_not_found(const struct vtabi_table *table, struct base_err
     return table->node_spec.len ? rc : vtabi_suggest_connect(table->link, rc, err);
 }
 
-/* An owned table is found by its ID. A cluster to which it was copied gives it another ID, so there
- * it is also found by name. */
 static const struct base_table *find_in_schema(const struct vtabi_table *table,
                                                const struct base_schema *schema)
 {
-    if (!table->is_owned)
-        return base_schema_table(schema, table->keyspace, table->cql_name);
-    const struct base_table *found = base_schema_table_by_id(schema, table->id);
-    if (found || node_is_standalone(table->link->node))
-        return found;
-    const struct vtabi_cql_name name = vtabi_make_preferred_name(table->name, table->id);
-    return base_schema_table(schema, BASE_SLICE_LIT(NODE_DEFAULT_KEYSPACE),
-                             base_slice_str(name.text));
+    return table->is_owned ? vtabi_owned_find(table, table->link, schema)
+                           : base_schema_table(schema, table->keyspace, table->cql_name);
 }
 
 /* Looks the table up in the node's current schema, and refreshes the schema from the cluster before

@@ -397,6 +397,11 @@ struct base_slice vtabi_column_name(const struct vtabi_table *table, int column)
  * a table of another owner has the name. */
 BASE_MUST int vtabi_owned_create(struct vtabi_table *table, struct base_slice columns,
                                  struct base_slice with, struct base_err *err);
+/* Returns the CQL table of an owned virtual table in `schema`, a snapshot of the open link, or
+ * NULL. It is found by its ID. A copy has another ID and no owner, so it is found by its name. */
+const struct base_table *vtabi_owned_find(const struct vtabi_table *table,
+                                          const struct vtabi_link *link,
+                                          const struct base_schema *schema);
 /* Prepares for a definition without a keyspace that cannot own its table, as in a cluster. Returns
  * EXISTS if the CQL table of that name belongs to a definition that was renamed or dropped. */
 BASE_MUST int vtabi_owned_prepare_attach(const struct vtabi_table *table, struct base_err *err);

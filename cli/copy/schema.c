@@ -233,3 +233,16 @@ void cli_copy_check_column_order(const struct cli_side *to, const struct base_ta
     print_declared_order(source);
     fputs("); name the columns in every SQL INSERT and SELECT\n", stderr);
 }
+
+void cli_copy_check_default_ttl(const struct cli_side *to, const struct base_table *source,
+                                const struct base_table *target)
+{
+    const long wanted = source->options.default_time_to_live_s,
+               found = target->options.default_time_to_live_s;
+    if (found != wanted)
+        fprintf(stderr,
+                "warning: %.*s.%.*s: default_time_to_live in %s is %ld instead of %ld, which "
+                "applies to new rows there; change it with ALTER TABLE\n",
+                BASE_SLICE_ARG(source->keyspace), BASE_SLICE_ARG(source->name), to->name, found,
+                wanted);
+}

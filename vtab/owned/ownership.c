@@ -3,6 +3,7 @@
 
 #include "node/client.h"
 #include "vtab/owned/reconcile.h"
+#include "vtab/sqlite/token.h"
 #include "vtab/sqlite/value.h"
 
 SQLITE_EXTENSION_INIT3
@@ -32,6 +33,49 @@ bool vtabi_is_orphan(const struct base_table *table, const struct vtabi_records 
                      const char *owner)
 {
     return node_is_table_owner(table, owner) && !vtabi_records_find_id(records, table->id);
+}
+
+/* Prepares a query for the name and the text of each definition that may use this module. */
+static int list_definitions(sqlite3 *db, const char *schema, sqlite3_stmt **out,
+                            struct base_err *err)
+{
+    return vtabi_prepare(db, out, err,
+                         "SELECT name, sql FROM \"%w\".sqlite_schema WHERE type = 'table' AND "
+                         "rootpage = 0 AND instr(lower(sql), 'ringlet')",
+                         schema);
+}
+
+/* Returns true if `name`, with or without quotes, follows "table =" or a dot in the definition. */
+static bool refers_to(struct base_slice definition, struct base_slice name)
+{
+    struct base_slice before[2] = {0};
+    for (struct base_slice token; (token = vtabi_next_token(&definition)).len;) {
+        const bool is_quoted = token.len > 2 && !vtabi_is_word_byte(token.data[0]);
+        const struct base_slice word =
+            is_quoted ? base_slice(token.data + 1, token.len - 2) : token;
+        if ((vtabi_token_is(before[1], ".") ||
+             (vtabi_token_is(before[0], "table") && vtabi_token_is(before[1], "="))) &&
+            base_slice_equal_nocase(word, name))
+            return true;
+        before[0] = before[1];
+        before[1] = token;
+    }
+    return false;
+}
+
+bool vtabi_may_be_attached(sqlite3 *db, const char *schema, const struct base_table *table)
+{
+    sqlite3_stmt *definitions;
+    int rc;
+    if (list_definitions(db, schema, &definitions, NULL) != BASE_OK)
+        return true;
+    while ((rc = sqlite3_step(definitions)) == SQLITE_ROW) {
+        const char *text = (const char *)sqlite3_column_text(definitions, 1);
+        if (!text || refers_to(base_slice_str(text), table->name))
+            break;
+    }
+    sqlite3_finalize(definitions);
+    return rc != SQLITE_DONE;
 }
 
 static bool is_named_after(const struct base_table *table, const char *sql_name)
@@ -80,10 +124,7 @@ int vtabi_read_ownership(sqlite3 *db, const char *schema, const struct base_sche
     out->items = items;
 
     sqlite3_stmt *definitions;
-    rc = vtabi_prepare(db, &definitions, err,
-                       "SELECT name FROM \"%w\".sqlite_schema WHERE type = 'table' AND "
-                       "rootpage = 0 AND instr(lower(sql), 'ringlet')",
-                       schema);
+    rc = list_definitions(db, schema, &definitions, err);
     while (rc == BASE_OK && sqlite3_step(definitions) == SQLITE_ROW) {
         const char *name = (const char *)sqlite3_column_text(definitions, 0);
         if (name && !vtabi_records_find_name(out, name))

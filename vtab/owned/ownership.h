@@ -14,6 +14,10 @@ const char *vtabi_make_relative_path(const char *directory, const char *file,
 bool vtabi_is_orphan(const struct base_table *table, const struct vtabi_records *records,
                      const char *owner);
 
+/* Returns false only if no virtual table in the database `schema` names `table`, a table of the
+ * default keyspace, with the option table= or in the attach form. */
+bool vtabi_may_be_attached(sqlite3 *db, const char *schema, const struct base_table *table);
+
 /* Works like vtabi_registry_read(), and adds the records that the registry has lost, because SQLite
  * cannot prevent a user from dropping it. A definition without a record gets the table of `store`
  * that belongs to `owner`, has no record either, and is named after the definition. */
