@@ -132,6 +132,28 @@ struct definition {
     bool attached; /* the table already existed */
 };
 
+/* Sets *out to a copy of the schema without the table and its materialized views. */
+static int remove_from_schema(const struct base_schema *schema, const struct base_table *table,
+                              struct base_schema **out, struct base_err *err)
+{
+    int rc = BASE_OK;
+    *out = NULL;
+    for (size_t i = 0; rc == BASE_OK && i <= table->view_count; i++) {
+        const struct base_table *next = i < table->view_count ? table->views[i] : table;
+        struct base_schema *previous = *out;
+        const struct base_schema *from = previous ? previous : schema;
+        const struct base_change drop = {.kind = BASE_CHANGE_TABLE_DROP,
+                                         .expected_epoch = from->epoch,
+                                         .keyspace = next->keyspace,
+                                         .name = next->name,
+                                         .table_id = next->id};
+        rc = base_schema_apply(from, &drop, out, err);
+        if (previous)
+            base_schema_release(previous);
+    }
+    return rc;
+}
+
 /* Returns EXISTS if the table `existing` differs from the definition. */
 static int check_matches_definition(struct node_session *session, struct base_arena *arena,
                                     const struct base_schema *schema,
@@ -139,14 +161,9 @@ static int check_matches_definition(struct node_session *session, struct base_ar
                                     struct base_err *err)
 {
     struct cql_context context = nodei_cql_context(session->node, session->keyspace, schema);
-    struct base_change drop = {.kind = BASE_CHANGE_TABLE_DROP,
-                               .expected_epoch = schema->epoch,
-                               .keyspace = existing->keyspace,
-                               .name = existing->name,
-                               .table_id = existing->id};
     struct base_schema *without;
     struct cql_ddl ddl = {0};
-    int rc = base_schema_apply(schema, &drop, &without, err);
+    int rc = remove_from_schema(schema, existing, &without, err);
     if (rc != BASE_OK)
         return rc;
     context.schema = without;

@@ -37,3 +37,7 @@ SELECT count(*) FROM by_kind WHERE allow_filtering = 1;
 SELECT row FROM ringlet_query('SELECT view_name, base_table_name FROM system_schema.views');
 .rows 2
 SELECT row FROM ringlet_query('SELECT * FROM system.built_views');
+-- A definition attaches to a table that has a view.
+CREATE VIRTUAL TABLE base USING ringlet(keyspace='lab', id INT PRIMARY KEY, a TEXT);
+SELECT ringlet_cql('CREATE MATERIALIZED VIEW lab.by_a AS SELECT * FROM lab.base WHERE a IS NOT NULL AND id IS NOT NULL PRIMARY KEY (a, id)') <> '';
+CREATE VIRTUAL TABLE again USING ringlet(keyspace='lab', table='base', id INT PRIMARY KEY, a TEXT);
