@@ -16,7 +16,7 @@ struct base_versions {
     uint8_t least, greatest;
 };
 #define BASE_VERSION_LEAST 1
-#define BASE_VERSION_GREATEST 4
+#define BASE_VERSION_GREATEST 5
 #define BASE_VERSIONS ((struct base_versions){BASE_VERSION_LEAST, BASE_VERSION_GREATEST})
 
 enum base_message_flag {
