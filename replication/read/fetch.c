@@ -37,8 +37,6 @@
 #include "replication/read/read_private.h"
 #include "ring/members.h"
 
-#define CHOOSE_TIMEOUT_DIVISOR 8 /* CHOOSE waits for at most 1/8 of the remaining time */
-
 static void fetch_step(struct repli_fetch *f);
 
 static void on_speculation_timer(struct repl *repl, struct repli_timer *timer)
@@ -662,6 +660,8 @@ static void contact_more_replicas(struct repli_fetch *f, struct tally *t)
         f->is_speculation_due = false;
         if (send_to_next(f, !full && t->pages > 0))
             f->repl->stats.speculative_retries++;
+        else if (f->is_splittable && f->member_count == f->required)
+            finish(f, base_err_set(&f->err, BASE_E_BUSY, "a replica is slow"));
     }
 }
 
@@ -723,8 +723,11 @@ static void begin_digest_read(struct repli_fetch *f)
     if (!encode_request(f))
         return;
     uint64_t after = UINT64_MAX;
-    if (f->member_count > f->required)
+    const bool has_spare = f->member_count > f->required;
+    if (has_spare || f->is_splittable)
         after = repli_get_speculation_delay_ns(f->repl, f->table->options.speculative_retry, left);
+    if (!has_spare && after < repli_slow_threshold_ns(left))
+        after = repli_slow_threshold_ns(left); /* splitting discards the requests in flight */
     f->is_speculation_due = after == 0;
     if (after > 0 && after < left)
         repli_timer_arm_after(f->repl, &f->speculation, after);
@@ -742,7 +745,7 @@ static void begin_index_choice(struct repli_fetch *f, uint64_t left_ns)
     if (repli_index_choice_encode_request(f) != BASE_OK || !send_to_member(f, at, false))
         repli_index_choice_apply_counts(f, NULL);
     else
-        repli_timer_arm_after(f->repl, &f->speculation, left_ns / CHOOSE_TIMEOUT_DIVISOR);
+        repli_timer_arm_after(f->repl, &f->speculation, repli_slow_threshold_ns(left_ns));
 }
 
 /* Enters phase FIRST once the index counts have arrived, failed or taken too long. */

@@ -97,7 +97,7 @@ void repli_fetch_release(struct repli_fetch *f)
     f->done = NULL;
     f->compare = NULL;
     f->salvage_count = 0;
-    f->each_dc = false;
+    f->each_dc = f->is_splittable = false;
     reset_idle_buf(&f->page);
     reset_idle_buf(&f->merged);
     reset_idle_buf(&f->row_keys);

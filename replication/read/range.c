@@ -53,7 +53,7 @@ struct repli_range {
     unsigned count, in_flight; /* slots in the queue, and those being fetched */
     int64_t next_after;        /* tokens after this one are not queued yet */
     bool is_fully_queued;      /* the queue reaches the end of the command's range */
-    bool avoids_combining; /* a replica has lost data, so adjacent ranges are no longer combined */
+    bool avoids_combining;     /* a replica is slow or has lost data, so ranges are not combined */
     unsigned concurrency_factor; /* the concurrency factor */
     size_t index_choice;         /* the filter whose index is used; passed from fetch to fetch */
     uint64_t rows_min;           /* the smallest row limit of a fetch (repli_grow_row_limit()) */
@@ -234,6 +234,7 @@ static int plan_slot(struct slot *slot)
                             base_consistency_name(range->consistency), need.required,
                             slot->fetch->member_count);
     slot->fetch->required = need.required;
+    const size_t candidate_count = slot->fetch->member_count;
     while (at->upto < slot->upto) {
         const struct ring_range *next = at + 1;
         BASE_ASSERT(next < end);
@@ -245,6 +246,7 @@ static int plan_slot(struct slot *slot)
         (void)intersect_candidates(slot->fetch, &next->read, true);
         at = next;
     }
+    slot->fetch->is_splittable = slot->fetch->member_count < candidate_count;
     return BASE_OK;
 }
 
@@ -297,9 +299,9 @@ static void on_slot_fetched(struct repli_fetch *f)
     range->in_flight--;
     slot->state = f->rc == BASE_OK ? SLOT_READY : SLOT_IDLE;
     if ((f->rc == BASE_E_CORRUPT || f->rc == BASE_E_BUSY) && !slot->is_uncombined) {
-        /* A replica has lost data in this subrange. A slot that combines several ranges has as
-         * candidates only the replicas common to all of them, which may leave no substitute. Plan
-         * the slot again without combining. */
+        /* A replica is slow, or has lost data in this subrange. A slot that combines several ranges
+         * has as candidates only the replicas common to all of them, which may leave no substitute.
+         * Plan the slot again without combining. */
         range->avoids_combining = true;
     } else if (range->is_page_in_progress) {
         struct repl_outcome *outcome = &range->result.outcome;

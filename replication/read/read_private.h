@@ -150,6 +150,9 @@ struct repli_fetch {
     bool each_dc;      /* the level needs a quorum in every data centre */
     uint16_t *members; /* indexes in the ring; those before `next_member` have been contacted */
     size_t member_count, member_cap, next_member;
+    /* The request combines several ranges, which have further replicas than the candidates. If a
+     * candidate is slow and none is spare, the fetch fails with BUSY and the caller splits it. */
+    bool is_splittable;
     /* Used by a refetch, and zero in a new fetch. The first `salvage_count` members are sent
      * SALVAGE. `compare` replaces read repair. It is called once differing pages have been merged
      * into `merged` and `end`, and an error from it fails the fetch. */

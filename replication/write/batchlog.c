@@ -17,7 +17,7 @@
  *
  * Invariants and crash behaviour:
  *  1. No replica has part of a batch that no endpoint has. Either nothing is sent to the replicas
- *     until all endpoints have the entry, or each replica stores the entry in the same group as its
+ *     until the endpoints have the entry, or each replica stores the entry in the same group as its
  *     writes. If the coordinator dies, either some endpoint has the batch and replays it, or none
  *     has it and it has no effect. Both outcomes are atomic.
  *  2. An endpoint deletes an entry only on BATCH_DONE or after a successful replay. If the

@@ -4,14 +4,15 @@
  * crash.
  *
  * Invariants:
- *  1. Each member is tried at most once. An endpoint that certainly did not store the batch is
- *     replaced by another. One that may have stored it is not replaced, and the batch fails with
- *     TIMEOUT: nothing has been sent to the replicas, and any endpoint that has the batch will
- *     replay it.
+ *  1. Each member is tried at most once. An endpoint that fails or is slow is joined by another,
+ *     and the first two that store the batch suffice. If there are fewer, and another one may have
+ *     stored it, the batch fails with TIMEOUT: nothing has been sent to the replicas, and any
+ *     endpoint that has the batch will replay it.
  *  2. If repli_batch_store() returned PENDING, `done` is called exactly once, from a later event.
  *  3. BATCH_DONE is asynchronous and carries many ids in one message. Only node shutdown waits for
  *     it. If it is lost, the endpoint replays the batch, which is harmless. */
 #include "base/clock.h"
+#include "replication/gossip/gossip.h"
 #include "replication/replication.h"
 #include "replication/write/write_private.h"
 #include "ring/members.h"
@@ -27,7 +28,7 @@
 static bool was_tried(const struct repli_logged_batch *batch, struct base_uuid host_id)
 {
     for (size_t i = 0; i < batch->tried_count; i++)
-        if (base_uuid_equal(batch->tried[i], host_id))
+        if (base_uuid_equal(batch->endpoints[i].host_id, host_id))
             return true;
     return false;
 }
@@ -40,7 +41,7 @@ static unsigned score_endpoint(const struct repl *repl, const struct repli_logge
     unsigned score = base_slice_equal(m->rack, repl->config.rack) ? 0 : 2;
     bool same = false;
     for (size_t i = 0; i < batch->tried_count; i++) {
-        int other = ring_member_find(repl->ring, batch->tried[i]);
+        int other = ring_member_find(repl->ring, batch->endpoints[i].host_id);
         same |= other >= 0 && base_slice_equal(repl->ring->members[other].rack, m->rack);
     }
     return score + !same;
@@ -86,50 +87,73 @@ static void endpoint_call_done(struct repl *repl, struct repli_call *call, int r
     repli_batch_endpoint_ended(repl, endpoint, rc, is_certainly_not_stored(rc, reply != NULL));
 }
 
-/* Sends the batch to the next candidate endpoint. The last resort is this node, if it stores data.
- * Returns false if no candidate is left. */
-static bool endpoint_start(struct repl *repl, struct repli_batch_endpoint *endpoint)
+/* Sends the batch to the next candidate endpoint, unless none is left or the deadline has passed.
+ * The last resort is this node, if it stores data. */
+static void add_endpoint(struct repl *repl, struct repli_logged_batch *batch)
 {
-    struct repli_logged_batch *batch = endpoint->batch;
-    uint64_t now = repli_now(repl);
-    bool self = !repli_is_coordinator_only(repl) && repli_self_index(repl) >= 0 &&
-                !was_tried(batch, repl->config.host_id);
+    const uint64_t now = repli_now(repl);
+    const bool self = !repli_is_coordinator_only(repl) && repli_self_index(repl) >= 0 &&
+                      !was_tried(batch, repl->config.host_id);
+    if (batch->tried_count == REPLI_BATCH_TRIES_MAX ||
+        (!batch->is_starting && now >= batch->deadline_ns))
+        return;
     int member = batch->tried_count < REPLI_BATCH_TRIES_MAX - 1 ? find_endpoint(repl, batch) : -1;
     if (member < 0 && !self)
-        return false;
+        return;
+    struct repli_batch_endpoint *endpoint = &batch->endpoints[batch->tried_count++];
+    endpoint->batch = batch;
     endpoint->self = member < 0;
     endpoint->host_id = endpoint->self ? repl->config.host_id : repl->ring->members[member].host_id;
-    batch->tried[batch->tried_count++] = endpoint->host_id;
     batch->in_flight++;
     if (!endpoint->self) {
+        const uint64_t left = now < batch->deadline_ns ? batch->deadline_ns - now : 1;
         endpoint->call.done = endpoint_call_done;
         repli_call_start(repl, &endpoint->call, repli_member_peer(repl, (size_t)member),
-                         REPL_LANE_POINT, REPL_VERB_BATCH, base_buf_view(&batch->body),
-                         now < batch->deadline_ns ? batch->deadline_ns - now : 1);
-        return true;
+                         REPL_LANE_POINT, REPL_VERB_BATCH, base_buf_view(&batch->body), left);
+        repli_timer_arm_after(repl, &batch->speculation, repli_slow_threshold_ns(left));
+        return;
     }
+    const bool was_starting = batch->is_starting;
+    batch->is_starting = batch->is_storing_locally = true;
     int rc = repli_batchlog_store_local(repl, endpoint);
     if (rc != BASE_OK)
         repli_batch_endpoint_ended(repl, endpoint, rc, true);
-    return true;
+    batch->is_starting = was_starting;
 }
 
-/* Once all endpoints have a result, sets batch->rc and calls `done` if the caller is waiting for
- * it. */
+static void cancel_endpoints(struct repl *repl, struct repli_logged_batch *batch)
+{
+    repli_timer_disarm(repl, &batch->speculation);
+    for (size_t i = 0; i < batch->tried_count; i++)
+        repli_call_cancel(repl, &batch->endpoints[i].call);
+    batch->in_flight = 0;
+}
+
+/* Once enough endpoints have the batch or all have a result, sets batch->rc and calls `done` if the
+ * caller is waiting for it. A local write is always awaited, because it cannot be cancelled. */
 static void finish_batch_if_complete(struct repl *repl, struct repli_logged_batch *batch)
 {
-    if (batch->starting || batch->in_flight > 0)
+    const bool is_stored = batch->stored_count >= REPLI_BATCH_ENDPOINTS;
+    if (batch->is_starting || batch->is_storing_locally || (batch->in_flight > 0 && !is_stored))
         return;
-    bool kept = false;
-    for (size_t i = 0; i < REPLI_BATCH_ENDPOINTS; i++)
-        kept |= batch->endpoints[i].kept;
+    cancel_endpoints(repl, batch);
     /* As in Cassandra, a single endpoint is enough only if there was no other candidate. */
-    batch->rc = batch->is_outcome_unknown ? BASE_E_TIMEOUT
-                : kept                    ? BASE_OK
-                : batch->overloaded       ? BASE_E_OVERLOADED
-                                          : BASE_E_UNAVAILABLE;
+    batch->rc = is_stored                   ? BASE_OK
+                : batch->is_outcome_unknown ? BASE_E_TIMEOUT
+                : batch->stored_count       ? BASE_OK
+                : batch->overloaded         ? BASE_E_OVERLOADED
+                                            : BASE_E_UNAVAILABLE;
     if (batch->pending)
         batch->done(repl, batch);
+}
+
+static void on_speculation_timer(struct repl *repl, struct repli_timer *timer)
+{
+    struct repli_logged_batch *batch =
+        BASE_CONTAINER(timer, struct repli_logged_batch, speculation);
+    if (batch->stored_count < REPLI_BATCH_ENDPOINTS)
+        add_endpoint(repl, batch);
+    finish_batch_if_complete(repl, batch);
 }
 
 void repli_batch_endpoint_ended(struct repl *repl, struct repli_batch_endpoint *endpoint, int rc,
@@ -138,14 +162,15 @@ void repli_batch_endpoint_ended(struct repl *repl, struct repli_batch_endpoint *
     struct repli_logged_batch *batch = endpoint->batch;
     BASE_ASSERT(batch->in_flight > 0);
     batch->in_flight--;
+    batch->is_storing_locally &= !endpoint->self;
     if (rc == BASE_OK) {
-        endpoint->kept = true;
-    } else if (!is_not_stored) {
-        batch->is_outcome_unknown = true;
+        batch->stored_count++;
     } else {
+        endpoint->has_refused = is_not_stored;
+        batch->is_outcome_unknown |= !is_not_stored;
         batch->overloaded |= rc == BASE_E_OVERLOADED;
-        if (endpoint_start(repl, endpoint))
-            return;
+        if (batch->stored_count < REPLI_BATCH_ENDPOINTS)
+            add_endpoint(repl, batch);
     }
     finish_batch_if_complete(repl, batch);
 }
@@ -176,12 +201,11 @@ enum repl_progress repli_batch_store(struct repl *repl, struct repli_logged_batc
         batch->rc = rc;
         return REPL_DONE;
     }
-    batch->starting = true;
-    for (size_t i = 0; i < REPLI_BATCH_ENDPOINTS; i++) {
-        batch->endpoints[i].batch = batch;
-        (void)endpoint_start(repl, &batch->endpoints[i]);
-    }
-    batch->starting = false;
+    batch->speculation.fired = on_speculation_timer;
+    batch->is_starting = true;
+    for (size_t i = 0; i < REPLI_BATCH_ENDPOINTS; i++)
+        add_endpoint(repl, batch);
+    batch->is_starting = false;
     finish_batch_if_complete(repl, batch);
     batch->pending = batch->in_flight > 0;
     return batch->pending ? REPL_PENDING : REPL_DONE;
@@ -189,15 +213,14 @@ enum repl_progress repli_batch_store(struct repl *repl, struct repli_logged_batc
 
 void repli_batch_notify_endpoints(struct repl *repl, struct repli_logged_batch *batch)
 {
-    for (size_t i = 0; i < REPLI_BATCH_ENDPOINTS; i++)
-        if (batch->endpoints[i].kept)
+    for (size_t i = 0; i < batch->tried_count; i++)
+        if (!batch->endpoints[i].has_refused)
             repli_batch_notify_done(repl, batch->endpoints[i].host_id, batch->head);
 }
 
 void repli_batch_cancel(struct repl *repl, struct repli_logged_batch *batch)
 {
-    for (size_t i = 0; i < REPLI_BATCH_ENDPOINTS; i++)
-        repli_call_cancel(repl, &batch->endpoints[i].call);
+    cancel_endpoints(repl, batch);
     base_buf_fini(&batch->body);
 }
 

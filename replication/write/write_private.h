@@ -97,25 +97,25 @@ struct repli_write_unit {
 };
 
 /* The coordinator's view of a logged batch and its batchlog endpoints (logged_batch.c). */
-#define REPLI_BATCH_ENDPOINTS 2
+#define REPLI_BATCH_ENDPOINTS 2 /* endpoints that must store the batch */
 struct repli_batch_endpoint {
     struct repli_call call;
     struct repli_logged_batch *batch;
     struct base_uuid host_id;
-    bool self, kept; /* it is this node; it has stored the batch */
+    bool self, has_refused; /* it is this node; it certainly did not store the batch */
 };
 #define REPLI_BATCH_TRIES_MAX 6
 struct repli_logged_batch {
     uint8_t head[REPLI_BATCH_HEADER_LEN];
     struct base_buf body; /* body of the BATCH message */
     size_t mutation_count;
-    struct repli_batch_endpoint endpoints[REPLI_BATCH_ENDPOINTS];
-    struct base_uuid tried[REPLI_BATCH_TRIES_MAX]; /* every endpoint tried so far */
-    size_t tried_count, in_flight;
+    struct repli_batch_endpoint endpoints[REPLI_BATCH_TRIES_MAX]; /* those tried so far */
+    size_t tried_count, in_flight, stored_count;
     uint64_t deadline_ns;
-    /* `starting`: the first requests are still being sent. `pending`: repli_batch_store() returned
-     * PENDING, so `done` will be called. */
-    bool starting, pending;
+    struct repli_timer speculation; /* adds an endpoint while those in flight are slow */
+    bool is_starting;               /* a request is being sent, and may end before that returns */
+    bool is_storing_locally;        /* the write to this node's batchlog is in flight */
+    bool pending;            /* repli_batch_store() returned PENDING, so `done` will be called */
     bool is_outcome_unknown; /* it is unknown whether some endpoint stored the batch */
     bool overloaded;         /* some endpoint returned OVERLOADED */
     /* OK, TIMEOUT (an endpoint may have the batch), UNAVAILABLE, OVERLOADED or NOMEM */
@@ -267,7 +267,7 @@ struct repli_writes {
 enum repl_progress repli_batch_store(struct repl *repl, struct repli_logged_batch *batch,
                                      struct base_slice mutations, size_t mutation_count,
                                      uint64_t deadline_ns);
-/* Notifies the endpoints that stored the batch that they can delete it. */
+/* Notifies the endpoints that may have stored the batch that they can delete it. */
 void repli_batch_notify_endpoints(struct repl *repl, struct repli_logged_batch *batch);
 /* Cancels the batch's RPCs and frees its contents, but not the struct. */
 void repli_batch_cancel(struct repl *repl, struct repli_logged_batch *batch);
@@ -281,7 +281,7 @@ BASE_MUST int repli_batchlog_store_local(struct repl *repl, struct repli_batch_e
  * ignored. Returns false if `ids` is malformed. */
 bool repli_batchlog_delete_completed(struct repl *repl, struct base_slice ids);
 /* Records the result of storing the batch on one endpoint. `is_not_stored` means that the endpoint
- * definitely did not store it, so another one may be tried. */
+ * definitely did not store it. */
 void repli_batch_endpoint_ended(struct repl *repl, struct repli_batch_endpoint *endpoint, int rc,
                                 bool is_not_stored);
 

@@ -328,6 +328,30 @@ START_TEST(slow_replica_triggers_speculative_retry)
 }
 END_TEST
 
+/* Combined subranges have no spare replica, so a scan must split them to avoid a silent node. */
+START_TEST(scan_avoids_a_silent_replica)
+{
+    const struct rw_options options = {.nodes = 4, .rf = 3, .tokens = 8};
+    struct base_buf text;
+    base_buf_init(&text, 1 << 16);
+    for (size_t silent = 1; silent < options.nodes; silent++) {
+        struct rw_result r;
+        rw_init(&world, &options, silent);
+        for (uint32_t p = 0; p < LIB_PARTITIONS; p++)
+            rw_put_row(&world, rw_replicas_of(&world, lib_pkey(p)), p, 0, "live@3 4=a@3");
+        world.nodes[silent].silent = true;
+        struct base_read cmd = rw_command(&world, ALL_PARTITIONS);
+        rw_expect(&world, 15, &cmd, &text);
+        const uint64_t before = base_clock_mono(&world.clock.base).ns;
+        rw_read(&world, 0, &cmd, _i ? BASE_CL_QUORUM : BASE_CL_ONE, 100, &r);
+        rw_expect_text(&r, (char *)text.data);
+        ck_assert_uint_lt(base_clock_mono(&world.clock.base).ns - before, 1000000000);
+        rw_fini(&world);
+    }
+    base_buf_fini(&text);
+}
+END_TEST
+
 START_TEST(a_dead_replica_is_replaced_or_missed)
 {
     struct rw_result r;
@@ -705,13 +729,13 @@ START_TEST(speculation_follows_the_option)
         {"NEVER", UINT64_MAX},
         {"50ms", 50 * ms},
         {"1.5MS", 1500000},
-        {"99p", second / 2},
-        {"99PERCENTILE", second / 2},
-        {"", second / 2},
+        {"99p", second / 32},
+        {"99PERCENTILE", second / 32},
+        {"", second / 32},
         {"100p", UINT64_MAX},
         {"nonsense", UINT64_MAX},
-        {"MIN(99p,50ms)", 50 * ms},
-        {"MAX(99p,50ms)", second / 2},
+        {"MIN(99p,20ms)", 20 * ms},
+        {"MAX(99p,20ms)", second / 32},
         {"max(30ms,40ms)", 40 * ms},
         {"MIN(99p", UINT64_MAX},
     };
@@ -738,6 +762,7 @@ int main(void)
     tcase_add_loop_test(tc, row_limit_grows_past_outdated_rows, 0, 16);
     tcase_add_test(tc, a_stale_replica_does_not_pass_a_filter);
     tcase_add_test(tc, slow_replica_triggers_speculative_retry);
+    tcase_add_loop_test(tc, scan_avoids_a_silent_replica, 0, 2);
     tcase_add_test(tc, a_range_read_returns_what_precedes_a_failure);
     tcase_add_test(tc, a_dead_replica_is_replaced_or_missed);
     tcase_add_test(tc, a_damaged_replica_is_named_or_replaced);

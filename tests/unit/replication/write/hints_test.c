@@ -666,8 +666,8 @@ START_TEST(batchlog_endpoint_restarts)
 }
 END_TEST
 
-/* A batchlog endpoint that refuses the connection is replaced. One that does not respond is not,
- * because it may have stored the entry. */
+/* A batchlog endpoint is replaced if it refuses the connection (0) or does not respond (1). With
+ * two silent endpoints (2), only the coordinator has the entry and the batch times out. */
 START_TEST(batchlog_endpoint_is_unreachable)
 {
     struct wt_write t;
@@ -677,17 +677,22 @@ START_TEST(batchlog_endpoint_is_unreachable)
     else
         /* its port is closed, but it is not marked down yet */
         cluster_node_kill(&w.nodes[2], false);
+    if (_i == 2)
+        wt_isolate(1, true);
     w.options.refused_percent = 100;
     add_batch(&t, 0, 0, 8);
     t.write.spec.consistency = BASE_CL_ONE;
     wt_begin(&t, 0);
+    cluster_run(&w, 200 * CLUSTER_MS);
+    ck_assert_int_eq(t.done, _i != 2);
     int rc = wt_finish(&t);
-    if (_i) {
+    if (_i == 2) {
         ck_assert_int_eq(rc, BASE_E_TIMEOUT);
         ck_assert_int_eq(wt_outcome.write_type, REPL_WRITE_BATCH_LOG);
         ck_assert(strstr(wt_outcome.err.text, "nothing was sent to replicas"));
         ck_assert_int_eq(batch_seen(0, 8, 99), 0);
-        cluster_run(&w, 15 * CLUSTER_S); /* the other endpoint replays it */
+        wt_isolate(1, false);
+        cluster_run(&w, 30 * CLUSTER_S); /* the coordinator replays it */
         ck_assert_int_eq(batch_seen(0, 8, 2), 8);
     } else {
         ck_assert_msg(rc == BASE_OK, "%s", wt_outcome.err.text);
@@ -748,7 +753,7 @@ int main(void)
     tcase_add_test(tcase, batchlog_entry_is_stored_and_deleted);
     tcase_add_loop_test(tcase, coordinator_dies, 0, 4);
     tcase_add_test(tcase, batchlog_endpoint_restarts);
-    tcase_add_loop_test(tcase, batchlog_endpoint_is_unreachable, 0, 2);
+    tcase_add_loop_test(tcase, batchlog_endpoint_is_unreachable, 0, 3);
     tcase_add_test(tcase, batch_size);
     suite_add_tcase(suite, tcase);
     return ck_main(suite);
