@@ -8,6 +8,7 @@
 #include "driver/client.h"
 #include "base/arena.h"
 #include "config.h"
+#include "net/fork.h"
 #include "net/tls_client.h"
 
 #include <errno.h>
@@ -87,7 +88,7 @@ static int connect_one(struct driver_connection *c, const struct addrinfo *addre
 {
     int error_code = 0, one = 1;
     socklen_t len = sizeof error_code;
-    int fd = socket(address->ai_family, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0);
+    int fd = net_socket(address->ai_family, SOCK_STREAM | SOCK_NONBLOCK);
     if (fd < 0)
         return base_err_set(err, BASE_E_IO, "socket: %s", strerror(errno));
     int rc = BASE_OK;

@@ -9,12 +9,13 @@
 #include <unistd.h>
 
 #include "cql/wire/wire.h"
+#include "net/fork.h"
 
 static bool probe_address(struct driver_probes *probes, const struct addrinfo *address,
                           uint16_t host, uint64_t until_ms)
 {
     int fd = probes->count < DRIVER_PROBES_MAX
-                 ? socket(address->ai_family, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0)
+                 ? net_socket(address->ai_family, SOCK_STREAM | SOCK_NONBLOCK)
                  : -1;
     if (fd < 0)
         return false;

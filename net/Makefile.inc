@@ -9,6 +9,8 @@ libnet_la_SOURCES = \
 	net/duplex.h \
 	net/duplex_client.c \
 	net/duplex_server.c \
+	net/fork.c \
+	net/fork.h \
 	net/http_client.c \
 	net/http_connections.c \
 	net/http_server.c \

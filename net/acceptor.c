@@ -5,6 +5,7 @@
  * by a timer. Clients wait in the socket's backlog meanwhile. */
 #include <errno.h>
 
+#include "net/fork.h"
 #include "net/net_private.h"
 
 enum { ACCEPTS_PER_ITERATION = 64 };
@@ -31,7 +32,7 @@ bool neti_acceptor_accept(struct neti_acceptor *acceptor)
         pause_accepting(acceptor);
         return false;
     }
-    int fd = accept4(acceptor->watch.fd, &from.any, &len, SOCK_CLOEXEC | SOCK_NONBLOCK);
+    int fd = net_accept(acceptor->watch.fd, &from.any, &len, SOCK_NONBLOCK);
     if (fd >= 0) {
         acceptor->accepted(acceptor, fd, &from, len);
         return true;

@@ -15,6 +15,7 @@
 #include <sys/socket.h>
 #include <unistd.h>
 
+#include "net/fork.h"
 #include "net/net_private.h"
 
 enum { BACKLOG = 1024, TLS_FIRST_BYTE = 0x16 };
@@ -69,7 +70,7 @@ static int listen_on(const struct net_stream_server_config *config, int *out, ui
     *out = -1;
     if (rc != BASE_OK)
         return rc;
-    int fd = socket(address.any.sa_family, SOCK_STREAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0);
+    int fd = net_socket(address.any.sa_family, SOCK_STREAM | SOCK_NONBLOCK);
     if (fd < 0)
         return base_err_set(err, BASE_E_IO, "listen on %s:%u: %s", config->host, config->port,
                             strerror(errno));

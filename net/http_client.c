@@ -4,6 +4,7 @@
  * Proxies and redirects are disabled, and only http and https are allowed. CURLOPT_NOSIGNAL is set
  * because the library may be embedded in a host process. */
 #include "base/redact/redact.h"
+#include "net/fork.h"
 #include "net/net.h"
 #include "net/tls_client.h"
 #include "net/transfer.h"
@@ -182,6 +183,22 @@ static size_t on_body(char *data, size_t one, size_t len, void *ctx)
         return 0;
     }
     return len;
+}
+
+static curl_socket_t open_socket(void *ctx, curlsocktype purpose, struct curl_sockaddr *address)
+{
+    (void)ctx, (void)purpose;
+    return net_socket(address->family, address->socktype);
+}
+
+CURL *neti_transfer_new_handle(void)
+{
+    net_block_forks(); /* a child must not inherit libcurl's global lock while it is held */
+    CURL *easy = curl_easy_init();
+    net_unblock_forks();
+    if (easy)
+        curl_easy_setopt(easy, CURLOPT_OPENSOCKETFUNCTION, open_socket);
+    return easy;
 }
 
 static bool is_https(const char *url)
@@ -397,7 +414,7 @@ int net_http_client_start(struct net_http_client *client, struct net_http_call *
     BASE_ASSERT(call->done);
     BASE_ASSERT(!call->exchange);
     struct net_http_exchange *x = calloc(1, sizeof *x);
-    if (!x || !(x->transfer.easy = curl_easy_init())) {
+    if (!x || !(x->transfer.easy = neti_transfer_new_handle())) {
         free(x);
         return fail_call(call, BASE_E_NOMEM, "out of memory", err);
     }

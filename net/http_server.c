@@ -24,6 +24,7 @@
 
 #include "base/json.h"
 #include "net/duplex.h"
+#include "net/fork.h"
 
 enum {
     STREAM_BLOCK_SIZE = 16384,
@@ -514,7 +515,7 @@ static int listen_on(const char *host, uint16_t port, int *out, uint16_t *out_po
     } else {
         return base_err_set(err, BASE_E_CONFIG, "listen on %s: not a numeric address", host);
     }
-    int fd = socket(address.any.sa_family, SOCK_STREAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0), on = 1;
+    int fd = net_socket(address.any.sa_family, SOCK_STREAM | SOCK_NONBLOCK), on = 1;
     if (fd < 0)
         return base_err_set(err, BASE_E_IO, "listen on %s:%u: %s", host, port, strerror(errno));
     setsockopt(fd, SOL_SOCKET, SO_REUSEADDR, &on, sizeof on);

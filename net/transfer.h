@@ -25,6 +25,9 @@ struct neti_transfer {
     struct neti_transfer *next_unwatched; /* private to the client */
 };
 
+/* Returns a new easy handle whose sockets are closed on fork (net/fork.h), or NULL if memory is
+ * exhausted. */
+CURL *neti_transfer_new_handle(void);
 /* Starts an inactive transfer. Returns NOMEM or INVALID on failure. */
 BASE_MUST int neti_transfer_start(struct net_http_client *client, struct neti_transfer *transfer);
 /* Cancels the transfer, if it is active, without calling `done`. */

@@ -243,6 +243,9 @@ BASE_MUST int node_timestamp_check(struct node *node, const struct base_table *t
  * `out` from the kernel's random number generator. */
 int64_t node_wall_us(void);
 void node_random(void *out, size_t len);
+/* Returns LIMIT with a message that names the cause and the remedy, after pthread_create() has
+ * returned `errnum` for the thread `name`. */
+int node_report_thread_failure(const char *name, int errnum, struct base_err *err);
 
 /* Transactions. Outside a transaction node_write() applies a write immediately. Inside one, writes
  * are encoded and buffered in order, and the session's reads see them. The commit applies them as

@@ -21,9 +21,13 @@ BASE_MUST int nodei_open_configured(const struct node_config *config,
 extern const struct nodei_service *const nodei_services[]; /* NULL-terminated; see services.c */
 
 /* Shared by open.c and fork.c. */
-/* Starts a coordinator-only node: publishes an empty schema, sets up timestamps, and opens the
- * cluster's event loop or the native-protocol backend. */
+/* Starts a coordinator-only node: publishes an empty schema, chooses a host id, sets up timestamps,
+ * and opens the cluster's event loop or the native-protocol backend. */
 BASE_MUST int nodei_start_coordinator_only(struct node *node, struct base_err *err);
+/* Starts the coordinator-only node of a forked child, unless another thread has done so, and waits
+ * until it is ready. After a failure, the next request tries again. */
+BASE_MUST int nodei_reconnect(struct node *node, const struct node_session *session,
+                              struct base_err *err);
 /* Handles one phase of fork() for an open node. The registry's fork handlers call it. */
 void nodei_handle_fork(struct node *node, enum nodei_fork_phase phase);
 

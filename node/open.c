@@ -100,12 +100,10 @@ void nodei_remove_directory(struct node *node)
 /* Initializes the node's file system, clocks, random numbers, CQL limits and locks. */
 static void init_node_fields(struct node *node)
 {
-    nodei_guarded_fs_init(&node->guard, node->dir);
     node->fs = &node->guard.fs;
     nodei_clocks_init(node);
     node->shared_state = &node->own_shared_state;
     node->random = node_real_random();
-    node->started = base_clock_mono(node->clock);
     node->cql_limits = cql_limits_default;
     node->cql_limits.batch_size_warn = node->settings.batch_size_warn;
     node->cql_limits.batch_size_fail = node->settings.batch_size_fail;
@@ -118,7 +116,7 @@ static void init_node_fields(struct node *node)
     node->cql_limits.tombstones_warn = node->settings.tombstone_warn_threshold;
     node->cql_limits.tombstones_fail = node->settings.tombstone_failure_threshold;
     nodei_guardrails_init(node);
-    nodei_init_locks(node);
+    nodei_init_process_state(node);
 }
 
 int nodei_start_coordinator_only(struct node *node, struct base_err *err)
@@ -129,6 +127,8 @@ int nodei_start_coordinator_only(struct node *node, struct base_err *err)
     if (!schema)
         return base_err_no_memory(err, "schema");
     nodei_schema_publish(node, schema);
+    /* The members tell clients, their requests and their Paxos ballots apart by this id. */
+    node->identity.host_id = nodei_uuid_v4(node->random);
     int rc = nodei_timestamps_open(node, err);
     if (rc == BASE_OK && node->location->protocol == NODE_PROTOCOL_NATIVE)
         return nodei_foreign_open(node, err);
@@ -140,12 +140,6 @@ int nodei_start_coordinator_only(struct node *node, struct base_err *err)
     if (rc == BASE_OK)
         node->backend = &nodei_backend_cluster;
     return rc;
-}
-
-static int start_with_new_host_id(struct node *node, struct base_err *err)
-{
-    node->identity.host_id = nodei_uuid_v4(node->random);
-    return nodei_start_coordinator_only(node, err);
 }
 
 static void stop_node(struct node *node);
@@ -164,7 +158,7 @@ static int start_node(struct node *node, const struct nodei_daemon *daemon, stru
         rc = nodei_check_tree(node->dir, data_directory_entries, BASE_COUNT(data_directory_entries),
                               err);
     if (rc == BASE_OK)
-        rc = node->coordinator_only ? start_with_new_host_id(node, err)
+        rc = node->coordinator_only ? nodei_start_coordinator_only(node, err)
                                     : nodei_choose_access(node, err);
     if (rc == BASE_OK && !node->coordinator_only && !atomic_load(&node->is_reader))
         rc = claim_directory(node, err);
@@ -207,7 +201,8 @@ static const struct nodei_lifecycle lifecycle = {start_node,
                                                  nodei_take_over_or_attach,
                                                  nodei_handle_fork,
                                                  nodei_yield_ownership,
-                                                 nodei_enable_writes};
+                                                 nodei_enable_writes,
+                                                 nodei_reconnect};
 
 int nodei_open_configured(const struct node_config *config, const struct nodei_daemon *daemon,
                           struct node **out, struct base_err *err)

@@ -288,10 +288,8 @@ void nodei_release_ownership(struct node *node)
     if (owned)
         atomic_store(&node->shared_state->schema_epoch, NODEI_EPOCH_UNKNOWN);
     nodei_guarded_fs_disarm(&node->guard);
-    const int lock_fd = node->lock_fd;
-    /* Clear the field first, so that a child forked now cannot close a reused descriptor number. */
+    nodei_dirlock_release(node->lock_fd);
     node->lock_fd = -1;
-    nodei_dirlock_release(lock_fd);
 }
 
 /* Acquiring ownership. */
@@ -360,7 +358,7 @@ static int open_executor(struct node *node, struct base_err *err)
         return rc;
     node_executor_set_threads_max(node->executor, BASE_LANE_FLUSH, sizes.flush_writers);
     node_executor_set_threads_max(node->executor, BASE_LANE_COMPACT, sizes.compactors);
-    return BASE_OK;
+    return node_executor_start_for_store(node->executor, err);
 }
 
 /* Opens the directory as its owner and starts serving. The caller has acquired the lock. */

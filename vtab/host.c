@@ -6,8 +6,8 @@
  *
  * 1. A node is opened at first use. The registry of open nodes belongs to node/, so connections to
  *    the same directory share one node.
- * 2. After fork(), the child must not touch a node that the parent opened. Any use fails, and at
- *    the end the node is abandoned instead of closed.
+ * 2. A child of fork() keeps its links, except that it must not touch a temporary node that the
+ *    parent opened. Any use of that fails, and at the end it is abandoned instead of closed.
  * 3. Links live as long as the host. Only their nodes are opened and closed. */
 #include "base/consistency.h"
 #include "base/schema/schema.h"
@@ -97,9 +97,8 @@ void vtabi_host_release(void *arg)
         struct vtabi_link *link = host->links;
         host->links = link->next;
         BASE_ASSERT(link->cursor_count == 0);
-        bool forked = link->node && node_is_forked(link->node);
         link_close(link);
-        if (link->temporary && !forked)
+        if (link->temporary && link->creator == getpid())
             (void)rmdir(link->dir); /* the node has removed it, unless it was never opened */
         link_free(link);
     }
@@ -235,10 +234,12 @@ static int find_temporary_link(struct vtabi_host *host, struct vtabi_link **out,
     if (!mkdtemp(dir))
         return base_err_errno(err, "temporary directory", dir);
     const int rc = add_link(host, dir, NULL, out, err);
-    if (rc == BASE_OK)
+    if (rc == BASE_OK) {
         (*out)->temporary = true;
-    else
+        (*out)->creator = getpid();
+    } else {
         (void)rmdir(dir);
+    }
     return rc;
 }
 
@@ -471,10 +472,10 @@ int vtabi_link_open(struct vtabi_link *link, const struct node_option *options, 
     struct stat st;
     if (link->node && !node_is_forked(link->node))
         return node_refresh_schema(link->session, false, err);
-    if (link->node)
-        return base_err_set(
-            err, BASE_E_CLOSED,
-            "this connection was opened before fork(): open the database again in the child");
+    if (link->temporary && link->creator != getpid())
+        return base_err_set(err, BASE_E_CLOSED,
+                            "the tables of this in-memory database were opened before fork(): open "
+                            "the database again in the child, or use a database file");
     const bool is_directory = !link->location && !link->temporary;
     if (!create && is_directory && stat(link->dir, &st) != 0)
         return base_err_set(

@@ -47,7 +47,9 @@ static const char *make_owner(const struct vtabi_link *link, const char *schema,
         return vtabi_is_own_directory(link, schema)
                    ? "."
                    : vtabi_make_relative_path(node_dir(link->node), file, arena);
-    char *text = sqlite3_mprintf("%s:%llx", schema, (unsigned long long)link->host->random_id);
+    /* A forked child has its own copy of a database without a file, and so is another owner. */
+    const unsigned long long id = link->host->random_id + (uint64_t)getpid();
+    char *text = sqlite3_mprintf("%s:%llx", schema, id);
     const char *owner = text ? base_arena_strdup(arena, base_slice_str(text)) : NULL;
     sqlite3_free(text);
     return owner;

@@ -79,7 +79,8 @@ struct vtabi_link {
     enum vtabi_origin origin;
     char *options[VTABI_CONNECT_OPTIONS]; /* from the last ringlet_connect; NULL if not given */
     bool temporary;                       /* for ":memory:"; deleted when the connection closes */
-    struct node *node;                    /* NULL while the link is closed */
+    pid_t creator;     /* if `temporary`: the process that created `dir`, and removes it */
+    struct node *node; /* NULL while the link is closed */
     struct node_session *session;
     /* Why the planner could not open the cluster, and when. The rest of the statement gets this
      * error without waiting for the cluster again. The time is 0 once a statement has reported

@@ -232,13 +232,14 @@ int cli_copy_parts(struct cli_table_copy *copy, struct base_err *err)
     for (int i = 0; i < CLI_CAVEAT_COUNT; i++)
         copy->caveats[i] = 0;
     pool.working = copy->jobs;
-    while (count < copy->jobs && pthread_create(&threads[count], NULL, work, &pool) == 0)
+    int errnum = 0;
+    while (count < copy->jobs && (errnum = pthread_create(&threads[count], NULL, work, &pool)) == 0)
         count++;
     pthread_mutex_lock(&pool.mutex);
     pool.working -= copy->jobs - count;
     pthread_mutex_unlock(&pool.mutex);
     if (count == 0)
-        return base_err_no_memory(err, "thread");
+        return node_report_thread_failure("copy", errnum, err);
     wait_showing_progress(&pool);
     while (count)
         pthread_join(threads[--count], NULL);

@@ -11,6 +11,7 @@
 #include <unistd.h>
 
 #include "cli/stress/worker.h"
+#include "node/client.h"
 
 enum { OUTAGE_S_MAX = 30, RECONNECT_POLL_US = 20000, RECONNECT_DELAY_MS = 500 };
 
@@ -175,7 +176,7 @@ static int start_reconnector(struct cli_stress_worker *w)
     atomic_store(&w->reconnecting, true);
     int failed = pthread_create(&w->reconnector, NULL, run_reconnector, w);
     if (failed)
-        return base_err_set(&w->err, BASE_E_NOMEM, "pthread_create: %s", strerror(failed));
+        return node_report_thread_failure("stress", failed, &w->err);
     w->reconnector_started = true;
     return BASE_OK;
 }

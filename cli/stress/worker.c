@@ -18,6 +18,7 @@
 
 #include "base/type/key.h"
 #include "cli/stress/worker.h"
+#include "node/client.h"
 
 enum { EVENTS_MAX = 64, VALUES_MAX = 64 };
 #define SECOND_NS CLI_STRESS_SECOND_NS
@@ -608,7 +609,7 @@ int cli_stress_worker_start(struct cli_stress_worker *w, struct base_err *err)
     w->scheduled = 0;
     int failed = pthread_create(&w->thread, NULL, run_worker, w);
     if (failed)
-        return base_err_set(err, BASE_E_NOMEM, "pthread_create: %s", strerror(failed));
+        return node_report_thread_failure("stress", failed, err);
     w->started = true;
     return BASE_OK;
 }

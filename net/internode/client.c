@@ -259,7 +259,7 @@ static void start_handshake(struct neti_peer *peer)
     if (rc != BASE_OK)
         goto out;
     if (!peer->transfer.easy) {
-        peer->transfer.easy = curl_easy_init();
+        peer->transfer.easy = neti_transfer_new_handle();
         if (!peer->transfer.easy ||
             neti_peer_configure_transfer(&peer->transfer, peer, peer->hello_url, peer->message) !=
                 BASE_OK) {

@@ -143,7 +143,7 @@ static struct neti_post *post_new(struct neti_lane *lane)
     base_buf_init(&post->body, config->body_size_max + NETI_BODY_HEADER);
     base_buf_init(&post->in, config->body_size_max + 2 * NETI_CHUNK_HEADER + CURL_MAX_WRITE_SIZE);
     post->transfer.done = on_post_done;
-    post->transfer.easy = curl_easy_init();
+    post->transfer.easy = neti_transfer_new_handle();
     if (!post->transfer.easy ||
         neti_peer_configure_transfer(&post->transfer, lane->peer, lane->peer->messages_url,
                                      post->message) != BASE_OK) {
@@ -295,7 +295,7 @@ static void open_duplex(struct neti_lane *lane)
                                           .http = peer->internode->http,
                                           .on_body = on_duplex_body,
                                           .on_done = on_duplex_done,
-                                          .transfer.easy = curl_easy_init()};
+                                          .transfer.easy = neti_transfer_new_handle()};
     if (duplex->transfer.easy &&
         neti_peer_configure_transfer(&duplex->transfer, peer, peer->duplex_url, NULL) == BASE_OK &&
         curl_easy_setopt(duplex->transfer.easy, CURLOPT_HTTPHEADER, peer->duplex_headers) ==

@@ -250,12 +250,12 @@ static int run_locally(struct node *node, const struct node_session *caller, con
         .node = node, .caller = caller, .args = args, .arg_count = arg_count, .err = err};
     /* The session holds no reference to the node. The HTTP API also runs commands while the node is
      * starting or closing, and it stops before the node does. */
-    rc = nodei_check_usable(node, err);
-    if (rc == BASE_OK)
-        rc = nodei_session_internal_new(node, &call.session, err);
+    rc = nodei_session_internal_new(node, &call.session, err);
     if (rc != BASE_OK)
         return rc;
-    rc = run_command(&call, entry, json);
+    rc = nodei_begin_request(call.session, err);
+    if (rc == BASE_OK)
+        rc = run_command(&call, entry, json);
     nodei_txn_fini(call.session); /* `import` writes through the session */
     nodei_write_call_free(call.session->write_call);
     nodei_session_internal_free(call.session);

@@ -348,13 +348,9 @@ static int start_writer(struct nodei_audit *audit, const struct nodei_audit_opti
     if (rc != BASE_OK && rc != BASE_E_NOSPACE)
         return base_err_wrap(err, rc, "cannot create the audit log (see audit_logs_dir)");
     base_err_clear(err);
-    const int errnum =
-        nodei_thread_start(&audit->writer, "ringlet-audit", STACK_SIZE, run_writer, audit);
-    if (errnum != 0)
-        return base_err_set(err, BASE_E_NOMEM, "start the thread of the audit log: %s",
-                            strerror(errnum));
-    audit->has_writer = true;
-    return BASE_OK;
+    rc = nodei_thread_start(&audit->writer, "ringlet-audit", STACK_SIZE, run_writer, audit, err);
+    audit->has_writer = rc == BASE_OK;
+    return rc;
 }
 
 int nodei_audit_enable(struct nodei_audit *audit, const struct nodei_audit_options *options,

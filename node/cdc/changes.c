@@ -44,7 +44,7 @@ static int call_backend(struct nodei_feed_port *port, struct nodei_log_call *cal
     struct node_changes *reader = BASE_CONTAINER(port, struct node_changes, port);
     struct node_session *session = reader->session;
     const struct nodei_backend *backend;
-    int rc = nodei_check_usable(session->node, err);
+    int rc = nodei_begin_request(session, err);
     if (rc != BASE_OK)
         return rc;
     if (nodei_interrupted(session))

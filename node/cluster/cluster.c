@@ -418,12 +418,11 @@ static void *run_loop(void *ctx)
 static int start_thread(struct nodei_cluster *cluster, struct base_err *err)
 {
     pthread_mutex_lock(&cluster->mutex);
-    int rc = nodei_thread_start(&cluster->thread, "ringlet-loop", STACK_SIZE, run_loop, cluster);
-    cluster->thread_started = rc == 0;
+    const int rc =
+        nodei_thread_start(&cluster->thread, "ringlet-loop", STACK_SIZE, run_loop, cluster, err);
+    cluster->thread_started = rc == BASE_OK;
     pthread_mutex_unlock(&cluster->mutex);
-    return rc == 0 ? BASE_OK
-                   : base_err_set(err, BASE_E_NOMEM, "cannot start the cluster thread: %s",
-                                  strerror(rc));
+    return rc;
 }
 
 /* A call of nodei_run_on_loop(). */
@@ -727,7 +726,8 @@ static int open_member(struct nodei_cluster *cluster, struct base_err *err)
 {
     struct node *node = cluster->node;
     int rc = net_token_open(node->dir, node->random, cluster->token, err);
-    node_executor_start_threads(node->executor);
+    if (rc == BASE_OK)
+        rc = node_executor_start(node->executor, BASE_LANE_AUTH, err);
     NODEI_EACH_SERVICE (cluster, service, check)
         if (rc == BASE_OK)
             rc = service->check(cluster, err);

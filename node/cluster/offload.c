@@ -71,7 +71,7 @@ bool nodei_offload_submit(struct nodei_offload *work, struct nodei_offload_job *
 {
     if (!work->started)
         work->started = nodei_thread_start(&work->thread, "ringlet-long", STACK_SIZE,
-                                           run_offload_thread, work) == 0;
+                                           run_offload_thread, work, NULL) == BASE_OK;
     if (!work->started)
         return false;
     work->pending++;

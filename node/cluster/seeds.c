@@ -9,6 +9,7 @@
 #include <netdb.h>
 #include <stdio.h>
 
+#include "base/log.h"
 #include "node/cluster/cluster.h"
 #include "node/core/core.h"
 #include "node/os/os.h"
@@ -32,6 +33,7 @@ struct nodei_seeds {
     struct nodei_cluster *cluster;
     struct net_timer timer;
     bool awaits_lookup;
+    bool lacks_thread; /* the latest lookup could not be started, which has been logged */
 };
 
 /* Appends the numeric addresses of `name` to s->addresses. Blocks. A name that cannot be resolved
@@ -84,8 +86,13 @@ static void *run_lookup(void *ctx)
 static bool start_lookup(struct nodei_seeds *s)
 {
     pthread_t thread;
+    struct base_err err = {0};
     atomic_store(&s->refs, 2);
-    if (nodei_thread_start(&thread, "ringlet-seeds", STACK_SIZE, run_lookup, s) != 0) {
+    const int rc = nodei_thread_start(&thread, "ringlet-seeds", STACK_SIZE, run_lookup, s, &err);
+    if (rc != BASE_OK && !s->lacks_thread)
+        base_logf(s->cluster->node->log, BASE_LOG_WARN, "resolve the seeds: %s", err.text);
+    s->lacks_thread = rc != BASE_OK;
+    if (rc != BASE_OK) {
         atomic_store(&s->refs, 1);
         return false;
     }

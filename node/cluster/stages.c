@@ -19,8 +19,9 @@
  *     (docs/decisions/0011). If such a write takes longer than SLOW_WRITE_NS, all writes go to the
  *     thread for SLOW_DISK_BACKOFF_NS. When writes arrive one at a time, each is executed and
  *     completed immediately.
- *  5. A thread starts when an operation finds no idle one, blocks all signals, and sleeps without a
- *     timeout.
+ *  5. Each stage has a thread from the start, so it works even if the process may start no more. A
+ *     pool adds one when an operation finds none idle. A thread blocks all signals, and sleeps
+ *     without a timeout.
  *  6. While a stage has queued operations and could use another thread, one is on its way
  *     (`is_waking`). That thread summons the next if it leaves any operation queued. Reads that
  *     wait for the disk thus fill the pool, whereas a burst of cached reads costs few wakeups. */
@@ -480,26 +481,29 @@ static void worker_free(struct nodei_worker *worker)
 
 static void *worker_main(void *ctx);
 
-/* Adds a thread to the stage. Returns NULL on failure. The caller holds the mutex. */
-static struct nodei_worker *worker_start(struct nodei_stages *work, enum nodei_stage_id lane)
+/* Adds a thread to the stage, as the first of stage->workers. The caller holds the mutex. */
+static int worker_start(struct nodei_stages *work, enum nodei_stage_id lane, struct base_err *err)
 {
     struct nodei_stage *stage = &work->stages[lane];
     struct nodei_worker *worker = calloc(1, sizeof *worker);
     if (!worker)
-        return NULL;
+        return base_err_no_memory(err, stage_names[lane].stage);
     worker->work = work;
     worker->lane = lane;
+    worker->progress_ns = base_clock_mono(work->node->clock).ns;
     pthread_cond_init(&worker->wake, NULL);
-    if (writer_init(&worker->writer, work->node, NULL) != BASE_OK ||
-        nodei_thread_start(&worker->thread, stage_names[lane].thread, STACK_SIZE, worker_main,
-                           worker) != 0) {
+    int rc = writer_init(&worker->writer, work->node, err);
+    if (rc == BASE_OK)
+        rc = nodei_thread_start(&worker->thread, stage_names[lane].thread, STACK_SIZE, worker_main,
+                                worker, err);
+    if (rc != BASE_OK) {
         worker_free(worker);
-        return NULL;
+        return rc;
     }
     worker->next = stage->workers;
     stage->workers = worker;
     stage->threads++;
-    return worker;
+    return BASE_OK;
 }
 
 /* Chooses an idle thread or starts one for the stage's queue, unless one is on its way or the stage
@@ -514,7 +518,9 @@ static struct nodei_worker *summon_worker(struct nodei_stages *work, enum nodei_
         return NULL;
     if (worker)
         stage->idle = worker->next_idle;
-    else if (stage->threads >= stage->threads_max || !(worker = worker_start(work, lane)))
+    else if (stage->threads < stage->threads_max && worker_start(work, lane, NULL) == BASE_OK)
+        worker = stage->workers;
+    else
         return NULL;
     worker->is_idle = false;
     worker->progress_ns = now_ns;
@@ -596,27 +602,16 @@ static void *worker_main(void *ctx)
     return NULL;
 }
 
-/* Queues `count` operations for the stage `lane`, from `first` to the link `end`. Returns false if
- * the stage has no thread and none can be started. */
-static bool submit_to_stage(struct nodei_stages *work, enum nodei_stage_id lane,
+/* Queues `count` operations for the stage `lane`, from `first` to the link `end`. */
+static void submit_to_stage(struct nodei_stages *work, enum nodei_stage_id lane,
                             struct repl_store_op *first, struct repl_store_op **end, size_t count)
 {
     struct nodei_stage *stage = &work->stages[lane];
     pthread_mutex_lock(&work->mutex);
-    struct nodei_worker *worker = summon_worker(work, lane, net_loop_now(work->loop).ns);
-    const bool has_thread = stage->threads > 0;
-    if (has_thread) {
-        *stage->store_end = first;
-        stage->store_end = end;
-        stage->unfinished += count;
-    }
-    unlock_and_wake(work, worker);
-    return has_thread;
-}
-
-static int report_thread_failure(struct base_err *err)
-{
-    return base_err_set(err, BASE_E_NOMEM, "cannot start a store thread");
+    *stage->store_end = first;
+    stage->store_end = end;
+    stage->unfinished += count;
+    unlock_and_wake(work, summon_worker(work, lane, net_loop_now(work->loop).ns));
 }
 
 /* Writes of the current loop iteration. */
@@ -678,14 +673,7 @@ static void flush_iteration_writes(struct net_hook *hook)
     if (!remaining)
         return;
     work->writes_on_stage += iteration.count - done;
-    if (submit_to_stage(work, NODEI_STAGE_WRITES, remaining, iteration.end, iteration.count - done))
-        return;
-    work->writes_on_stage -= iteration.count - done;
-    for (struct repl_store_op *next; remaining; remaining = next) {
-        next = remaining->next;
-        remaining->rc = report_thread_failure(&remaining->err);
-        complete_store_op(work, remaining);
-    }
+    submit_to_stage(work, NODEI_STAGE_WRITES, remaining, iteration.end, iteration.count - done);
 }
 
 /* Counts a write, and returns true if it is probably the only one of this loop iteration: it is the
@@ -746,11 +734,8 @@ static enum repl_progress submit_store(struct repl_store *store, struct repl_sto
     if (op->kind == REPL_STORE_READ && !op->is_short)
         op->is_short = reads_small_partition(work, op);
     work->pending++;
-    if (submit_to_stage(work, choose_stage(op), op, &op->next, 1))
-        return REPL_PENDING;
-    work->pending--;
-    op->rc = report_thread_failure(&op->err);
-    return REPL_DONE;
+    submit_to_stage(work, choose_stage(op), op, &op->next, 1);
+    return REPL_PENDING;
 }
 
 /* Implements the metadata port by queueing the operation for the metadata stage. The result is as
@@ -762,19 +747,12 @@ static enum repl_progress submit_meta(struct repl_meta *meta, struct repl_meta_o
     op->next = NULL;
     op->rc = BASE_OK;
     pthread_mutex_lock(&work->mutex);
-    struct nodei_worker *worker =
-        summon_worker(work, NODEI_STAGE_METADATA, net_loop_now(work->loop).ns);
-    const bool has_thread = stage->threads > 0;
-    if (has_thread) {
-        *stage->meta_end = op;
-        stage->meta_end = &op->next;
-        stage->unfinished++;
-        work->pending++;
-    } else {
-        op->rc = base_err_set(&op->err, BASE_E_NOMEM, "cannot start the catalog thread");
-    }
-    unlock_and_wake(work, worker);
-    return has_thread ? REPL_PENDING : REPL_DONE;
+    *stage->meta_end = op;
+    stage->meta_end = &op->next;
+    stage->unfinished++;
+    work->pending++;
+    unlock_and_wake(work, summon_worker(work, NODEI_STAGE_METADATA, net_loop_now(work->loop).ns));
+    return REPL_PENDING;
 }
 
 static const struct repl_store_ops store_ops = {submit_store};
@@ -802,7 +780,12 @@ int nodei_stages_open(struct nodei_stages *work, struct node *node, struct net_l
     }
     work->stages[NODEI_STAGE_READS].threads_max = sizes.reads;
     work->stages[NODEI_STAGE_LONG_READS].threads_max = sizes.long_reads;
-    return writer_init(&work->writer, node, err);
+    int rc = writer_init(&work->writer, node, err);
+    pthread_mutex_lock(&work->mutex);
+    for (int i = 0; rc == BASE_OK && i < NODEI_STAGE_COUNT; i++)
+        rc = worker_start(work, (enum nodei_stage_id)i, err);
+    pthread_mutex_unlock(&work->mutex);
+    return rc;
 }
 
 void nodei_stages_get_stats(struct nodei_stages *work, enum nodei_stage_id lane,

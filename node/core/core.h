@@ -6,6 +6,8 @@
 #include <math.h>
 #include <pthread.h>
 #include <stdatomic.h>
+#include <stddef.h>
+#include <string.h>
 #include <sys/types.h>
 
 #include "base/clock.h"
@@ -145,7 +147,12 @@ struct nodei_tombstone_reports {
 };
 
 #define NODEI_CONDITION_LOCKS 64
-/* One open data directory, or one client of a cluster. All callers in a process share it. */
+/* Zeroes `member` and all later members of *object, which has the given type. */
+#define NODEI_ZERO_FROM(object, type, member)                                                      \
+    memset((char *)(object) + offsetof(type, member), 0, sizeof(type) - offsetof(type, member))
+
+/* One open data directory, or one client of a cluster. All callers in a process share it. A forked
+ * child inherits the members before `is_stopping` (node/fork.c). */
 struct node {
     const struct nodei_lifecycle *lifecycle;
     /* Protected by the registry's mutex: */
@@ -154,8 +161,7 @@ struct node {
     enum nodei_state state;
     dev_t dir_dev; /* with dir_ino, identifies the directory under any path */
     ino_t dir_ino;
-    atomic_bool is_stopping; /* the node is being closed, so long commands must end */
-    atomic_bool forked;      /* unusable in this child, as is a parent's temporary node */
+    atomic_bool forked; /* unusable in this child, as is a parent's temporary node */
     /* The number of forks that the node has gone through. A read records it when it is opened, and
      * is invalid once the value differs. */
     unsigned age;
@@ -169,22 +175,47 @@ struct node {
      * strings. */
     struct base_buf options_given;
     bool temporary; /* the directory is removed at the last release */
-    int lock_fd;    /* holds the directory's lock, or is -1 */
-    /* The socket on which `sharing` listens, or -1. A forked child closes it, even if `sharing` is
-     * only partly opened or closed. */
-    int listener_fd;
     struct nodei_settings settings;
     struct cql_limits cql_limits; /* derived from `settings` */
     struct base_log *log;
     void (*report_wait)(const char *reason);     /* see struct node_config */
     const struct nodei_service *const *services; /* likewise; NULL if coordinator_only */
     struct base_fs *fs;
-    struct nodei_guarded_fs guard; /* implements `fs`; armed while this process owns `dir` */
-    struct base_clock *clock;      /* returns trusted time (clock.c) */
+    struct base_clock *clock; /* returns trusted time (clock.c) */
     /* `clock` points to the first. The second is the store's, and returns 0 while the time is
      * unconfirmed, so that nothing expires. */
     struct base_clock trusted_clock, store_clock;
     struct base_random *random;
+    struct base_schema *schema;
+    _Atomic uint64_t schema_epoch; /* the epoch of `schema` */
+    _Atomic size_t view_count;     /* the number of materialized views in `schema` */
+    struct nodei_shared_state *shared_state,
+        own_shared_state; /* the target of shared_state unless memory is shared */
+    int shared_state_fd;
+    /* `schema` has a transactional table; if not, lookups are skipped */
+    _Atomic bool transactional;
+    struct node_session *sessions;
+    struct nodei_guardrails guardrails;
+
+    /* A coordinator-only node has no directory lock, catalog or store, and `dir` holds the URL of
+     * its contact points. */
+    bool coordinator_only;
+    struct nodei_foreign *foreign; /* client of a cluster over the native protocol */
+    _Atomic(const struct nodei_backend *) backend; /* see node/session/backend.h */
+    /* Reading without owning the directory (docs/decisions/0041): */
+    atomic_bool is_reader; /* the node does not become the owner before node_enable_writes */
+    /* No owner is reachable, so this process reads the directory's files itself, through a
+     * read-only secondary instance (see `is_secondary`). */
+    atomic_bool reads_files;
+    /* This is a secondary instance, as in RocksDB: it opens the catalog and the store read-only. */
+    bool is_secondary;
+
+    /* The members from here on belong to one process. A forked child zeroes them. */
+    atomic_bool is_stopping;       /* the node is being closed, so long commands must end */
+    atomic_bool must_reconnect;    /* a forked client has not reached its cluster yet */
+    int lock_fd;                   /* holds the directory's lock, or is -1 */
+    struct nodei_guarded_fs guard; /* implements `fs`; armed while this process owns `dir` */
+    struct nodei_cluster *cluster; /* NULL if standalone or if `foreign` is set */
     struct base_executor *executor;
     struct cat_catalog *catalog;
     struct lsm_store *store;
@@ -202,13 +233,8 @@ struct node {
     atomic_bool has_unfinished_truncation;
     bool has_stale_rows, is_truncation_posted;
     struct base_job truncation_job;
-    pthread_mutex_t schema_mutex; /* protects the `schema` pointer; held briefly */
-    struct base_schema *schema;
-    _Atomic uint64_t schema_epoch; /* the epoch of `schema` */
-    _Atomic size_t view_count;     /* the number of materialized views in `schema` */
-    struct nodei_shared_state *shared_state,
-        own_shared_state; /* the target of shared_state unless memory is shared */
-    int shared_state_fd;
+    pthread_mutex_t schema_mutex;   /* protects the `schema` pointer; held briefly */
+    pthread_mutex_t sessions_mutex; /* protects `sessions` */
     _Atomic(const struct nodei_remote_owner_ops *)
         /* The operations that are forwarded to the process that owns the store. NULL if this
          * process is the owner, so it also serves as the test for "another process owns the
@@ -220,31 +246,12 @@ struct node {
     pthread_mutex_t condition_mutexes[NODEI_CONDITION_LOCKS];
     /* Standalone: held across the read and the write of a table that has materialized views. */
     pthread_mutex_t views_mutex;
-    pthread_mutex_t build_mutex; /* standalone: held while a materialized view is built */
-    /* `schema` has a transactional table; if not, lookups are skipped */
-    _Atomic bool transactional;
-    pthread_mutex_t sessions_mutex;
-    struct node_session *sessions;
+    pthread_mutex_t build_mutex;   /* standalone: held while a materialized view is built */
     _Atomic uint64_t transactions; /* number of non-empty transactions committed */
     struct nodei_tombstone_reports tombstone_warnings, tombstone_failures;
-    struct nodei_guardrails guardrails;
-
-    /* A coordinator-only node has no directory lock, catalog or store, and `dir` holds the URL of
-     * its contact points. */
-    bool coordinator_only;
-    struct nodei_cluster *cluster; /* NULL if standalone or if `foreign` is set */
-    struct nodei_foreign *foreign; /* client of a cluster over the native protocol */
-    _Atomic(const struct nodei_backend *) backend; /* see node/session/backend.h */
     /* Sharing the directory between processes (node/ipc/): */
     struct nodei_ipc_server *sharing;    /* set in the owner */
     struct nodei_attachment *attachment; /* set in an attached process */
-    /* Reading without owning the directory (docs/decisions/0041): */
-    atomic_bool is_reader; /* the node does not become the owner before node_enable_writes */
-    /* No owner is reachable, so this process reads the directory's files itself, through a
-     * read-only secondary instance (see `is_secondary`). */
-    atomic_bool reads_files;
-    /* This is a secondary instance, as in RocksDB: it opens the catalog and the store read-only. */
-    bool is_secondary;
     /* Write-locked, also during I/O, while the store changes owner. Code that uses the store
      * outside a session takes the read lock. */
     pthread_rwlock_t owner_lock;
@@ -267,6 +274,8 @@ struct nodei_lifecycle {
     void (*yield)(struct node *node);
     /* Implements node_enable_writes for a node whose is_reader is set. */
     int (*enable_writes)(struct node *node, struct base_err *err);
+    /* Connects a node whose must_reconnect is set. `session` is checked for interrupts. */
+    int (*reconnect)(struct node *node, const struct node_session *session, struct base_err *err);
 };
 
 /* Returns a new reference to the open node that matches `config`, or starts one through
@@ -275,11 +284,15 @@ BASE_MUST int nodei_registry_open(const struct nodei_lifecycle *lifecycle,
                                   const struct node_config *config,
                                   const struct nodei_daemon *daemon, struct node **out,
                                   struct base_err *err);
-/* Initializes the node's mutexes and owner_lock. nodei_destroy_locks() destroys them. */
-void nodei_init_locks(struct node *node);
+/* Initializes the zeroed members that belong to one process, including the mutexes and owner_lock.
+ * nodei_destroy_locks() destroys those. */
+void nodei_init_process_state(struct node *node);
 void nodei_destroy_locks(struct node *node);
 BASE_MUST int nodei_check_usable(const struct node *node,
                                  struct base_err *err); /* CLOSED if node_is_forked() */
+/* Like nodei_check_usable(), but also connects a forked client to its cluster, which may block and
+ * fail like nodei_backend.wait. Every request of a session must begin with it. */
+BASE_MUST int nodei_begin_request(const struct node_session *session, struct base_err *err);
 /* Implements GET /healthz. Returns STOPPED if the store has stopped writing, NOSPACE if it recently
  * rejected a write because the disk was full, and OK otherwise. */
 BASE_MUST int nodei_check_health(struct node *node, struct base_err *err);
@@ -391,25 +404,27 @@ struct node_session {
     /* Set by node_session_on_transactional_access; may be NULL. */
     int (*before_transactional)(void *ctx, bool writes, struct base_err *err);
     void *before_transactional_ctx;
-    struct node_read *existence_read; /* for conditional inserts; kept for reuse */
-    struct node_session *prev, *next; /* links in node->sessions */
-    /* 0 outside the store; otherwise 1 + the schema epoch that the session saw on entry. */
-    _Atomic uint64_t entered_epoch;
-    struct nodei_table_ref refs[NODEI_TABLE_REFS];
+    struct node_read *existence_read;     /* for conditional inserts; kept for reuse */
+    struct node_session *prev, *next;     /* links in node->sessions */
     char keyspace[BASE_NAME_LEN_MAX + 1]; /* set by USE */
     bool uses_default_keyspace;           /* applies while `keyspace` is empty */
     bool (*interrupted)(void *ctx); /* returns true to cancel the current operation; may be NULL */
     void *interrupt_ctx;
     int (*check_write)(void *ctx, struct base_err *err); /* may be NULL */
     void *check_write_ctx;
-    bool is_external;     /* created by a caller and holds a node reference; false if internal */
-    bool unlogged;        /* commits are unlogged batches (node_session_set_batch()) */
+    bool is_external; /* created by a caller and holds a node reference; false if internal */
+    bool unlogged;    /* commits are unlogged batches (node_session_set_batch()) */
+    struct nodei_txn txn;
+    struct nodei_write_checks checks; /* cached results for the checks of buffered writes */
+
+    /* The members from here on belong to one process. A forked child zeroes them. */
+    /* 0 outside the store; otherwise 1 + the schema epoch that the session saw on entry. */
+    _Atomic uint64_t entered_epoch;
+    struct nodei_table_ref refs[NODEI_TABLE_REFS];
     uint64_t write_epoch; /* standalone: the schema epoch when the current write began, or 0 */
     bool has_locks; /* standalone: holds the condition_mutexes of the partitions being accessed */
     size_t open_reads;
     struct nodei_read_group read_group;
-    struct nodei_txn txn;
-    struct nodei_write_checks checks;    /* cached results for the checks of buffered writes */
     struct nodei_write_call *write_call; /* in a cluster: kept for reuse */
 };
 /* Creates an internal session, such as those of the cluster's worker threads. It holds no reference

@@ -15,8 +15,11 @@ struct base_uuid nodei_uuid_v4(struct base_random *random)
     return id;
 }
 
-void nodei_init_locks(struct node *node)
+void nodei_init_process_state(struct node *node)
 {
+    node->lock_fd = -1;
+    nodei_guarded_fs_init(&node->guard, node->dir);
+    node->started = base_clock_mono(node->clock);
     pthread_rwlock_init(&node->owner_lock, NULL);
     pthread_mutex_init(&node->ddl_mutex, NULL);
     pthread_mutex_init(&node->schema_mutex, NULL);
@@ -51,6 +54,14 @@ int nodei_check_usable(const struct node *node, struct base_err *err)
                             "%s was opened before this process was forked: open the database again",
                             node->dir);
     return BASE_OK;
+}
+
+int nodei_begin_request(const struct node_session *session, struct base_err *err)
+{
+    struct node *node = session->node;
+    if (BASE_UNLIKELY(atomic_load_explicit(&node->must_reconnect, memory_order_acquire)))
+        return node->lifecycle->reconnect(node, session, err);
+    return nodei_check_usable(node, err);
 }
 
 int node_enable_writes(struct node *node, struct base_err *err)

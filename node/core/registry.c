@@ -16,6 +16,7 @@
 #include <unistd.h>
 
 #include "base/fs.h"
+#include "net/fork.h"
 #include "node/client.h"
 #include "node/config/snitch.h"
 #include "node/core/core.h"
@@ -41,42 +42,40 @@ static void before_fork(void)
 {
     pthread_mutex_lock(&registry.mutex);
     run_fork_handlers(NODEI_FORK_BEFORE);
-    nodei_block_forks();
+    net_block_forks();
 }
 
 static void after_fork_in_parent(void)
 {
-    nodei_unblock_forks();
+    net_unblock_forks();
     run_fork_handlers(NODEI_FORK_PARENT);
     pthread_mutex_unlock(&registry.mutex);
 }
 
 static void after_fork_in_child(void)
 {
-    nodei_unblock_forks();
+    net_close_inherited();
+    net_unblock_forks();
     run_fork_handlers(NODEI_FORK_CHILD);
     /* Drop temporary nodes and those being opened or closed. The threads that were opening or
      * closing them, or waiting for that, do not exist in the child. */
     for (struct node **at = &registry.nodes; *at;) {
         struct node *node = *at;
-        /* After the parent has died, this copy would accept connections that nobody serves. */
-        if (node->listener_fd >= 0)
-            close(node->listener_fd);
-        node->listener_fd = -1;
         if (node->state == NODEI_OPEN && !node->temporary) {
             at = &node->next;
             continue;
         }
-        /* A node that was being opened or closed may hold the directory lock. The child has
-         * inherited that descriptor and must close it, or the directory would stay locked after the
-         * parent has died. */
-        if (node->state != NODEI_OPEN)
-            nodei_dirlock_close_inherited(node->lock_fd);
         atomic_store(&node->forked, true);
         *at = node->next;
     }
     pthread_cond_init(&registry.changed, NULL);
     pthread_mutex_unlock(&registry.mutex);
+}
+
+static void install_fork_handlers(void)
+{
+    registry.has_fork_handler =
+        pthread_atfork(before_fork, after_fork_in_parent, after_fork_in_child) == 0;
 }
 
 /* Opening. */
@@ -188,7 +187,7 @@ static struct node *new_node(const struct node_config *config, const struct iden
     node->state = NODEI_OPENING;
     node->dir_dev = id->st.st_dev;
     node->dir_ino = id->st.st_ino;
-    node->lock_fd = node->listener_fd = node->shared_state_fd = -1;
+    node->shared_state_fd = -1;
     node->coordinator_only = location != NULL;
     node->temporary = config->temporary;
     node->log = config->log;
@@ -262,16 +261,16 @@ static int find_or_start(const struct nodei_lifecycle *lifecycle, const struct n
                          const struct nodei_daemon *daemon, const struct identity *id,
                          struct node **out, struct base_err *err)
 {
+    /* Without the handlers, a child could inherit the mutex locked, so they come first. */
+    static pthread_once_t once = PTHREAD_ONCE_INIT;
+    pthread_once(&once, install_fork_handlers);
+    if (!registry.has_fork_handler)
+        return base_err_no_memory(err, "open a node");
     int rc = BASE_OK;
     pthread_mutex_lock(&registry.mutex);
-    if (!registry.has_fork_handler)
-        registry.has_fork_handler =
-            pthread_atfork(before_fork, after_fork_in_parent, after_fork_in_child) == 0;
-    struct node *node = registry.has_fork_handler ? find_open_node(id) : NULL;
-    bool is_new = !node;
-    if (!registry.has_fork_handler) {
-        rc = base_err_no_memory(err, "open a node");
-    } else if (is_new) {
+    struct node *node = find_open_node(id);
+    const bool is_new = !node;
+    if (is_new) {
         node = new_node(config, id);
         if (node) {
             node->lifecycle = lifecycle;

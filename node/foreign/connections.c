@@ -221,31 +221,31 @@ void nodei_connection_release(struct nodei_foreign *f, struct nodei_connection *
         nodei_connection_free(f, conn);
 }
 
+/* Initializes the zeroed members that belong to one process. */
+static void init_process_state(struct nodei_foreign *f)
+{
+    f->pool.idle_max = IDLE_MAX;
+    f->events_reliable_ms = UINT64_MAX;
+    pthread_mutex_init(&f->pool.mutex, NULL);
+    pthread_mutex_init(&f->events_mutex, NULL);
+}
+
 void nodei_foreign_fork(struct node *node, enum nodei_fork_phase phase)
 {
     struct nodei_foreign *f = node->foreign;
     if (!f)
         return;
     if (phase == NODEI_FORK_BEFORE) {
-        pthread_mutex_lock(&f->events_mutex);
         pthread_mutex_lock(&f->pool.mutex);
-    } else if (phase == NODEI_FORK_PARENT) {
-        pthread_mutex_unlock(&f->pool.mutex);
-        pthread_mutex_unlock(&f->events_mutex);
-    } else {
-        for (struct nodei_pool_entry *one = f->pool.all; one; one = one->older)
-            close(
-                /* Send nothing, because the parent still uses the connection. */
-                connection_of(one)->c.fd);
-        f->pool = (struct nodei_pool){.idle_max = IDLE_MAX};
-        for (size_t i = 0; i < f->cluster.host_count; i++)
-            f->cluster.hosts[i].connections = 0;
-        pthread_mutex_init(&f->pool.mutex, NULL);
-        pthread_mutex_init(&f->events_mutex, NULL);
-        driver_control_end(&f->control);
-        f->events_reliable_ms = UINT64_MAX;
-        driver_probes_end(&f->probes);
+        return;
     }
+    pthread_mutex_unlock(&f->pool.mutex);
+    if (phase == NODEI_FORK_PARENT)
+        return;
+    NODEI_ZERO_FROM(f, struct nodei_foreign, pool);
+    init_process_state(f);
+    for (size_t i = 0; i < f->cluster.host_count; i++)
+        f->cluster.hosts[i].connections = 0;
 }
 
 /* Reads the first line of the secret file, or else $RINGLET_PASSWORD if it is meant for this
@@ -307,12 +307,9 @@ int nodei_foreign_open(struct node *node, struct base_err *err)
     node->foreign = f;
     f->node = node;
     f->location = node->location;
-    f->pool.idle_max = IDLE_MAX;
     f->schema_host = DRIVER_NO_HOST;
-    f->events_reliable_ms = UINT64_MAX;
     driver_cluster_init(&f->cluster);
-    pthread_mutex_init(&f->pool.mutex, NULL);
-    pthread_mutex_init(&f->events_mutex, NULL);
+    init_process_state(f);
     int rc = read_password(f, err);
     if (rc == BASE_OK)
         rc = add_contact_points(f, err);

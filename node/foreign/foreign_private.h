@@ -168,10 +168,14 @@ struct nodei_foreign {
     const struct node_location *location; /* borrowed from `node` */
     char password[256];
     struct node *node;
-    struct nodei_pool pool;          /* its mutex also protects `cluster` and `prepared` */
     struct driver_cluster cluster;   /* the known nodes */
     struct base_hash_table prepared; /* by statement text; the newest entry is the valid one */
-    struct nodei_batch_limits batch_limits;      /* cached; under the mutex of `pool` */
+    atomic_size_t schema_host;       /* host with the newest schema, or DRIVER_NO_HOST for any */
+    struct base_uuid version; /* system.local.schema_version of the snapshot; under ddl_mutex */
+
+    /* The members from here on belong to one process. A forked child zeroes them. */
+    struct nodei_pool pool;                 /* its mutex also protects `cluster` and `prepared` */
+    struct nodei_batch_limits batch_limits; /* cached; under the mutex of `pool` */
     struct nodei_cached_probe cached_probes[64]; /* under the mutex of `pool` */
     /* read.c: the server has rejected WRITETIME of a multi-cell column (before Cassandra 5.0). */
     atomic_bool lacks_element_times;
@@ -187,11 +191,9 @@ struct nodei_foreign {
      * UINT64_MAX while no events are received. */
     _Atomic uint64_t events_reliable_ms;
     /* Used by schema.c: */
-    atomic_size_t schema_host;          /* host with the newest schema, or DRIVER_NO_HOST for any */
     _Atomic uint64_t schema_asked_ms;   /* when the last successful check was sent */
     _Atomic uint64_t schema_checked_ns; /* when its response arrived */
     /* The following members are protected by ddl_mutex. */
-    struct base_uuid version;     /* system.local.schema_version of the snapshot */
     struct base_err schema_error; /* the error of the last check that failed */
     uint64_t schema_failed_ns;    /* when that check ended, or 0 */
 };

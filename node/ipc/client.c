@@ -27,6 +27,7 @@
 #include "base/page/command.h"
 #include "base/row/read.h"
 #include "lsm/spill/spill.h"
+#include "net/fork.h"
 #include "node/client.h"
 #include "node/core/core.h"
 #include "node/core/pool.h"
@@ -162,7 +163,7 @@ static int connect_owner(const struct node *node, int *out, struct base_err *err
                              "cannot connect to %s", path);
     /* Connecting by name would follow a symbolic link to the socket of another program. */
     snprintf(address.sun_path, sizeof address.sun_path, "/proc/self/fd/%d", entry);
-    *out = socket(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0);
+    *out = net_socket(AF_UNIX, SOCK_STREAM);
     struct ucred server;
     socklen_t len = sizeof server;
     if (*out < 0 || connect(*out, (const struct sockaddr *)&address, sizeof address) != 0)
@@ -204,9 +205,9 @@ static int open_conn(struct node *node, struct conn **out, struct base_err *err)
         rc = do_handshake(node, socket, NODEI_ATTACH_AS_CLIENT, fds, err);
     if (rc == BASE_OK) {
         rc = nodei_channel_open_client(&conn->channel, fds[0], err);
-        pthread_mutex_lock(&node->attachment->pool.mutex);
+        net_block_forks(); /* a child inherits the mapping; this also excludes other threads */
         int map_rc = map_shared_state(node, fds[1], err);
-        pthread_mutex_unlock(&node->attachment->pool.mutex);
+        net_unblock_forks();
         fds[1] = -1;
         rc = rc == BASE_OK ? map_rc : rc;
     }
@@ -569,19 +570,8 @@ int nodei_ipc_become_client(struct node *node)
     return BASE_OK;
 }
 
-void nodei_ipc_fork(struct node *node, enum nodei_fork_phase phase)
+void nodei_ipc_attach_child(struct node *node)
 {
-    struct nodei_attachment *a = node->attachment;
-    nodei_ipc_server_fork(node, phase);
-    if (a && phase == NODEI_FORK_BEFORE)
-        pthread_mutex_lock(&a->pool.mutex);
-    else if (a)
-        pthread_mutex_unlock(&a->pool.mutex);
-    if (phase != NODEI_FORK_CHILD || node->coordinator_only || node->temporary)
-        return;
-    for (struct nodei_pool_entry *one = a ? a->pool.all : NULL; one; one = one->older)
-        close(BASE_CONTAINER(one, struct conn, pooled)->channel.socket);
-    node->attachment = NULL;
     if (nodei_ipc_become_client(node) != BASE_OK)
         node->backend = &nodei_backend_attached; /* its requests then fail with NOMEM */
 }

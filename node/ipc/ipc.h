@@ -47,7 +47,7 @@ BASE_MUST int nodei_ipc_request_takeover(struct node *node, struct base_err *err
  * failure. */
 BASE_MUST int nodei_ipc_become_client(struct node *node);
 
-/* Handles one phase of fork(). The lists that the child will traverse are locked during the fork.
- * The child then closes its copies of the sockets and becomes a client of the owner. */
-void nodei_ipc_fork(struct node *node, enum nodei_fork_phase phase);
+/* Makes the node of a forked child a client of the directory's owner. It connects on its first
+ * request. */
+void nodei_ipc_attach_child(struct node *node);
 #endif

@@ -152,7 +152,4 @@ BASE_MUST int nodei_send_spill(struct node_session *session, struct nodei_channe
                                const struct lsm_spill *spill, struct base_buf *response,
                                struct base_err *err);
 
-/* Performs the owner's part of nodei_ipc_fork(). (owner.c) */
-void nodei_ipc_server_fork(struct node *node, enum nodei_fork_phase phase);
-
 #endif

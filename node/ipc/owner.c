@@ -10,8 +10,8 @@
  *  1. A client is in the list from accept() until its thread ends. Its channel exists from the
  *     handshake until then.
  *  2. Only processes of this user, of the directory's owner and of root are accepted.
- *  3. A forked child keeps none of these sockets. Otherwise clients would not notice the exit of
- *     its parent. */
+ *  3. A forked child keeps none of these sockets (net/fork.h). Otherwise clients would not
+ *     notice the exit of its parent. */
 #include <errno.h>
 #include <fcntl.h>
 #include <signal.h>
@@ -26,6 +26,7 @@
 #include "base/log.h"
 #include "config.h"
 #include "lsm/lsm.h"
+#include "net/fork.h"
 #include "node/cluster/cluster.h"
 #include "node/core/core.h"
 #include "node/ipc/channel.h"
@@ -97,8 +98,10 @@ int nodei_ipc_create_shared_state(struct node *node, struct base_err *err)
         close(fd);
         return rc;
     }
+    net_block_forks(); /* a child inherits both fields */
     node->shared_state = at;
     node->shared_state_fd = fd;
+    net_unblock_forks();
     return BASE_OK;
 }
 
@@ -351,14 +354,13 @@ static int check_client_limits(const struct nodei_ipc_server *sharing, pid_t pid
 
 /* Accepts a connection and adds it to the list. Returns NULL on failure or for an unauthorized
  * user. If a connection limit is reached, it still returns the connection, and sets *refusal_rc to
- * LIMIT so that the caller can send the refusal. The caller holds the mutex, so that a concurrently
- * forked child finds the socket in the list and closes it. */
+ * LIMIT so that the caller can send the refusal. The caller holds the mutex. */
 static struct client_conn *accept_client(struct nodei_ipc_server *sharing, int *refusal_rc,
                                          struct base_err *err)
 {
     struct ucred peer_cred = {.pid = 0};
     socklen_t len = sizeof peer_cred;
-    int socket = accept4(sharing->listener, NULL, NULL, SOCK_CLOEXEC);
+    int socket = net_accept(sharing->listener, NULL, NULL, 0);
     *refusal_rc = BASE_OK;
     if (socket < 0) { /* the connection stays pending, so epoll reports it again at once */
         if (errno == EMFILE || errno == ENFILE || errno == ENOBUFS || errno == ENOMEM)
@@ -394,13 +396,14 @@ static void start_client(struct nodei_ipc_server *sharing)
     if (!conn)
         return;
     pthread_t thread;
-    if (rc == BASE_OK &&
-        nodei_thread_start(&thread, "ringlet-visit", STACK_SIZE, run_client_thread, conn) == 0) {
+    if (rc == BASE_OK && (rc = nodei_thread_start(&thread, "ringlet-visit", STACK_SIZE,
+                                                  run_client_thread, conn, &err)) != BASE_OK)
+        base_err_wrap(&err, rc, "process %ld, which owns the directory", (long)getpid());
+    if (rc == BASE_OK) {
         pthread_detach(thread);
         return;
     }
-    if (rc != BASE_OK)
-        (void)do_handshake(conn, rc, &err);
+    (void)do_handshake(conn, rc, &err);
     remove_client(conn);
 }
 
@@ -432,12 +435,8 @@ static void disconnect_all(struct nodei_ipc_server *sharing)
     while (sharing->count)
         pthread_cond_wait(&sharing->client_removed, &sharing->mutex);
     pthread_mutex_unlock(&sharing->mutex);
-    if (sharing->listener >= 0) {
-        nodei_block_forks();
-        sharing->node->listener_fd = -1;
+    if (sharing->listener >= 0)
         close(sharing->listener);
-        nodei_unblock_forks();
-    }
     sharing->listener = -1;
 }
 
@@ -492,10 +491,7 @@ static int make_listener(struct nodei_ipc_server *sharing, struct base_err *err)
     /* The directory's own path may not fit into the 107 bytes of an address. */
     snprintf(address.sun_path, sizeof address.sun_path, "/proc/self/fd/%d/" NODEI_IPC_SOCKET, dir);
     (void)unlinkat(dir, NODEI_IPC_SOCKET, 0);
-    nodei_block_forks();
-    sharing->listener = socket(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0);
-    sharing->node->listener_fd = sharing->listener;
-    nodei_unblock_forks();
+    sharing->listener = net_socket(AF_UNIX, SOCK_STREAM | SOCK_NONBLOCK);
     if (sharing->listener < 0 ||
         bind(sharing->listener, (const struct sockaddr *)&address, sizeof address) != 0 ||
         listen(sharing->listener, 128) != 0)
@@ -550,12 +546,8 @@ static int server_new(struct node *node, struct nodei_ipc_server **out, struct b
     }
     if (rc == BASE_OK) {
         rc = nodei_thread_start(&sharing->thread, "ringlet-share", STACK_SIZE, run_listener,
-                                sharing) == 0
-                 ? BASE_OK
-                 : BASE_E_NOMEM;
+                                sharing, err);
         sharing->thread_started = rc == BASE_OK;
-        if (rc != BASE_OK)
-            base_err_set(err, rc, "cannot start a thread");
     }
     if (rc == BASE_OK)
         *out = sharing;
@@ -596,23 +588,4 @@ void nodei_ipc_close(struct node *node)
         server_free(sharing);
         node->sharing = previous;
     }
-}
-
-void nodei_ipc_server_fork(struct node *node, enum nodei_fork_phase phase)
-{
-    struct nodei_ipc_server *sharing = node->sharing;
-    if (!sharing)
-        return;
-    if (phase == NODEI_FORK_BEFORE) {
-        pthread_mutex_lock(&sharing->mutex);
-        return;
-    }
-    pthread_mutex_unlock(&sharing->mutex);
-    if (phase == NODEI_FORK_PARENT)
-        return;
-    close(sharing->epoll);
-    close(sharing->stop);
-    for (const struct client_conn *conn = sharing->clients; conn; conn = conn->next)
-        close(conn->has_channel ? conn->channel.socket : conn->socket);
-    node->sharing = NULL;
 }

@@ -89,19 +89,19 @@ static struct node *new_node(const struct node *reader)
         return NULL;
     node->is_secondary = true;
     node->dir = reader->dir; /* borrowed */
-    node->lock_fd = node->listener_fd = node->shared_state_fd = -1;
+    node->shared_state_fd = -1;
     node->settings = reader->settings;
     node->cql_limits = reader->cql_limits;
     node->log = reader->log;
     node->fs = nodei_read_only_fs();
     nodei_clocks_init(node);
     node->random = reader->random;
-    node->started = reader->started;
     node->shared_state = &node->own_shared_state;
     node->backend = &nodei_backend_local;
     /* the instance never writes, so it needs no persisted bound on its timestamps */
     atomic_store(&node->own_shared_state.limit_us, INT64_MAX);
-    nodei_init_locks(node);
+    nodei_init_process_state(node);
+    node->started = reader->started;
     return node;
 }
 

@@ -245,7 +245,7 @@ int nodei_transact_at_owner(struct node_session *session, struct base_transactio
     const uint64_t end = base_clock_mono(node->clock).ns + node->settings.write_request_timeout_ns;
     uint8_t head[2 + BASE_DIGEST_LEN] = {NODEI_REQUEST_TRANSACTION}, count[BASE_VARINT_LEN_MAX];
     struct base_buf reads, response;
-    struct base_slice body;
+    struct base_slice body = BASE_SLICE_LIT("\0"); /* a response without pages */
     base_buf_init(&reads, SIZE_MAX / 2);
     base_buf_init(&response, SIZE_MAX / 2);
     t->mutation_count = 0;
@@ -257,8 +257,9 @@ int nodei_transact_at_owner(struct node_session *session, struct base_transactio
             base_buf_view(&reads),
             {count, (size_t)(base_put_varint(count, t->mutation_count) - count)},
             known ? t->mutations : (struct base_slice){0}};
-        rc = nodei_call_owner(node, session, parts, BASE_COUNT(parts), !known, &response, &body,
-                              err);
+        if (known || t->read_count > 0) /* a cluster rejects a transaction without partitions */
+            rc = nodei_call_owner(node, session, parts, BASE_COUNT(parts), !known, &response, &body,
+                                  err);
         if (rc == BASE_OK && body.len == 0)
             rc = base_err_set(err, BASE_E_CORRUPT,
                               "malformed response from the process that owns the data directory");

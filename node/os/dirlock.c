@@ -11,11 +11,10 @@
  *     another kernel's heartbeat waits to see whether it advances.
  *  2. The lock belongs to the open file description, which a forked child shares.
  *     nodei_dirlock_release() unlocks it for all copies. A child only closes its own copy
- *     (nodei_dirlock_close_inherited()), so that it does not keep the directory locked if the
+ *     (net/fork.h), so that it does not keep the directory locked if the
  *     parent crashes. */
 #include <errno.h>
 #include <fcntl.h>
-#include <pthread.h>
 #include <stdio.h>
 #include <string.h>
 #include <sys/stat.h>
@@ -23,19 +22,8 @@
 #include <unistd.h>
 
 #include "base/err.h"
+#include "net/fork.h"
 #include "node/os/os.h"
-
-static pthread_mutex_t fork_mutex = PTHREAD_MUTEX_INITIALIZER;
-
-void nodei_block_forks(void)
-{
-    pthread_mutex_lock(&fork_mutex);
-}
-
-void nodei_unblock_forks(void)
-{
-    pthread_mutex_unlock(&fork_mutex);
-}
 
 /* The contents of the lock file, one per line: the owner's process id, its kernel's boot id, and
  * the heartbeat used on remote file systems. An empty file means that the last owner exited
@@ -170,9 +158,10 @@ int nodei_dirlock_acquire(const char *dir, bool remote, int *fd_out, struct base
     if (snprintf(path, sizeof path, "%s/LOCK", dir) >= (int)sizeof path)
         return base_err_set(err, BASE_E_LIMIT, "directory %s: the path is too long", dir);
     for (;;) {
-        nodei_block_forks();
+        net_block_forks();
         int rc = nodei_open_file(path, O_RDWR | O_CREAT, fd_out, err);
-        nodei_unblock_forks();
+        net_close_on_fork(*fd_out);
+        net_unblock_forks();
         if (rc != BASE_OK)
             return rc;
         const int fd = *fd_out;
@@ -266,10 +255,4 @@ void nodei_dirlock_release(int fd)
     int rc = fcntl(fd, F_OFD_SETLK, &unlock);
     BASE_ASSERT(rc == 0);
     close(fd);
-}
-
-void nodei_dirlock_close_inherited(int fd)
-{
-    if (fd >= 0)
-        close(fd);
 }

@@ -3,9 +3,9 @@
  * never waits for a compaction.
  *
  * Invariants:
- *  1. A lane's first thread is started by its first job or by node_executor_start_threads(), so a
- *     host application that only reads gets no additional threads. A further thread, up to the
- *     lane's limit, starts only when more jobs are ready than threads are free.
+ *  1. A lane's first thread is started by node_executor_start(), or else by its first job. A
+ *     further thread, up to the lane's limit, starts only when more jobs are ready than threads are
+ *     free. If that fails, the lane's other threads run the jobs.
  *  2. The threads block all signals, so the host's signal handlers run on the host's threads.
  *  3. A thread sleeps without a timeout, or until the earliest delayed job is due if there is one.
  *     An idle node therefore has no wake-ups (counted in node_lane_stats.wakeups).
@@ -151,20 +151,26 @@ static void lane_sleep(struct lane *lane)
 
 static void *lane_main(void *arg);
 
-/* Starts a thread if the lane has none, or if a ready job would have to wait for one and the limit
- * allows. The caller holds the lane's mutex. On failure the jobs stay queued, and the next post to
- * any lane, or the next wait, retries. */
-static void lane_grow(struct lane *lane)
+/* Adds a thread to the lane. The caller holds the lane's mutex. */
+static int lane_add_thread(struct lane *lane, struct base_err *err)
 {
     static const char *const names[BASE_LANE_COUNT] = {"ringlet-sync", "ringlet-flush",
                                                        "ringlet-compact", "ringlet-auth"};
-    struct node_lane_stats *s = &lane->stats;
+    const int rc =
+        nodei_thread_start(&lane->threads[lane->stats.threads], names[lane - lane->executor->lanes],
+                           STACK_SIZE, lane_main, lane, err);
+    lane->stats.threads += rc == BASE_OK;
+    return rc;
+}
+
+/* Tries to add a thread if the lane has none, or if a ready job would have to wait for one and the
+ * limit allows. The caller holds the lane's mutex. */
+static void lane_grow(struct lane *lane)
+{
+    const struct node_lane_stats *s = &lane->stats;
     bool has_enough = s->threads > 0 && lane->ready_count <= s->threads - s->active;
-    if (has_enough || s->threads >= s->threads_max || lane->stopping)
-        return;
-    s->threads +=
-        nodei_thread_start(&lane->threads[s->threads], names[lane - lane->executor->lanes],
-                           STACK_SIZE, lane_main, lane) == 0;
+    if (!has_enough && s->threads < s->threads_max && !lane->stopping)
+        lane_add_thread(lane, NULL);
 }
 
 static void *lane_main(void *arg)
@@ -213,21 +219,21 @@ static void *lane_main(void *arg)
     return NULL;
 }
 
-/* Starts the threads that are missing: of all lanes, or only of those that have jobs. */
-static void start_threads(struct executor *executor, bool all)
+int node_executor_start(struct base_executor *e, enum base_lane lane, struct base_err *err)
 {
-    for (int i = 0; i < BASE_LANE_COUNT; i++) {
-        struct lane *lane = &executor->lanes[i];
-        pthread_mutex_lock(&lane->mutex);
-        if (all || lane->stats.pending)
-            lane_grow(lane);
-        pthread_mutex_unlock(&lane->mutex);
-    }
+    struct lane *l = &executor_of(e)->lanes[lane];
+    pthread_mutex_lock(&l->mutex);
+    const int rc = l->stats.threads ? BASE_OK : lane_add_thread(l, err);
+    pthread_mutex_unlock(&l->mutex);
+    return rc;
 }
 
-void node_executor_start_threads(struct base_executor *e)
+int node_executor_start_for_store(struct base_executor *e, struct base_err *err)
 {
-    start_threads(executor_of(e), true);
+    int rc = node_executor_start(e, BASE_LANE_SYNC, err);
+    if (rc == BASE_OK)
+        rc = node_executor_start(e, BASE_LANE_FLUSH, err);
+    return rc == BASE_OK ? node_executor_start(e, BASE_LANE_COMPACT, err) : rc;
 }
 
 void node_executor_set_threads_max(struct base_executor *e, enum base_lane lane, unsigned count)
@@ -250,8 +256,8 @@ static void executor_post(struct base_executor *e, struct base_job *job)
     schedule_job(lane, job);
     lane->stats.pending++;
     pthread_cond_signal(&lane->work);
+    lane_grow(lane);
     pthread_mutex_unlock(&lane->mutex);
-    start_threads(executor_of(e), false);
 }
 
 static bool executor_withdraw(struct base_executor *e, struct base_job *job)
@@ -281,7 +287,6 @@ static bool executor_stopping(struct base_executor *e)
 static void executor_wait(struct base_executor *e, uint64_t timeout_ns)
 {
     struct executor *executor = executor_of(e);
-    start_threads(executor, false);
     struct timespec until = timespec_at(add_saturating(mono_ns(), timeout_ns));
     pthread_mutex_lock(&executor->done_mutex);
     uint64_t count = executor->done_count;

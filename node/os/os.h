@@ -34,9 +34,10 @@ struct base_clock *node_real_clock(void);
 struct base_random *node_real_random(void);
 
 /* Starts a thread with all signals blocked, because signals belong to the host application. `name`,
- * of at most 15 bytes, appears in `top -H` and debuggers. Returns 0 or an errno value. */
-int nodei_thread_start(pthread_t *thread, const char *name, size_t stack_size,
-                       void *(*run)(void *ctx), void *ctx);
+ * of at most 15 bytes, appears in `top -H` and debuggers. On failure, returns LIMIT with a message
+ * that names the cause and the remedy. */
+BASE_MUST int nodei_thread_start(pthread_t *thread, const char *name, size_t stack_size,
+                                 void *(*run)(void *ctx), void *ctx, struct base_err *err);
 
 /* Sets the calling thread's nice value, which is per thread on Linux, to that of the main thread
  * plus `by`. Failures are ignored, because they affect only latency. */
@@ -58,9 +59,12 @@ BASE_MUST int node_executor_open(struct base_executor **out, struct base_err *er
  * in queue order and then delayed ones. All posting must have stopped beforehand, so close the
  * store first. Do not call it from a step. */
 void node_executor_close(struct base_executor *executor);
-/* Starts one thread for each lane now, so that no job can be stranded by a later limit on threads
- * or memory. */
-void node_executor_start_threads(struct base_executor *executor);
+/* Starts the first thread of the lane, unless it has one. Posting cannot report a failure, so call
+ * this first: a job would otherwise be stranded if the process may start no more threads. */
+BASE_MUST int node_executor_start(struct base_executor *executor, enum base_lane lane,
+                                  struct base_err *err);
+/* Calls node_executor_start() for each lane that a store uses. */
+BASE_MUST int node_executor_start_for_store(struct base_executor *executor, struct base_err *err);
 #define NODE_LANE_THREADS_MAX 64
 /* Lets up to `count` (1 to NODE_LANE_THREADS_MAX) jobs of the lane run their steps at once. Call it
  * before posting a job to the lane. */
@@ -132,13 +136,7 @@ bool nodei_dirlock_is_remote(const char *dir);
 bool nodei_dirlock_heartbeat(int fd);
 #define NODEI_DIRLOCK_HEARTBEAT_MS 1000
 #define NODEI_DIRLOCK_MISSED_HEARTBEATS_MAX 4
-void nodei_dirlock_release(int fd);         /* unlocks and closes; for the owner */
-void nodei_dirlock_close_inherited(int fd); /* closes a forked child's copy without unlocking */
-/* A fork() waits between these two calls. A thread makes them around opening a descriptor and
- * storing it in its node, so that a child never inherits one that it cannot find and close. The
- * fork handlers make them too, the second one in both processes. */
-void nodei_block_forks(void);
-void nodei_unblock_forks(void);
+void nodei_dirlock_release(int fd); /* unlocks and closes; for the owner */
 /* Writes the text that identifies this boot of the kernel, or "unknown" and returns false. */
 #define NODEI_BOOT_ID_SIZE 40
 bool nodei_read_boot_id(char out[NODEI_BOOT_ID_SIZE]);

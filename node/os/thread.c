@@ -3,13 +3,17 @@
 #include <pthread.h>
 #include <sched.h>
 #include <signal.h>
+#include <string.h>
 #include <sys/resource.h>
 #include <unistd.h>
 
+#include "base/err.h"
+#include "node/client.h"
 #include "node/os/os.h"
 
-int nodei_thread_start(pthread_t *thread, const char *name, size_t stack_size,
-                       void *(*run)(void *ctx), void *ctx)
+/* Returns 0 or an errno value. */
+static int create_thread(pthread_t *thread, const char *name, size_t stack_size,
+                         void *(*run)(void *ctx), void *ctx)
 {
     pthread_attr_t attr;
     sigset_t all, before;
@@ -25,6 +29,22 @@ int nodei_thread_start(pthread_t *thread, const char *name, size_t stack_size,
     pthread_sigmask(SIG_SETMASK, &before, NULL);
     pthread_attr_destroy(&attr);
     return errnum;
+}
+
+int node_report_thread_failure(const char *name, int errnum, struct base_err *err)
+{
+    char text[128];
+    return base_err_set(err, BASE_E_LIMIT,
+                        "cannot start thread %s: %s; raise the limit on threads (ulimit -u, "
+                        "TasksMax, pids.max) or on memory (ulimit -v)",
+                        name, strerror_r(errnum, text, sizeof text));
+}
+
+int nodei_thread_start(pthread_t *thread, const char *name, size_t stack_size,
+                       void *(*run)(void *ctx), void *ctx, struct base_err *err)
+{
+    const int errnum = create_thread(thread, name, stack_size, run, ctx);
+    return errnum == 0 ? BASE_OK : node_report_thread_failure(name, errnum, err);
 }
 
 unsigned nodei_count_cpus(void)

@@ -14,6 +14,7 @@
 #include "node/client.h"
 #include "node/cluster/cluster.h"
 #include "node/core/core.h"
+#include "node/os/os.h"
 #include "node/query/administer.h"
 #include "node/query/authorizer.h"
 #include "node/query/guardrails.h"
@@ -233,6 +234,8 @@ static int run_role_statement(struct node_session *session, struct cql_admin *ad
             "role statements cannot run in the SQL console or in a process that has only opened a "
             "data directory: send them to a node with a CQL client, such as ringlet shell");
     int rc = nodei_cluster_wait(node, session, &admin->err);
+    if (rc == BASE_OK) /* the statement may hash a password */
+        rc = node_executor_start(node->executor, BASE_LANE_AUTH, &admin->err);
     if (rc != BASE_OK)
         return rc;
     struct roles_call call = {.task.run = roles_start, .admin = admin};
@@ -475,7 +478,7 @@ int node_query_run(struct node_query *query, const struct cql_value *values, siz
 {
     struct cql_exec *exec = &query->exec;
     *result = NULL;
-    int rc = nodei_check_usable(query->client.session->node, err);
+    int rc = nodei_begin_request(query->client.session, err);
     if (rc == BASE_OK && is_write(query))
         rc = node_prepare_write(query->client.session, err);
     if (rc != BASE_OK)

@@ -223,7 +223,7 @@ int node_create_table(struct node_session *session, struct base_slice keyspace,
     struct definition d = {keyspace.len ? keyspace : base_slice_str(session->keyspace), name,
                            definitions, with, false};
     *attached = false;
-    int rc = nodei_check_usable(session->node, err);
+    int rc = nodei_begin_request(session, err);
     if (rc == BASE_OK)
         rc = nodei_run_ddl(session, analyze_create_or_attach, &d, err);
     *attached = rc == BASE_OK && d.attached;

@@ -214,7 +214,7 @@ int node_create_owned_table(struct node_session *session, struct base_uuid id, c
                             struct base_slice with, struct base_err *err)
 {
     struct request request = {id, owner, name, definitions, with};
-    const int rc = nodei_check_usable(session->node, err);
+    const int rc = nodei_begin_request(session, err);
     return rc == BASE_OK ? nodei_run_ddl(session, analyze_create, &request, err) : rc;
 }
 

@@ -40,6 +40,7 @@ struct page {
 
 struct node_scan {
     struct node *node;
+    unsigned age;                 /* node->age when opened; detects a fork */
     struct node_session *session; /* the caller's, checked for interrupts */
     struct node_scan_options options;
     struct base_buf text; /* the statement for one range */
@@ -227,7 +228,7 @@ static void page_free(struct page *page)
 
 void node_scan_free(struct node_scan *scan)
 {
-    if (!scan || node_is_forked(scan->node))
+    if (!scan || scan->age != scan->node->age)
         return; /* the workers exist only in the parent process */
     atomic_store(&scan->stopped, true);
     pthread_mutex_lock(&scan->mutex);
@@ -300,6 +301,21 @@ static int prepare(struct node_scan *scan, struct base_err *err)
     return rc;
 }
 
+/* Fewer workers suffice if there are no resources for all of them. */
+static int start_workers(struct node_scan *scan, struct base_err *err)
+{
+    int rc = BASE_OK;
+    pthread_mutex_lock(&scan->mutex);
+    while (rc == BASE_OK && scan->thread_count < scan->options.jobs) {
+        rc = nodei_thread_start(&scan->threads[scan->thread_count], "ringlet-scan", STACK_SIZE,
+                                run_worker, scan, scan->thread_count ? NULL : err);
+        scan->thread_count += rc == BASE_OK;
+    }
+    scan->worker_count = scan->thread_count;
+    pthread_mutex_unlock(&scan->mutex);
+    return scan->thread_count ? BASE_OK : rc;
+}
+
 int node_scan_open(struct node_session *session, const struct node_scan_options *options,
                    struct node_scan **out, struct base_err *err)
 {
@@ -308,6 +324,7 @@ int node_scan_open(struct node_session *session, const struct node_scan_options 
     if (!scan)
         return base_err_no_memory(err, "scan");
     scan->node = node_session_node(session);
+    scan->age = scan->node->age;
     scan->session = session;
     scan->options = *options;
     scan->last = &scan->first;
@@ -319,17 +336,8 @@ int node_scan_open(struct node_session *session, const struct node_scan_options 
                  ? prepare(scan, err)
                  : base_err_set(err, BASE_E_INVALID, "jobs must be between 1 and %d",
                                 NODE_SCAN_JOBS_MAX);
-    while (rc == BASE_OK && scan->thread_count < options->jobs) {
-        pthread_mutex_lock(&scan->mutex);
-        scan->worker_count++;
-        pthread_mutex_unlock(&scan->mutex);
-        if (nodei_thread_start(&scan->threads[scan->thread_count], "ringlet-scan", STACK_SIZE,
-                               run_worker, scan) != 0) {
-            rc = base_err_no_memory(err, "thread");
-            break;
-        }
-        scan->thread_count++;
-    }
+    if (rc == BASE_OK)
+        rc = start_workers(scan, err);
     if (rc == BASE_OK)
         *out = scan;
     else
@@ -373,7 +381,7 @@ int node_scan_next(struct node_scan *scan, struct base_slice *row, double *done,
                    struct base_err *err)
 {
     *row = (struct base_slice){0};
-    if (node_is_forked(scan->node))
+    if (scan->age != scan->node->age)
         return base_err_set(err, BASE_E_CLOSED,
                             "this statement began before the process was forked: run it again");
     int rc = base_reader_left(&scan->rows) ? BASE_OK : take_page(scan, err);

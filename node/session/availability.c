@@ -60,6 +60,9 @@ int node_refresh_schema(struct node_session *session, bool force, struct base_er
 {
     struct node *node = session->node;
     const struct nodei_backend *backend = node->backend;
+    const int rc = nodei_begin_request(session, err);
+    if (rc != BASE_OK)
+        return rc;
     if (backend && backend->refresh_schema)
         return backend->refresh_schema(node, session, force, err);
     if (backend != &nodei_backend_cluster || nodei_cluster_is_on_loop(node->cluster))

@@ -173,7 +173,7 @@ int node_read_open(struct node_session *session, const struct base_table *table,
                    struct base_err *err)
 {
     struct node_read *read = *read_io;
-    int rc = nodei_check_usable(session->node, err);
+    int rc = nodei_begin_request(session, err);
     if (rc == BASE_OK)
         rc = nodei_check_consistency(consistency, false, err);
     if (rc != BASE_OK)

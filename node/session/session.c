@@ -51,7 +51,7 @@ void node_session_free(struct node_session *session)
 
 int node_wait_ready(struct node_session *session, struct base_err *err)
 {
-    int rc = nodei_check_usable(session->node, err);
+    int rc = nodei_begin_request(session, err);
     if (rc == BASE_OK)
         rc = session->node->backend->wait(session->node, session, err);
     return rc == BASE_OK ? node_refresh_schema(session, false, err) : rc;

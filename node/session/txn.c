@@ -322,7 +322,7 @@ int node_write(struct node_session *session, const struct base_table *table,
                const struct base_write *spec, struct base_buf *current, struct base_err *err)
 {
     BASE_ASSERT(spec->mutation_count > 0 && spec->mutations.len > 0);
-    int rc = nodei_check_usable(session->node, err);
+    int rc = nodei_begin_request(session, err);
     if (rc == BASE_OK)
         rc = nodei_check_not_aborted(session, err);
     if (rc == BASE_OK && table->view)
@@ -368,7 +368,7 @@ int nodei_transact(struct node_session *session, struct base_transaction *spec,
 int nodei_transact_now(struct node_session *session, struct base_transaction *spec,
                        struct base_err *err)
 {
-    int rc = nodei_check_usable(session->node, err);
+    int rc = nodei_begin_request(session, err);
     while (rc == BASE_OK) {
         const struct nodei_backend *backend = session->node->backend;
         rc = backend->wait(session->node, session, err);
@@ -390,7 +390,7 @@ int nodei_transact_now(struct node_session *session, struct base_transaction *sp
 
 int node_txn_begin(struct node_session *session, struct base_err *err)
 {
-    int rc = nodei_check_usable(session->node, err);
+    int rc = nodei_begin_request(session, err);
     if (rc == BASE_OK)
         session->txn.open = true;
     return rc;
@@ -460,7 +460,7 @@ void node_txn_rollback_to(struct node_session *session, int level)
 
 int node_txn_apply(struct node_session *session, struct base_err *err)
 {
-    int rc = nodei_check_usable(session->node, err);
+    int rc = nodei_begin_request(session, err);
     bool has_writes = session->txn.count > 0;
     if (rc == BASE_OK)
         rc = nodei_check_not_aborted(session, err);

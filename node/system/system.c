@@ -124,14 +124,16 @@ static struct base_schema *make_schema(void)
 
 const struct base_schema *nodei_system_schema(void)
 {
-    static pthread_mutex_t mutex = PTHREAD_MUTEX_INITIALIZER;
-    static struct base_schema *schema;
-    pthread_mutex_lock(&mutex);
-    if (!schema)
-        schema = make_schema();
-    const struct base_schema *made = schema;
-    pthread_mutex_unlock(&mutex);
-    return made;
+    /* There is no mutex, because a forked child could inherit it locked. */
+    static _Atomic(struct base_schema *) schema;
+    struct base_schema *known = atomic_load(&schema);
+    if (known)
+        return known;
+    struct base_schema *made = make_schema();
+    if (!made || atomic_compare_exchange_strong(&schema, &known, made))
+        return made;
+    base_schema_release(made); /* another thread was faster */
+    return known;
 }
 
 static const struct nodei_system_table *find_definition(const struct base_table *table)

@@ -161,12 +161,14 @@ static void *run_worker(void *ctx)
     return NULL;
 }
 
-static int start_worker(struct serveri_api *api)
+/* Starts another worker. A failure is an error only if there is none yet. */
+static int start_worker(struct serveri_api *api, struct base_err *err)
 {
-    int errnum = nodei_thread_start(&api->workers[api->worker_count], "ringlet-api",
-                                    WORKER_STACK_SIZE, run_worker, api);
-    api->worker_count += errnum == 0;
-    return errnum;
+    const int rc =
+        nodei_thread_start(&api->workers[api->worker_count], "ringlet-api", WORKER_STACK_SIZE,
+                           run_worker, api, api->worker_count ? NULL : err);
+    api->worker_count += rc == BASE_OK;
+    return api->worker_count ? BASE_OK : rc;
 }
 
 /* Queues the command, and starts another worker if too few are idle. Fails if the node is stopping,
@@ -180,10 +182,10 @@ static int queue_command(struct serveri_api *api, struct command *command, struc
     } else if (api->queued >= COMMANDS_MAX) {
         rc = base_err_set(err, BASE_E_OVERLOADED,
                           "too many queued commands (limit %d); try again later", COMMANDS_MAX);
-    } else if (api->idle_workers <= api->queued && api->worker_count < WORKERS_MAX &&
-               (errno = start_worker(api)) != 0 && api->worker_count == 0) {
-        rc = base_err_set(err, BASE_E_NOMEM, "start the command thread: %s", strerror(errno));
-    } else {
+    } else if (api->idle_workers <= api->queued && api->worker_count < WORKERS_MAX) {
+        rc = start_worker(api, err);
+    }
+    if (rc == BASE_OK) {
         *api->queue_end = command;
         api->queue_end = &command->next;
         api->queued++;

@@ -4,6 +4,7 @@ EXTRA_DIST += \
 	tests/linearizability/bank.go \
 	tests/linearizability/check.go \
 	tests/linearizability/check_test.go \
+	tests/linearizability/forked.py \
 	tests/linearizability/go.mod \
 	tests/linearizability/go.sum \
 	tests/linearizability/history.go \

@@ -190,7 +190,5 @@ void toolsi_init_monotonic_cond(pthread_cond_t *cond)
 
 int toolsi_start_thread(pthread_t *thread, void *(*run)(void *ctx), void *ctx, struct base_err *err)
 {
-    const int errnum = nodei_thread_start(thread, "ringlet-backup", 2 << 20, run, ctx);
-    return errnum == 0 ? BASE_OK
-                       : base_err_set(err, BASE_E_NOMEM, "start a thread: %s", strerror(errnum));
+    return nodei_thread_start(thread, "ringlet-backup", 2 << 20, run, ctx, err);
 }

@@ -206,7 +206,7 @@ static int run_jobs(struct fetcher *f)
     f->next_job = 0;
     while (thread_count < BASE_COUNT(threads) &&
            nodei_thread_start(&threads[thread_count], "ringlet-fetch", WORKER_STACK_SIZE,
-                              run_worker, f) == 0)
+                              run_worker, f, NULL) == BASE_OK)
         thread_count++;
     run_worker(f);
     while (thread_count > 0)

@@ -97,7 +97,8 @@ static int open_store(const struct tools_restore *r, const char *dir, bool is_re
     options.cache_size_max = CACHE_SIZE;
     options.compaction_rate_bytes_s = 0;
     options.read_only = is_read_only;
-    return lsm_open(&options, out, err);
+    const int rc = is_read_only ? BASE_OK : node_executor_start_for_store(r->executor, err);
+    return rc == BASE_OK ? lsm_open(&options, out, err) : rc;
 }
 
 /* Opens the store of a node. A copy has its rows already, so it reads only the internal tables. */

@@ -148,7 +148,7 @@ START_TEST(copies_of_the_descriptor)
     int fd, second;
     ck_assert_int_eq(nodei_dirlock_acquire(dir, false, &fd, &err), 0);
     int copy = dup(fd); /* like the copy that a forked child inherits */
-    nodei_dirlock_close_inherited(dup(fd));
+    close(dup(fd));
     ck_assert_int_eq(nodei_dirlock_acquire(dir, false, &second, &err), BASE_E_BUSY);
     nodei_dirlock_release(fd); /* although the copy is open */
     ck_assert_int_eq(nodei_dirlock_acquire(dir, false, &second, &err), 0);
