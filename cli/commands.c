@@ -312,6 +312,7 @@ static const struct {
           {"-j, --jobs N", "Copy N parts concurrently, from 1 to 64 (default 4)"},
           {"--consistency LEVEL",
            "Read and write at this consistency level (default LOCAL_QUORUM)"},
+          {"--keep-timestamps", "Accept write times that are ahead of the clock of TO"},
           {"--no-check", "Skip the comparison; cannot be combined with --follow"},
           {"--from-secret FILE", "Read the password or cluster secret for FROM from FILE"},
           {"--to-secret FILE", "Read the password or cluster secret for TO from FILE"}),
@@ -398,7 +399,8 @@ static const struct {
           {"--backup ID", "Restore this backup (default: the newest)"},
           {"--as NAME", "Restore the only named table as [KEYSPACE.]TABLE, or the only named "
                         "keyspace as KEYSPACE"},
-          {"--overwrite", "Replace the tables and roles that TARGET already has"},
+          {"--overwrite", "Replace the tables and roles of TARGET once all rows are loaded"},
+          {"--keep-timestamps", "Keep write times that are ahead of the clock of TARGET"},
           {"--work-dir DIR", "Keep the fetched files below DIR (default $TMPDIR or /var/tmp)"},
           THROTTLE_FLAG, JSON_FLAG),
       .examples = "ringlet restore /var/backups/app restored.db-ringlet\n"

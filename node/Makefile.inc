@@ -65,6 +65,7 @@ libnode_la_SOURCES = \
 	node/backup/import.c \
 	node/backup/load.c \
 	node/backup/load.h \
+	node/backup/load_tables.c \
 	node/backup/snapshot_files.c \
 	node/backup/snapshot_files.h \
 	node/backup/snapshots.c \

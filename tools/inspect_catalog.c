@@ -193,6 +193,7 @@ static int put_change(struct toolsi_inspect *in, struct base_arena *arena,
         [BASE_CHANGE_TABLE_DROP] = "drop_table",
         [BASE_CHANGE_TABLE_TRUNCATE] = "truncate",
         [BASE_CHANGE_TOPOLOGY] = "topology",
+        [BASE_CHANGE_TABLES_REPLACE] = "replace_tables",
     };
     struct toolsi_line *line = &in->rows.line;
     toolsi_line_str(line, "change", kinds[change->kind]);
@@ -200,6 +201,10 @@ static int put_change(struct toolsi_inspect *in, struct base_arena *arena,
         toolsi_line_uuid(line, "proposal", change->proposal);
     if (change->kind == BASE_CHANGE_TOPOLOGY)
         return put_topology(in, arena, change->topology);
+    if (change->kind == BASE_CHANGE_TABLES_REPLACE) {
+        toolsi_line_u64(line, "parts", change->part_count);
+        return BASE_OK;
+    }
     toolsi_line_text(line, "keyspace", change->keyspace);
     if (change->name.len)
         toolsi_line_text(line, "name", change->name);

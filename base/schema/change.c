@@ -9,7 +9,7 @@
  * 2. An altered table keeps its id, its primary key (except for names), and the id, kind and type
  *    of every column. A removed column is recorded as dropped. Stored rows depend on all of this.
  *    Likewise, index ids are never reused. An ALTER under an unused name renames the table that has
- *    its id. Only a standalone store makes such a change (docs/decisions/0057).
+ *    its id (docs/decisions/0057). A cluster makes such a change only within TABLES_REPLACE.
  * 3. Materialized views inherit column renames and truncation from their base table, and SELECT *
  *    views inherit new columns. Neither a table with views nor its columns can be dropped. Only the
  *    options of a view can be altered.
@@ -20,7 +20,8 @@
 #include "base/type/type.h"
 
 struct apply {
-    const struct base_change *change;
+    const struct base_change *change; /* or the current part of a TABLES_REPLACE */
+    bool has_parts;
     struct base_arena scratch; /* holds the draft's arrays */
     struct base_keyspace *keyspaces;
     size_t keyspace_count;
@@ -299,7 +300,8 @@ static int check_table_change(struct apply *a, const struct base_table *old)
         return base_err_set(a->err, BASE_E_STALE,
                             "table " NAME_FMT " was dropped and recreated concurrently",
                             NAME_ARG(a));
-    if (c->kind == BASE_CHANGE_TABLE_DROP && old->view_count)
+    /* Earlier parts may have dropped the views. If one remains, building the snapshot fails. */
+    if (c->kind == BASE_CHANGE_TABLE_DROP && old->view_count && !a->has_parts)
         return base_err_set(a->err, BASE_E_INVALID,
                             "Cannot drop a table when materialized views still depend on it "
                             "(%.*s%s)",
@@ -400,6 +402,10 @@ bool base_schema_truncated_since(const struct base_schema *schema, uint64_t epoc
 static int apply_kind(struct apply *a)
 {
     const struct base_change *c = a->change;
+    bool found;
+    const size_t at =
+        basei_keyspace_lower_bound(a->keyspaces, a->keyspace_count, c->keyspace, &found);
+    a->keyspace = found ? &a->keyspaces[at] : NULL;
     if (c->kind == BASE_CHANGE_TOPOLOGY)
         return BASE_OK;
     if (c->kind == BASE_CHANGE_KEYSPACE_CREATE && a->keyspace)
@@ -423,7 +429,8 @@ static int apply_kind(struct apply *a)
     case BASE_CHANGE_TABLE_TRUNCATE:
         return apply_table(a);
     case BASE_CHANGE_TOPOLOGY:
-        return BASE_OK;
+    case BASE_CHANGE_TABLES_REPLACE:
+        break;
     }
     return base_err_set(a->err, BASE_E_INVALID, "unknown kind of schema change: %d", (int)c->kind);
 }
@@ -439,16 +446,12 @@ int base_schema_apply(const struct base_schema *schema, const struct base_change
             (unsigned long long)change->expected_epoch, (unsigned long long)schema->epoch);
     struct apply a = {.change = change, .keyspace_count = schema->keyspace_count, .err = err};
     base_arena_init(&a.scratch);
-    int rc = BASE_OK;
+    a.has_parts = change->kind == BASE_CHANGE_TABLES_REPLACE;
     a.keyspaces =
         edit_array(&a, schema->keyspaces, a.keyspace_count, sizeof *a.keyspaces, 0, EDIT_NONE);
-    if (!a.keyspaces) {
-        rc = no_memory(&a);
-    } else {
-        bool found;
-        size_t at =
-            basei_keyspace_lower_bound(a.keyspaces, a.keyspace_count, change->keyspace, &found);
-        a.keyspace = found ? &a.keyspaces[at] : NULL;
+    int rc = a.keyspaces ? BASE_OK : no_memory(&a);
+    for (size_t i = 0; rc == BASE_OK && i < (a.has_parts ? change->part_count : 1); i++) {
+        a.change = a.has_parts ? &change->parts[i] : change;
         rc = apply_kind(&a);
     }
     if (rc == BASE_OK) {

@@ -241,6 +241,21 @@ static void put_keyspace_options(struct writer *w, const struct base_keyspace *k
     put_options(w, &ks->replication);
 }
 
+static void put_parts(struct writer *w, const struct base_change *change)
+{
+    struct base_buf part;
+    base_buf_init(&part, SIZE_MAX / 2);
+    if (w->rc == BASE_OK && change->part_count > BASE_CHANGE_PARTS_MAX)
+        w->rc = BASE_E_LIMIT;
+    put_varint(w, change->part_count);
+    for (size_t i = 0; w->rc == BASE_OK && i < change->part_count; i++) {
+        base_buf_reset(&part);
+        w->rc = base_change_encode(&change->parts[i], &part);
+        put_bytes(w, base_buf_view(&part));
+    }
+    base_buf_fini(&part);
+}
+
 int base_change_encode(const struct base_change *change, struct base_buf *out)
 {
     size_t start = out->len;
@@ -280,6 +295,9 @@ int base_change_encode(const struct base_change *change, struct base_buf *out)
         break;
     case BASE_CHANGE_TOPOLOGY:
         put_bytes(&w, change->topology);
+        break;
+    case BASE_CHANGE_TABLES_REPLACE:
+        put_parts(&w, change);
         break;
     case BASE_CHANGE_KEYSPACE_DROP:
     case BASE_CHANGE_TYPE_DROP:
@@ -677,6 +695,28 @@ static void get_keyspace_options(struct decoder *d, struct base_keyspace *ks)
     ks->replication = get_options(d);
 }
 
+static int decode_change(struct base_arena *arena, struct base_slice bytes, bool is_part,
+                         struct base_change *out, struct base_err *err);
+
+static void get_parts(struct decoder *d, struct base_change *c)
+{
+    const uint64_t count = get_varint(d);
+    if (count > BASE_CHANGE_PARTS_MAX || count > base_reader_left(&d->in)) {
+        fail(d, BASE_E_CORRUPT);
+        return;
+    }
+    struct base_change *parts = base_arena_alloc(d->arena, ((size_t)count + 1) * sizeof *parts);
+    if (!parts)
+        fail(d, BASE_E_NOMEM);
+    for (size_t i = 0; d->rc == BASE_OK && i < count; i++) {
+        const struct base_slice bytes = get_bytes(d);
+        if (d->rc == BASE_OK)
+            d->rc = decode_change(d->arena, bytes, true, &parts[i], NULL);
+    }
+    c->parts = parts;
+    c->part_count = (size_t)count;
+}
+
 static void get_change_body(struct decoder *d, struct base_change *c)
 {
     switch (c->kind) {
@@ -710,15 +750,18 @@ static void get_change_body(struct decoder *d, struct base_change *c)
     case BASE_CHANGE_TOPOLOGY:
         c->topology = get_bytes(d);
         return;
+    case BASE_CHANGE_TABLES_REPLACE:
+        get_parts(d, c);
+        return;
     case BASE_CHANGE_KEYSPACE_DROP:
     case BASE_CHANGE_TYPE_DROP:
         return;
     }
-    fail(d, c->kind > BASE_CHANGE_TOPOLOGY ? BASE_E_VERSION : BASE_E_CORRUPT);
+    fail(d, c->kind > BASE_CHANGE_TABLES_REPLACE ? BASE_E_VERSION : BASE_E_CORRUPT);
 }
 
-int base_change_decode(struct base_arena *arena, struct base_slice bytes, struct base_change *out,
-                       struct base_err *err)
+static int decode_change(struct base_arena *arena, struct base_slice bytes, bool is_part,
+                         struct base_change *out, struct base_err *err)
 {
     struct decoder d = {.in = base_reader(bytes), .arena = arena};
     *out = (struct base_change){0};
@@ -739,6 +782,8 @@ int base_change_decode(struct base_arena *arena, struct base_slice bytes, struct
     c.expected_epoch = get_varint(&d);
     c.keyspace = get_bytes(&d);
     c.name = get_bytes(&d);
+    if (is_part && c.kind != BASE_CHANGE_TABLE_ALTER && c.kind != BASE_CHANGE_TABLE_DROP)
+        fail(&d, BASE_E_CORRUPT);
     if (d.rc == BASE_OK)
         get_change_body(&d, &c);
     if (d.rc == BASE_OK && d.format != (c.table_new ? format_of_table(c.table_new) : FORMAT_PLAIN))
@@ -752,6 +797,12 @@ int base_change_decode(struct base_arena *arena, struct base_slice bytes, struct
     if (rc == BASE_OK)
         *out = c;
     return rc;
+}
+
+int base_change_decode(struct base_arena *arena, struct base_slice bytes, struct base_change *out,
+                       struct base_err *err)
+{
+    return decode_change(arena, bytes, false, out, err);
 }
 
 static void get_keyspace(struct decoder *d, struct base_keyspace *ks)

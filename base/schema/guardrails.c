@@ -3,6 +3,9 @@
 
 static bool removes_table_data(const struct base_schema *schema, const struct base_change *change)
 {
+    /* This also holds without parts, so that a restore can ask before it loads any row. */
+    if (change->kind == BASE_CHANGE_TABLES_REPLACE)
+        return true;
     if (change->kind != BASE_CHANGE_TABLE_DROP && change->kind != BASE_CHANGE_TABLE_TRUNCATE)
         return false;
     const struct base_table *table = base_schema_table_by_id(schema, change->table_id);

@@ -320,7 +320,10 @@ enum base_change_kind {
     BASE_CHANGE_TABLE_DROP = 9,
     BASE_CHANGE_TABLE_TRUNCATE = 10,
     BASE_CHANGE_TOPOLOGY = 11, /* membership or tokens; only the schema's epoch advances */
+    /* Drops and alters several tables and views at once, so that others can take their names. */
+    BASE_CHANGE_TABLES_REPLACE = 12,
 };
+#define BASE_CHANGE_PARTS_MAX 16384
 struct base_change {
     enum base_change_kind kind;
     /* The epoch that the change is based on. At any other epoch it is rejected with STALE. */
@@ -336,6 +339,10 @@ struct base_change {
      * of the log entry; it follows from the versions of the members (repl_change_set_features). */
     bool records_epoch;
     struct base_slice topology; /* TOPOLOGY: an encoded ring_change (ring/members.h) */
+    /* TABLES_REPLACE: up to BASE_CHANGE_PARTS_MAX changes of the kinds TABLE_DROP and TABLE_ALTER,
+     * which apply in order, and all or none. Their own expected_epoch is ignored. */
+    const struct base_change *parts;
+    size_t part_count;
     /* Distinguishes identical changes from different proposers. Zero on a standalone node. */
     struct base_uuid proposal;
 };

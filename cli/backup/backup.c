@@ -111,10 +111,13 @@ static int verify_backups(const struct cli_backup_request *request, struct tools
         .report = report_problem, .ctx = &out, .meter = &progress.meter};
     base_json_key(json, "problems");
     base_json_open_array(json);
+    struct tools_backup_lock *lock;
+    int rc = cli_backup_lock_for_reading(dest, &lock, err);
     cli_progress_begin(&progress, "verifying", 0, request->bytes_per_s);
-    const int rc =
-        tools_backup_verify(dest, request->id_count ? request->ids[0] : NULL, &verify, err);
+    if (rc == BASE_OK)
+        rc = tools_backup_verify(dest, request->id_count ? request->ids[0] : NULL, &verify, err);
     cli_progress_end(&progress);
+    tools_backup_lock_release(lock);
     base_json_close_array(json);
     if (rc != BASE_OK)
         return rc;

@@ -8,7 +8,7 @@
 #include "base/json.h"
 #include "cli/core/command.h"
 #include "node/client.h"
-#include "tools/backup/backup.h"
+#include "tools/backup/write.h"
 
 /* Cancellation (progress.c). */
 
@@ -55,7 +55,15 @@ const char *cli_backup_format_time(int64_t time_us, char text[32]);
 /* Prints the finished document of `json` as a line on stdout, and frees the writer's buffer. */
 BASE_MUST int cli_backup_print_json(struct base_json_writer *json, struct base_err *err);
 
-/* The SOURCE of a backup or the TARGET of a restore (store.c). */
+/* DEST, and the SOURCE of a backup or the TARGET of a restore (store.c). */
+
+/* Locks the repository, and waits while a prune is running. */
+BASE_MUST int cli_backup_lock(struct tools_objects *dest, enum tools_backup_lock_kind kind,
+                              struct tools_backup_lock **out, struct base_err *err);
+/* Keeps prune from running while the command reads. If the lock cannot be written, as with
+ * read-only credentials, it prints a notice and sets *out to NULL. */
+BASE_MUST int cli_backup_lock_for_reading(struct tools_objects *dest,
+                                          struct tools_backup_lock **out, struct base_err *err);
 
 #define CLI_STORE_SUFFIX "-ringlet"
 

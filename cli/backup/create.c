@@ -13,7 +13,6 @@ enum {
     ATTEMPTS_MAX = 10,
     BACKOFF_FIRST_MS = 50,
     BACKOFF_MAX_MS = 4000,
-    LOCK_RETRY_MS = 500,
     HOLD_TIMEOUT_MS = 900, /* less than the time for which the other nodes hold their writes */
     HOLD_TIMEOUTS_MAX = 3, /* a node that is too slow this often is left out */
     PROBE_TIMEOUT_MS = 5000,
@@ -24,6 +23,7 @@ enum {
 struct job {
     const struct cli_store *store;
     struct cli_source *source;
+    struct tools_objects *dest;
     struct cli_member *members;
     size_t member_count;
     struct tools_backup *backup;
@@ -139,7 +139,7 @@ static int try_checkpoints(struct job *job, struct base_err *err)
 static int begin_backup(struct job *job, struct base_err *err)
 {
     tools_backup_free(job->backup);
-    return tools_backup_new(cli_source_get_name(job->source), &job->backup, err);
+    return tools_backup_new(job->dest, cli_source_get_name(job->source), &job->backup, err);
 }
 
 static int take_checkpoints(struct job *job, struct base_err *err)
@@ -188,11 +188,27 @@ static void warn_of_member(struct job *job, const struct cli_member *m)
     warn(job, text);
 }
 
+/* Tells the members the time of the backup, which their own clocks might misstate. Returns false if
+ * one has refused the step, as release 0.3.0 does. */
+static bool record_time(struct job *job)
+{
+    char seconds[24];
+    snprintf(seconds, sizeof seconds, "%lld", (long long)(job->backup->taken_us / 1000000));
+    const struct cli_source_command record = {.name = "checkpoint",
+                                              .args = {"record", seconds},
+                                              .timeout_ms = 2 * PROBE_TIMEOUT_MS,
+                                              .ignores_cancellation = true};
+    bool is_recorded = cli_source_run(job->source, &record, NULL) == BASE_OK;
+    for (const struct cli_member *m = job->members; m < job->members + job->member_count; m++)
+        is_recorded &= m->is_left_out || (m->rc != BASE_E_SYNTAX && m->rc != BASE_E_INVALID);
+    return is_recorded;
+}
+
 static void end_checkpoints(struct job *job, bool is_backed_up)
 {
     const struct cli_source_command end = {
         .name = "checkpoint",
-        .args = {"end", job->backup->id, is_backed_up ? "--backed-up" : NULL},
+        .args = {"end", job->backup->id, is_backed_up && !record_time(job) ? "--backed-up" : NULL},
         .timeout_ms = 2 * PROBE_TIMEOUT_MS,
         .ignores_cancellation = true};
     /* A member that was left out because of a corrupt file or a full disk still responds. Its
@@ -250,31 +266,14 @@ static void drop_member(void *ctx, const struct tools_backup_node *node,
     }
 }
 
-static int lock_destination(struct tools_objects *dest, struct tools_backup_lock **lock,
-                            struct base_err *err)
-{
-    struct base_err cause = {0};
-    for (bool is_first = true;; is_first = false) {
-        int rc = tools_backup_lock_acquire(dest, TOOLS_BACKUP_LOCK_CREATE, lock, &cause);
-        if (rc == BASE_E_BUSY && is_first)
-            cli_backup_print_notice("waiting, because %s", cause.text);
-        if (rc != BASE_E_BUSY ||
-            (rc = cli_backup_sleep(LOCK_RETRY_MS * MILLISECOND_NS, &cause)) != BASE_OK) {
-            base_err_copy(err, &cause);
-            return rc;
-        }
-    }
-}
-
 static int write_backup(struct job *job, const struct cli_backup_request *request,
                         struct tools_backup_copy *copy, struct base_err *err)
 {
-    struct tools_objects *dest;
     struct tools_backup_lock *lock = NULL;
     struct cli_progress progress;
-    int rc = tools_objects_open(request->dest, true, cli_backup_check_cancelled, &dest, err);
+    int rc = tools_objects_open(request->dest, true, cli_backup_check_cancelled, &job->dest, err);
     if (rc == BASE_OK)
-        rc = lock_destination(dest, &lock, err);
+        rc = cli_backup_lock(job->dest, TOOLS_BACKUP_LOCK_CREATE, &lock, err);
     if (rc == BASE_OK)
         rc = take_checkpoints(job, err);
     if (rc == BASE_OK) {
@@ -284,7 +283,7 @@ static int write_backup(struct job *job, const struct cli_backup_request *reques
         cli_restore_warn_of_uncommitted(job->store, job->backup, warn, job);
         cli_progress_begin(&progress, "copying", 0, request->bytes_per_s);
         copy->meter = &progress.meter;
-        rc = tools_backup_write(dest, lock, job->backup, copy, err);
+        rc = tools_backup_write(job->dest, lock, job->backup, copy, err);
         copy->meter = NULL;
         cli_progress_end(&progress);
     }
@@ -296,7 +295,7 @@ static int write_backup(struct job *job, const struct cli_backup_request *reques
     if (job->backup)
         end_checkpoints(job, rc == BASE_OK);
     tools_backup_lock_release(lock);
-    tools_objects_close(dest);
+    tools_objects_close(job->dest);
     return rc;
 }
 

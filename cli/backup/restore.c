@@ -8,7 +8,6 @@
 #include <sys/resource.h>
 
 #include "base/change/event.h"
-#include "base/consistency.h"
 #include "base/row/merge.h"
 #include "cli/backup/backup.h"
 #include "cli/backup/restore_private.h"
@@ -22,13 +21,14 @@ struct request {
     char *const *names;
     size_t name_count;
     uint64_t bytes_per_s;
-    bool may_overwrite;
+    bool may_overwrite, keeps_timestamps;
 };
 
 struct restore {
     struct request request;
     struct cli_store target;
     struct tools_objects *dest;
+    struct tools_backup_lock *lock; /* NULL if DEST cannot be written */
     struct tools_backup *backup;
     struct cli_restore_selection selection;
     struct tools_restore *files;
@@ -37,6 +37,8 @@ struct restore {
     struct base_arena arena;
     struct base_json_writer json; /* in the array `warnings` while the restore runs */
     bool is_copy;
+    bool is_changed; /* the target has a part of the backup */
+    struct node_load_notes notes;
     uint64_t recovered_count, role_count;
 };
 
@@ -93,11 +95,27 @@ static bool count_rows(void *table, uint64_t rows, uint64_t bytes)
     return cli_backup_check_cancelled(NULL) == BASE_OK;
 }
 
+static void warn_of_timestamps(struct restore *r, const struct cli_restore_table *t)
+{
+    char text[256 + 2 * BASE_NAME_LEN_MAX];
+    snprintf(text, sizeof text,
+             "write times in " CLI_RESTORE_NAME_FMT
+             " were ahead of the clock and have been lowered "
+             "to it, so that UPDATE and DELETE take effect; if they were intended, restore again "
+             "with --keep-timestamps --overwrite",
+             CLI_RESTORE_NAME_ARG(t));
+    report_warning(r, text);
+}
+
 static int load_table(struct restore *r, struct cli_restore_table *t, struct base_err *err)
 {
     struct base_schema *schema = node_schema(node_session_node(r->session));
-    const struct node_load load = {t->from, base_schema_table(schema, t->keyspace, t->name),
-                                   BASE_CL_QUORUM, count_rows, t};
+    const struct node_load load = {.from = t->from,
+                                   .to = cli_restore_find_table(schema, &r->selection, t),
+                                   .lowers_timestamps = !r->is_copy && !r->request.keeps_timestamps,
+                                   .notes = &r->notes,
+                                   .progress = count_rows,
+                                   .ctx = t};
     struct base_source *source = NULL;
     int rc = load.to ? tools_restore_read(r->files, t->from,
                                           r->is_copy ? TOOLS_RESTORE_RECOVERED : TOOLS_RESTORE_ALL,
@@ -106,9 +124,13 @@ static int load_table(struct restore *r, struct cli_restore_table *t, struct bas
                                     "table " CLI_RESTORE_NAME_FMT " was dropped during the restore",
                                     CLI_RESTORE_NAME_ARG(t));
     if (rc == BASE_OK) {
+        t->loaded_id = load.to->id;
+        r->notes.has_lowered_timestamps = false;
         rc = node_load_source(r->session, &load, source, err);
         source->ops->close(source);
     }
+    if (rc == BASE_OK && r->notes.has_lowered_timestamps)
+        warn_of_timestamps(r, t);
     /* The store's advice is meant for an application, which can write less or consume its feed. */
     if (rc != BASE_OK && strstr(base_err_message(err, rc), BASE_CHANGE_LOGS_FULL_TEXT))
         base_err_set(err, rc,
@@ -141,15 +163,39 @@ static void close_target(struct restore *r)
 
 /* Copying. */
 
+static int open_copy(struct restore *r, struct base_err *err)
+{
+    struct cli_store staged;
+    const int rc = cli_store_parse(tools_restore_get_staged_dir(r->files), &staged, err);
+    return rc == BASE_OK ? cli_store_open(&staged, r->request.options, &r->session, err) : rc;
+}
+
+/* Refuses a copy whose rows later writes could not change. An embedded store continues after the
+ * timestamps that it has assigned, but the clients of a node use their own clocks. */
+static int check_copied_timestamps(struct restore *r, struct base_err *err)
+{
+    int64_t newest_us, now_us = node_wall_us();
+    int rc = tools_restore_find_newest_write(r->files, &newest_us, err);
+    if (rc == BASE_OK && newest_us > now_us && !r->backup->ring &&
+        (rc = open_copy(r, err)) == BASE_OK)
+        now_us = node_timestamp(node_session_node(r->session));
+    close_target(r);
+    if (rc != BASE_OK || newest_us <= now_us)
+        return rc;
+    return base_err_set(err, BASE_E_INVALID,
+                        "the backup has write times up to %" PRId64 " s ahead of the clock, so "
+                        "UPDATE and DELETE would not change those rows in a copy until then; name "
+                        "the keyspaces to load them with lowered write times, or accept that with "
+                        "--keep-timestamps",
+                        (newest_us - now_us) / 1000000 + 1);
+}
+
 /* Writes the recovered mutations to the staged store. The store of a cluster's only node would
  * otherwise lack them for as long as it is used as an embedded store. */
 static int complete_copy(struct restore *r, struct base_err *err)
 {
     const struct base_table *roles = r->selection.roles;
-    struct cli_store staged;
-    int rc = cli_store_parse(tools_restore_get_staged_dir(r->files), &staged, err);
-    if (rc == BASE_OK)
-        rc = cli_store_open(&staged, r->request.options, &r->session, err);
+    int rc = open_copy(r, err);
     for (size_t i = 0; rc == BASE_OK && i < r->selection.table_count; i++)
         rc = load_table(r, &r->selection.tables[i], err);
     if (rc == BASE_OK && roles)
@@ -166,6 +212,8 @@ static int complete_copy(struct restore *r, struct base_err *err)
 static int restore_by_copy(struct restore *r, struct base_err *err)
 {
     int rc = fetch_files(r, err);
+    if (rc == BASE_OK && !r->request.keeps_timestamps)
+        rc = check_copied_timestamps(r, err);
     if (rc == BASE_OK && r->recovered_count > 0)
         rc = complete_copy(r, err);
     return rc == BASE_OK ? tools_restore_publish(r->files, err) : rc;
@@ -180,6 +228,53 @@ static int check_target(struct restore *r, struct base_err *err)
     return rc == BASE_OK ? cli_restore_check_schema(r->session, &r->selection, err) : rc;
 }
 
+static int write_roles(struct restore *r, struct base_err *err)
+{
+    if (!r->selection.roles)
+        return BASE_OK;
+    r->is_changed = true;
+    const int rc = cli_restore_write_roles(r->session, r->files, &r->selection, &r->role_count,
+                                           &r->notes, report_warning, r, err);
+    return rc == BASE_OK ? flush_target(r, err) : rc;
+}
+
+static int load_tables(struct restore *r, struct base_err *err)
+{
+    struct cli_restore_selection *s = &r->selection;
+    int rc = BASE_OK;
+    for (struct cli_restore_table *t = s->tables; rc == BASE_OK && t < s->tables + s->table_count;
+         t++)
+        if (t->state != CLI_RESTORE_LOADED && (rc = load_table(r, t, err)) == BASE_OK &&
+            (rc = flush_target(r, err)) == BASE_OK)
+            rc = cli_restore_mark_loaded(r->session, s, t, err);
+    return rc;
+}
+
+/* Cleans up after a staged restore has failed with `rc`, and says what the target has. If the
+ * failure was that of the replacement, the change may have been made nonetheless. Dropping the
+ * staged tables settles that, so the function can return OK. */
+static int abandon_staging(struct restore *r, int rc, bool was_replacing, struct base_err *err)
+{
+    const struct cli_restore_table *first = r->selection.tables;
+    const bool is_clean = cli_restore_drop_staged(r->session, &r->selection, NULL) == BASE_OK;
+    struct base_schema *schema = node_schema(node_session_node(r->session));
+    const struct base_table *table = base_schema_table(schema, first->keyspace, first->name);
+    const bool is_replaced = table && base_uuid_equal(table->id, first->loaded_id);
+    const bool has_remains = cli_restore_has_marks(schema, &r->selection);
+    base_schema_release(schema);
+    if (is_replaced) {
+        base_err_clear(err);
+        return BASE_OK;
+    }
+    return base_err_set(err, rc, "%s; %s%s", base_err_message(err, rc),
+                        was_replacing && !is_clean ? "either all tables were replaced or none"
+                                                   : "no table was replaced",
+                        has_remains ? "; repeat the command, or drop the tables named restore_*"
+                                    : "");
+}
+
+/* With --overwrite, nothing is replaced before all rows are loaded. Without it, the roles come
+ * first, because their grants depend on which tables the marks show as created. */
 static int write_target(struct restore *r, struct base_err *err)
 {
     struct cli_restore_selection *s = &r->selection;
@@ -189,23 +284,26 @@ static int write_target(struct restore *r, struct base_err *err)
         total_bytes += tools_restore_get_size(r->files, s->tables[i].from);
     int rc = cli_restore_create_schema(r->session, s, report_warning, r, err);
     begin_phase(r, "loading", total_bytes, r->request.bytes_per_s);
-    if (rc == BASE_OK && s->roles &&
-        (rc = cli_restore_write_roles(r->session, r->files, s, &r->role_count, report_warning, r,
-                                      err)) == BASE_OK)
-        rc = flush_target(r, err);
-    for (struct cli_restore_table *t = s->tables; rc == BASE_OK && t < s->tables + s->table_count;
-         t++)
-        if (t->state != CLI_RESTORE_LOADED && (rc = load_table(r, t, err)) == BASE_OK &&
-            (rc = flush_target(r, err)) == BASE_OK)
-            rc = cli_restore_mark_loaded(r->session, s, t, err);
+    if (rc == BASE_OK && !s->may_overwrite)
+        rc = write_roles(r, err);
     if (rc == BASE_OK)
-        rc = cli_restore_remove_marks(r->session, s, err);
-    return rc == BASE_OK
-               ? rc
-               : base_err_set(err, rc,
-                              "%s; the target is partly restored, so repeat the command with "
-                              "--backup %s to finish",
-                              base_err_message(err, rc), r->backup->id);
+        rc = load_tables(r, err);
+    const bool is_loaded = rc == BASE_OK;
+    if (is_loaded)
+        rc = cli_restore_finish_tables(r->session, s, err);
+    if (rc != BASE_OK && s->is_staged && (rc = abandon_staging(r, rc, is_loaded, err)) != BASE_OK)
+        return rc;
+    if (rc == BASE_OK && s->may_overwrite)
+        rc = write_roles(r, err);
+    struct base_schema *schema = node_schema(node_session_node(r->session));
+    r->is_changed |= cli_restore_has_marks(schema, s);
+    base_schema_release(schema);
+    if (rc == BASE_OK || !r->is_changed)
+        return rc;
+    return base_err_set(err, rc,
+                        "%s; the target is partly restored, so repeat the command with --backup %s "
+                        "to finish",
+                        base_err_message(err, rc), r->backup->id);
 }
 
 static int restore_by_load(struct restore *r, struct base_err *err)
@@ -222,7 +320,9 @@ static int restore_by_load(struct restore *r, struct base_err *err)
         rc = check_target(r, err);
     if (rc == BASE_OK && s->roles && !s->may_overwrite)
         rc = cli_restore_check_roles(r->session, r->files, s, err);
-    return rc == BASE_OK ? write_target(r, err) : rc;
+    if (rc == BASE_OK && (rc = write_target(r, err)) == BASE_OK && r->notes.has_missed_replica)
+        report_warning(r, NODE_LOAD_MISSED_REPLICA_TEXT);
+    return rc;
 }
 
 /* The command. */
@@ -233,6 +333,8 @@ static int run_restore(struct restore *r, struct base_err *err)
     int rc = cli_store_parse(q->target, &r->target, err);
     if (rc == BASE_OK)
         rc = tools_objects_open(q->dest, false, cli_backup_check_cancelled, &r->dest, err);
+    if (rc == BASE_OK)
+        rc = cli_backup_lock_for_reading(r->dest, &r->lock, err);
     if (rc == BASE_OK)
         rc = q->backup_id ? tools_backup_load(r->dest, q->backup_id, &r->backup, err)
                           : tools_backup_load_newest(r->dest, &r->backup, err);
@@ -301,9 +403,13 @@ static int parse_arguments(const struct cli_command *command, int argc, char **a
                            struct request *out)
 {
     static const struct option long_options[] = {
-        {"backup", required_argument, NULL, 'b'},   {"as", required_argument, NULL, 'a'},
-        {"overwrite", no_argument, NULL, 'o'},      {"work-dir", required_argument, NULL, 'w'},
-        {"throttle", required_argument, NULL, 't'}, {NULL, 0, NULL, 0},
+        {"backup", required_argument, NULL, 'b'},
+        {"as", required_argument, NULL, 'a'},
+        {"overwrite", no_argument, NULL, 'o'},
+        {"work-dir", required_argument, NULL, 'w'},
+        {"throttle", required_argument, NULL, 't'},
+        {"keep-timestamps", no_argument, NULL, 'k'},
+        {NULL, 0, NULL, 0},
     };
     const char *temporary = getenv("TMPDIR");
     int rc = CLI_OK;
@@ -317,6 +423,8 @@ static int parse_arguments(const struct cli_command *command, int argc, char **a
             out->new_name = optarg;
         else if (code == 'o')
             out->may_overwrite = true;
+        else if (code == 'k')
+            out->keeps_timestamps = true;
         else if (code == 'w')
             out->work_dir = optarg;
         else if (code == 't')
@@ -384,6 +492,7 @@ int cli_restore(const struct cli_options *options, const struct cli_command *com
     base_buf_fini(&text);
     base_arena_fini(&r.arena);
     tools_backup_free(r.backup);
+    tools_backup_lock_release(r.lock);
     tools_objects_close(r.dest);
     return rc == BASE_OK ? CLI_OK : cli_fail(&err);
 }

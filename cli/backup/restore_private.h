@@ -5,6 +5,7 @@
 #include "base/schema/schema.h"
 #include "cli/backup/backup_private.h"
 #include "cql/core/context.h"
+#include "node/backup/load.h"
 #include "tools/restore/restore.h"
 
 #define CLI_RESTORE_AUTH_KEYSPACE BASE_SLICE_LIT("system_auth")
@@ -16,7 +17,7 @@
 /* What the target has under the name of a table that is to be restored. */
 enum cli_restore_state {
     CLI_RESTORE_MISSING,
-    CLI_RESTORE_REPLACED, /* a table that --overwrite drops */
+    CLI_RESTORE_REPLACED, /* a table that --overwrite replaces */
     CLI_RESTORE_EMPTY,    /* a table without rows, whose definition is kept */
     CLI_RESTORE_LOADING,  /* the table of an interrupted run, which may lack rows */
     CLI_RESTORE_LOADED,   /* the table of an interrupted run, which has all rows */
@@ -30,8 +31,9 @@ struct cli_restore_table {
     struct base_uuid original_id;
     bool has_original_id;
     enum cli_restore_state state;
-    bool is_created;    /* by this run, or by an interrupted one that was still to load it */
-    uint64_t row_count; /* written by this run, including tombstones of rows */
+    bool is_created; /* by this run, or by an interrupted one that was still to load it */
+    struct base_uuid loaded_id; /* of the table that this run has loaded */
+    uint64_t row_count;         /* written by this run, including tombstones of rows */
 };
 
 struct cli_restore_keyspace {
@@ -48,6 +50,8 @@ struct cli_restore_selection {
     const struct base_table *roles;  /* system_auth.roles of the backup, or NULL */
     const struct base_table *grants; /* its role_permissions if that has had grants, or NULL */
     bool may_overwrite;
+    /* A table is REPLACED, so all tables are loaded under other names until they are complete. */
+    bool is_staged;
     bool has_new_name; /* --as was given */
     uint64_t hash;     /* equal for runs that restore the same tables under the same names */
     /* The live records in the registry of the database file beside the target. */
@@ -127,14 +131,28 @@ BASE_MUST int cli_restore_create_schema(struct node_session *session,
                                         const struct cli_restore_selection *selection,
                                         void (*warn)(void *ctx, const char *text), void *ctx,
                                         struct base_err *err);
+/* Returns the table of `schema` that is to receive the rows of `table`, or NULL. */
+const struct base_table *cli_restore_find_table(const struct base_schema *schema,
+                                                const struct cli_restore_selection *selection,
+                                                const struct cli_restore_table *table);
 /* Records that the table has all its rows. Call it in the order of the selection. */
 BASE_MUST int cli_restore_mark_loaded(struct node_session *session,
                                       const struct cli_restore_selection *selection,
                                       const struct cli_restore_table *table, struct base_err *err);
-/* Removes the marks, which ends the restore. */
-BASE_MUST int cli_restore_remove_marks(struct node_session *session,
-                                       const struct cli_restore_selection *selection,
-                                       struct base_err *err);
+/* Removes the marks, which ends the restore. Staged tables also take the place of the old ones,
+ * all at once. */
+BASE_MUST int cli_restore_finish_tables(struct node_session *session,
+                                        const struct cli_restore_selection *selection,
+                                        struct base_err *err);
+/* Drops the staged tables, also if the command has been cancelled. */
+BASE_MUST int cli_restore_drop_staged(struct node_session *session,
+                                      const struct cli_restore_selection *selection,
+                                      struct base_err *err);
+/* Returns true if a restore has staged this table, and has not finished. */
+bool cli_restore_is_staged(const struct base_table *table);
+/* Returns true if one of the tables has the mark of an unfinished restore in `schema`. */
+bool cli_restore_has_marks(const struct base_schema *schema,
+                           const struct cli_restore_selection *selection);
 
 /* Returns true if `id` is that of a keyspace that a restore with grants has created from `from`. */
 bool cli_restore_is_successor(struct base_uuid id, const struct base_keyspace *from);
@@ -152,10 +170,11 @@ BASE_MUST int cli_restore_check_roles(struct node_session *session, struct tools
                                       struct base_err *err);
 /* Writes the roles that the target lacks, or with --overwrite all roles, and their grants. The
  * schema must have been restored. Sets *role_count to the number of roles in the backup. `warn`
- * receives a message for each grant or membership that is left out. */
+ * receives a message for each grant or membership that is left out. Replicas are treated as in
+ * node_load_source(). */
 BASE_MUST int cli_restore_write_roles(struct node_session *session, struct tools_restore *restore,
                                       const struct cli_restore_selection *selection,
-                                      uint64_t *role_count,
+                                      uint64_t *role_count, struct node_load_notes *notes,
                                       void (*warn)(void *ctx, const char *text), void *ctx,
                                       struct base_err *err);
 

@@ -70,6 +70,7 @@ struct auth_restore {
     /* Arrays of struct row: the grants that this run has written, and the target's rows that
      * were read last. */
     struct base_buf written_grants, found;
+    struct node_load_notes *notes;
     void (*warn)(void *ctx, const char *text);
     void *ctx;
     struct base_err *err;
@@ -228,7 +229,10 @@ static int keep_result(struct auth_restore *r, const struct cql_result *result, 
 static int run_query(struct auth_restore *r, const char *text, const struct cql_value *values,
                      size_t count, size_t width)
 {
-    const struct node_query_options options = {BASE_CL_QUORUM, BASE_CL_SERIAL, .page_size = 0};
+    const bool waits_for_all = width == 0 && !r->notes->has_missed_replica &&
+                               !node_is_standalone(node_session_node(r->session));
+    const struct node_query_options options = {waits_for_all ? BASE_CL_ALL : BASE_CL_QUORUM,
+                                               BASE_CL_SERIAL, .page_size = 0};
     const struct cql_result *result;
     struct node_query *query;
     int rc = node_query_prepare(r->session, base_slice_str(text), &query, r->err);
@@ -237,6 +241,12 @@ static int run_query(struct auth_restore *r, const char *text, const struct cql_
     if (rc == BASE_OK && width)
         rc = keep_result(r, result, width);
     node_query_free(query);
+    if (waits_for_all &&
+        (rc == BASE_E_UNAVAILABLE || rc == BASE_E_TIMEOUT || rc == BASE_E_UNKNOWN)) {
+        r->notes->has_missed_replica = true;
+        base_err_clear(r->err);
+        return run_query(r, text, values, count, width);
+    }
     return rc == BASE_OK
                ? rc
                : base_err_wrap(r->err, rc, "restore role %.*s", BASE_SLICE_ARG(values[0].bytes));
@@ -663,12 +673,14 @@ int cli_restore_check_roles(struct node_session *session, struct tools_restore *
 
 int cli_restore_write_roles(struct node_session *session, struct tools_restore *restore,
                             const struct cli_restore_selection *selection, uint64_t *role_count,
+                            struct node_load_notes *notes,
                             void (*warn)(void *ctx, const char *text), void *ctx,
                             struct base_err *err)
 {
     struct auth_restore r = {.session = session,
                              .files = restore,
                              .selection = selection,
+                             .notes = notes,
                              .warn = warn,
                              .ctx = ctx,
                              .err = err};

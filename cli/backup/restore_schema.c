@@ -11,7 +11,11 @@
  *     table is not yet transactional, so that loading it needs no Paxos rounds.
  *  2. Each table is loaded and then marked as loaded, in the order of the selection.
  *  3. The marks are removed in that order. While the last table is marked as loaded, a table
- *     without a mark is therefore complete. */
+ *     without a mark is therefore complete.
+ *
+ * A restore that replaces a table is staged (docs/decisions/0079). Its tables, indexes and views
+ * have other names and no owner until step 3, which is then a single schema change that also drops
+ * the old tables. */
 #include <ctype.h>
 #include <inttypes.h>
 #include <stdio.h>
@@ -30,12 +34,15 @@
 #define CREATED "created"
 #define EMPTIED "emptied"
 #define LOADED "loaded"
+#define STAGED_PREFIX "restore_"
 enum { MARK_SIZE = TOOLS_BACKUP_ID_SIZE + 64, TEXT_SIZE_MAX = 16 << 20 };
 
 struct editor {
     struct node_session *session;
     const struct cli_restore_selection *selection;
     bool is_dry_run;
+    bool is_staging; /* never in a dry run, which checks the final state */
+    bool ignores_cancellation;
     struct base_schema *schema; /* of the target; each statement replaces it */
     struct cli_restore_topology topology;
     struct base_arena arena;
@@ -50,6 +57,7 @@ static void init_editor(struct editor *e, struct node_session *session,
 {
     *e = (struct editor){.session = session,
                          .selection = selection,
+                         .is_staging = selection->is_staged,
                          .schema = node_schema(node_session_node(session)),
                          .err = err};
     base_arena_init(&e->arena);
@@ -63,11 +71,36 @@ static void fini_editor(struct editor *e)
     base_buf_fini(&e->text);
 }
 
+/* Writes the name that a table, index or view has while it is staged. It does not depend on the
+ * run, so the next one finds what a killed one has left. */
+static struct base_slice make_staged_name(struct base_slice name, char text[BASE_NAME_LEN_MAX + 1])
+{
+    const int len = snprintf(text, BASE_NAME_LEN_MAX + 1, STAGED_PREFIX "%08" PRIx32 "_",
+                             (uint32_t)base_checksum(name.data, name.len));
+    const size_t room = BASE_NAME_LEN_MAX - (size_t)len, kept = name.len < room ? name.len : room;
+    memcpy(text + len, name.data, kept);
+    return base_slice(text, (size_t)len + kept);
+}
+
+static const struct base_table *find_staged(const struct base_schema *schema,
+                                            struct base_slice keyspace, struct base_slice name)
+{
+    char text[BASE_NAME_LEN_MAX + 1];
+    return base_schema_table(schema, keyspace, make_staged_name(name, text));
+}
+
+const struct base_table *cli_restore_find_table(const struct base_schema *schema,
+                                                const struct cli_restore_selection *selection,
+                                                const struct cli_restore_table *t)
+{
+    return (selection->is_staged ? find_staged : base_schema_table)(schema, t->keyspace, t->name);
+}
+
 /* Returns the target's table, which is valid until the next statement, or NULL. */
 static const struct base_table *find_table(const struct editor *e,
                                            const struct cli_restore_table *t)
 {
-    return base_schema_table(e->schema, t->keyspace, t->name);
+    return (e->is_staging ? find_staged : base_schema_table)(e->schema, t->keyspace, t->name);
 }
 
 static int get_table(const struct editor *e, const struct cli_restore_table *t,
@@ -128,7 +161,7 @@ static int run_statement(struct editor *e, int rc)
     struct base_schema *after = NULL;
     if (rc != BASE_OK)
         return base_err_set(e->err, rc, "compose a statement: %s", base_err_describe(rc));
-    rc = cli_backup_check_cancelled(e->err);
+    rc = e->ignores_cancellation ? BASE_OK : cli_backup_check_cancelled(e->err);
     if (rc == BASE_OK)
         rc = e->is_dry_run ? simulate_statement(e, &after) : execute_statement(e, &after);
     base_buf_reset(&e->text);
@@ -158,6 +191,39 @@ static const struct base_type *move_type(struct editor *e, const struct base_typ
     return moved;
 }
 
+static int compare_indexes(const void *a, const void *b)
+{
+    return base_slice_compare(((const struct base_index *)a)->name,
+                              ((const struct base_index *)b)->name);
+}
+
+/* Gives `table` a copy of its indexes and returns that, or NULL if memory runs out. */
+static struct base_index *copy_indexes(struct editor *e, struct base_table *table)
+{
+    struct base_index *indexes =
+        base_arena_alloc(&e->arena, (table->index_count + 1) * sizeof *indexes);
+    for (size_t i = 0; indexes && i < table->index_count; i++)
+        indexes[i] = table->indexes[i];
+    table->indexes = indexes;
+    return indexes;
+}
+
+/* Turns a definition into that of its staged table. Dropping that leaves no snapshot. */
+static int stage_definition(struct editor *e, struct base_table *table)
+{
+    char text[BASE_NAME_LEN_MAX + 1];
+    struct base_index *indexes = copy_indexes(e, table);
+    int rc = indexes ? base_arena_copy(&e->arena, make_staged_name(table->name, text), &table->name)
+                     : BASE_E_NOMEM;
+    for (size_t i = 0; rc == BASE_OK && i < table->index_count; i++)
+        rc = base_arena_copy(&e->arena, make_staged_name(indexes[i].name, text), &indexes[i].name);
+    if (rc != BASE_OK)
+        return rc;
+    qsort(indexes, table->index_count, sizeof *indexes, compare_indexes);
+    table->options.allow_auto_snapshot = false;
+    return node_remove_table_owner(&e->arena, table);
+}
+
 /* Creates a table or view of the backup, which already has its name in the target. */
 static int add_definition(struct editor *e, struct base_table table)
 {
@@ -169,6 +235,7 @@ static int add_definition(struct editor *e, struct base_table table)
         has_memory = (columns[i].type = move_type(e, columns[i].type, table.keyspace)) != NULL;
     }
     table.columns = columns;
+    has_memory = has_memory && (!e->is_staging || stage_definition(e, &table) == BASE_OK);
     int rc = has_memory ? cli_backup_check_cancelled(e->err) : base_err_no_memory(e->err, NULL);
     if (rc == BASE_OK && e->is_dry_run) {
         const struct base_change change = {.kind = BASE_CHANGE_TABLE_CREATE,
@@ -233,12 +300,29 @@ static bool is_loaded(const struct editor *e, const struct base_table *table)
     return table && base_slice_equal(get_mark(table), format_loaded_mark(e, table, text));
 }
 
+bool cli_restore_is_staged(const struct base_table *table)
+{
+    const size_t len = strlen(STAGED_PREFIX), digit_count = 8;
+    return get_mark(table).len && table->name.len > len + digit_count &&
+           memcmp(table->name.data, STAGED_PREFIX, len) == 0 &&
+           table->name.data[len + digit_count] == '_';
+}
+
+bool cli_restore_has_marks(const struct base_schema *schema, const struct cli_restore_selection *s)
+{
+    for (size_t i = 0; i < s->table_count; i++)
+        if (get_mark(cli_restore_find_table(schema, s, &s->tables[i])).len)
+            return true;
+    return false;
+}
+
 void cli_restore_warn_if_incomplete(const struct base_table *table,
                                     void (*warn)(void *ctx, const char *text), void *ctx)
 {
     const struct base_slice mark = get_mark(table);
     char text[256 + 2 * BASE_NAME_LEN_MAX];
-    if (!mark.len || memmem(mark.data, mark.len, LOADED, strlen(LOADED)))
+    if (!mark.len || memmem(mark.data, mark.len, LOADED, strlen(LOADED)) ||
+        cli_restore_is_staged(table))
         return;
     snprintf(text, sizeof text,
              "table " CLI_RESTORE_NAME_FMT " may be incomplete in this backup, because a restore "
@@ -288,23 +372,11 @@ int cli_restore_mark_loaded(struct node_session *session,
     /* A table that was replaced meanwhile lacks the rows. The last change of a killed run may have
      * taken effect only now, so the table can be marked as loaded already. */
     const struct base_table *table = find_table(&e, t);
+    const bool is_same = table && base_uuid_equal(table->id, t->loaded_id);
     const int rc = name_table(&e, t,
-                              is_loading(&e, table) || is_loaded(&e, table)
+                              is_same && (is_loading(&e, table) || is_loaded(&e, table))
                                   ? write_mark(&e, t, format_loaded_mark(&e, table, text))
                                   : base_err_set(err, BASE_E_CONFLICT, "it was changed meanwhile"));
-    fini_editor(&e);
-    return rc;
-}
-
-int cli_restore_remove_marks(struct node_session *session,
-                             const struct cli_restore_selection *selection, struct base_err *err)
-{
-    struct editor e;
-    int rc = BASE_OK;
-    init_editor(&e, session, selection, err);
-    for (size_t i = 0; rc == BASE_OK && i < selection->table_count; i++)
-        rc = name_table(&e, &selection->tables[i],
-                        write_mark(&e, &selection->tables[i], (struct base_slice){0}));
     fini_editor(&e);
     return rc;
 }
@@ -422,27 +494,17 @@ static bool has_equivalent_index(const struct base_table *table, const struct ba
     return false;
 }
 
-static int compare_indexes(const void *a, const void *b)
-{
-    return base_slice_compare(((const struct base_index *)a)->name,
-                              ((const struct base_index *)b)->name);
-}
-
 /* Sets *out to t->from with the names that it and its indexes have in the target. */
 static int rename_table(struct editor *e, const struct cli_restore_table *t, struct base_table *out)
 {
     char text[2 * BASE_INDEX_NAME_LEN_MAX];
-    struct base_index *indexes =
-        base_arena_alloc(&e->arena, (t->from->index_count + 1) * sizeof *indexes);
-    int rc = indexes ? BASE_OK : BASE_E_NOMEM;
     *out = *t->from;
     out->keyspace = t->keyspace;
     out->name = t->name;
-    out->indexes = indexes;
-    for (size_t i = 0; rc == BASE_OK && i < out->index_count; i++) {
-        indexes[i] = t->from->indexes[i];
+    struct base_index *indexes = copy_indexes(e, out);
+    int rc = indexes ? BASE_OK : BASE_E_NOMEM;
+    for (size_t i = 0; rc == BASE_OK && i < out->index_count; i++)
         rc = base_arena_copy(&e->arena, derive_name(t, indexes[i].name, text), &indexes[i].name);
-    }
     if (rc != BASE_OK)
         return base_err_no_memory(e->err, NULL);
     qsort(indexes, out->index_count, sizeof *indexes, compare_indexes);
@@ -521,7 +583,7 @@ static int create_view(struct editor *e, const struct cli_restore_table *t,
     for (size_t i = 0; rc == BASE_OK && i < table->view_count; i++)
         if (base_slice_equal(table->views[i]->name, view.name))
             return BASE_OK;
-    if (rc != BASE_OK || (rc = check_view_name(e, &view)) != BASE_OK)
+    if (rc != BASE_OK || (!e->is_staging && (rc = check_view_name(e, &view)) != BASE_OK))
         return rc;
     if (!has_same_columns(table, renamed))
         return run_statement(e, cql_describe_view(&view, renamed, &e->text));
@@ -565,14 +627,10 @@ static int prepare_table(struct editor *e, const struct cli_restore_table *t,
     char text[MARK_SIZE];
     const struct base_slice mark =
         format_mark(e, t->state == CLI_RESTORE_EMPTY ? EMPTIED : CREATED, text);
-    const struct base_table *table;
     int rc = BASE_OK;
-    if (t->state == CLI_RESTORE_EMPTY) { /* its tombstones would hide the restored rows */
-        if ((rc = get_table(e, t, &table)) == BASE_OK)
-            rc = run_statement(e, put_command(e, "TRUNCATE", table));
-        return rc == BASE_OK ? write_mark(e, t, mark) : rc;
-    }
-    for (size_t i = 0; rc == BASE_OK && i < renamed.index_count; i++)
+    if (t->state == CLI_RESTORE_EMPTY)
+        return write_mark(e, t, mark);
+    for (size_t i = 0; rc == BASE_OK && !e->is_staging && i < renamed.index_count; i++)
         rc = check_index_name(e, t, renamed.indexes[i].name);
     for (size_t i = 0; rc == BASE_OK && i < renamed.column_count; i++)
         rc = create_types(e, t->keyspace, renamed.columns[i].type);
@@ -644,14 +702,34 @@ static int create_table(struct editor *e, const struct cli_restore_table *t)
     return rc;
 }
 
+/* Drops the tables that are in the way, and truncates the empty ones, whose tombstones would hide
+ * the restored rows. Outside a dry run, only staged tables are in the way. */
+static int clear_tables(struct editor *e)
+{
+    const struct cli_restore_selection *s = e->selection;
+    int rc = BASE_OK;
+    for (const struct cli_restore_table *t = s->tables;
+         rc == BASE_OK && t < s->tables + s->table_count; t++) {
+        const struct base_table *table;
+        if (s->is_staged)
+            rc = drop_table(e, t);
+        else if (t->state == CLI_RESTORE_EMPTY && (rc = get_table(e, t, &table)) == BASE_OK)
+            rc = run_statement(e, put_command(e, "TRUNCATE", table));
+        rc = name_table(e, t, rc);
+    }
+    return rc;
+}
+
 static int create_schema(struct editor *e)
 {
     const struct cli_restore_selection *s = e->selection;
     int rc = cli_restore_get_topology(e->session, &e->arena, &e->topology, e->err);
-    /* All drops come first, because one table's index may have the name of another's. */
-    for (size_t i = 0; rc == BASE_OK && i < s->table_count; i++)
-        if (s->tables[i].state == CLI_RESTORE_REPLACED)
-            rc = name_table(e, &s->tables[i], drop_table(e, &s->tables[i]));
+    /* What a guardrail can refuse comes first. So do all drops, because one table's index may have
+     * the name of another's. */
+    if (rc == BASE_OK && e->is_staging)
+        rc = node_load_replace_tables(e->session, &(struct base_table){0}, 0, e->err);
+    if (rc == BASE_OK)
+        rc = clear_tables(e);
     for (size_t i = 0; rc == BASE_OK && i < s->keyspace_count; i++)
         rc = create_keyspace(e, &s->keyspaces[i]);
     for (size_t i = 0; rc == BASE_OK && i < s->table_count; i++)
@@ -669,6 +747,95 @@ int cli_restore_create_schema(struct node_session *session,
     e.warn = warn;
     e.ctx = ctx;
     const int rc = create_schema(&e);
+    fini_editor(&e);
+    return rc;
+}
+
+/* Finishing. */
+
+/* Turns `table`, a definition of the backup with its name in the target, into the final definition
+ * of its staged table. */
+static int make_final_definition(struct editor *e, const struct base_table *staged,
+                                 struct base_table *table)
+{
+    const struct base_table wanted = *table;
+    if (node_assign_restored_id(&e->arena, table, staged->id) != BASE_OK ||
+        replace_mark(e, &table->options.extensions, (struct base_slice){0}) != BASE_OK)
+        return base_err_no_memory(e->err, NULL);
+    const struct base_table_options options = table->options;
+    *table = *staged;
+    table->name = wanted.name;
+    table->indexes = wanted.indexes;
+    table->index_count = wanted.index_count;
+    table->options = options;
+    return BASE_OK;
+}
+
+/* Writes the final definitions of `t` and its views to `out`. */
+static int describe_replacement(struct editor *e, const struct cli_restore_table *t,
+                                struct base_table *out)
+{
+    char text[2 * BASE_INDEX_NAME_LEN_MAX];
+    const struct base_table *staged = find_table(e, t);
+    if (!is_loaded(e, staged) || !base_uuid_equal(staged->id, t->loaded_id))
+        return base_err_set(e->err, BASE_E_CONFLICT, "it was changed meanwhile");
+    int rc = rename_table(e, t, out);
+    if (rc == BASE_OK &&
+        node_set_original_id(&e->arena, out, t->has_original_id ? &t->original_id : NULL) !=
+            BASE_OK)
+        rc = base_err_no_memory(e->err, NULL);
+    if (rc == BASE_OK)
+        rc = make_final_definition(e, staged, out);
+    for (size_t i = 0; rc == BASE_OK && i < t->from->view_count; i++) {
+        struct base_table *view = &out[1 + i];
+        *view = *t->from->views[i];
+        if (base_arena_copy(&e->arena, derive_name(t, view->name, text), &view->name) != BASE_OK)
+            return base_err_no_memory(e->err, NULL);
+        staged = find_staged(e->schema, t->keyspace, view->name);
+        rc = staged ? make_final_definition(e, staged, view)
+                    : base_err_set(e->err, BASE_E_CONFLICT, "a view was dropped meanwhile");
+    }
+    return rc;
+}
+
+static int replace_tables(struct editor *e)
+{
+    const struct cli_restore_selection *s = e->selection;
+    struct base_table *tables =
+        base_arena_alloc(&e->arena, s->backup->schema->table_count * sizeof *tables);
+    size_t count = 0;
+    int rc = tables ? cli_backup_check_cancelled(e->err) : base_err_no_memory(e->err, NULL);
+    for (size_t i = 0; rc == BASE_OK && i < s->table_count; i++) {
+        rc = name_table(e, &s->tables[i], describe_replacement(e, &s->tables[i], tables + count));
+        count += 1 + s->tables[i].from->view_count;
+    }
+    return rc == BASE_OK ? node_load_replace_tables(e->session, tables, count, e->err) : rc;
+}
+
+int cli_restore_finish_tables(struct node_session *session,
+                              const struct cli_restore_selection *selection, struct base_err *err)
+{
+    struct editor e;
+    init_editor(&e, session, selection, err);
+    int rc = e.is_staging ? replace_tables(&e) : BASE_OK;
+    for (size_t i = 0; rc == BASE_OK && !e.is_staging && i < selection->table_count; i++)
+        rc = name_table(&e, &selection->tables[i],
+                        write_mark(&e, &selection->tables[i], (struct base_slice){0}));
+    fini_editor(&e);
+    return rc;
+}
+
+int cli_restore_drop_staged(struct node_session *session,
+                            const struct cli_restore_selection *selection, struct base_err *err)
+{
+    struct editor e;
+    BASE_ASSERT(selection->is_staged);
+    node_session_on_interrupt(session, NULL, NULL);
+    int rc = node_refresh_schema(session, true, err);
+    init_editor(&e, session, selection, err);
+    e.ignores_cancellation = true;
+    if (rc == BASE_OK)
+        rc = clear_tables(&e);
     fini_editor(&e);
     return rc;
 }
@@ -727,12 +894,15 @@ int cli_restore_check_schema(struct node_session *session, struct cli_restore_se
     int rc = node_refresh_schema(session, true, err);
     init_editor(&e, session, selection, err);
     e.is_dry_run = true;
+    e.is_staging = selection->is_staged = false;
     for (size_t i = 0; rc == BASE_OK && i < selection->table_count; i++)
         rc =
             name_table(&e, &selection->tables[i],
                        cli_restore_identify_table(selection, &selection->tables[i], e.schema, err));
-    for (size_t i = 0; rc == BASE_OK && i < selection->table_count; i++)
+    for (size_t i = 0; rc == BASE_OK && i < selection->table_count; i++) {
         rc = name_table(&e, &selection->tables[i], find_state(&e, &selection->tables[i]));
+        selection->is_staged |= selection->tables[i].state == CLI_RESTORE_REPLACED;
+    }
     if (rc == BASE_OK)
         rc = create_schema(&e);
     fini_editor(&e);

@@ -40,7 +40,8 @@ static void add_keyspace(struct cli_restore_selection *s, const struct base_keys
             (struct cli_restore_keyspace){.from = keyspace, .name = keyspace->name};
     k->is_whole |= !table;
     for (size_t i = 0; i < keyspace->table_count; i++)
-        if (table ? keyspace->tables[i] == table : !keyspace->tables[i]->view)
+        if (table ? keyspace->tables[i] == table
+                  : !keyspace->tables[i]->view && !cli_restore_is_staged(keyspace->tables[i]))
             add_table(s, keyspace->tables[i]);
 }
 

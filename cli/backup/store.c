@@ -1,9 +1,45 @@
-/* The source of a backup or the target of a restore (backup_private.h). */
+/* The repository, the source of a backup and the target of a restore (backup_private.h). */
 #include <stdio.h>
 #include <sys/stat.h>
 
 #include "cli/backup/backup_private.h"
 #include "server/server.h"
+
+#define LOCK_RETRY_NS UINT64_C(500000000)
+
+int cli_backup_lock(struct tools_objects *dest, enum tools_backup_lock_kind kind,
+                    struct tools_backup_lock **out, struct base_err *err)
+{
+    struct base_err cause = {0};
+    for (bool is_first = true;; is_first = false) {
+        int rc = tools_backup_lock_acquire(dest, kind, out, &cause);
+        if (rc == BASE_E_BUSY && is_first)
+            cli_backup_print_notice("waiting, because %s", cause.text);
+        if (rc != BASE_E_BUSY || (rc = cli_backup_sleep(LOCK_RETRY_NS, &cause)) != BASE_OK) {
+            base_err_copy(err, &cause);
+            return rc;
+        }
+    }
+}
+
+int cli_backup_lock_for_reading(struct tools_objects *dest, struct tools_backup_lock **out,
+                                struct base_err *err)
+{
+    struct base_err cause = {0};
+    *out = NULL;
+    int rc = tools_backup_check_repository(dest, &cause);
+    if (rc == BASE_E_NOTFOUND) /* the caller reports which backup is missing */
+        return BASE_OK;
+    if (rc != BASE_OK) {
+        base_err_copy(err, &cause);
+        return rc;
+    }
+    rc = cli_backup_lock(dest, TOOLS_BACKUP_LOCK_READ, out, &cause);
+    if (rc != BASE_OK && (rc = cli_backup_check_cancelled(err)) == BASE_OK)
+        cli_backup_print_notice("reading without a lock, so do not run prune meanwhile: %s",
+                                cause.text);
+    return rc;
+}
 
 int cli_store_parse(const char *name, struct cli_store *out, struct base_err *err)
 {

@@ -32,6 +32,7 @@ struct job {
     unsigned jobs; /* number of worker threads */
     int consistency;
     bool skips_check, follows; /* The options --no-check and --follow. */
+    bool accepts_future;       /* --keep-timestamps */
     /* The rows that this run wrote with recent timestamps, and the rows that it has found
      * different. */
     struct cli_written *written, *attempts;
@@ -246,6 +247,7 @@ static int copy_table(struct job *job, const struct base_table *source, struct p
         .name = name,
         .jobs = job->jobs,
         .consistency = job->consistency,
+        .accepts_future = job->accepts_future,
         .now_us = node_wall_us(),
         .work = needs_comparison(job, source) ? CLI_COPY_DIFFERENCES : CLI_COPY_ROWS,
         .written = job->written,
@@ -412,6 +414,7 @@ static int parse_arguments(struct job *job, const struct cli_command *command, i
         {"from-secret", required_argument, NULL, 'f'},
         {"to-secret", required_argument, NULL, 't'},
         {"follow", no_argument, NULL, 'F'},
+        {"keep-timestamps", no_argument, NULL, 'k'},
         {"no-check", no_argument, NULL, 'n'},
         {NULL, 0, NULL, 0},
     };
@@ -439,6 +442,9 @@ static int parse_arguments(struct job *job, const struct cli_command *command, i
             break;
         case 'F':
             job->follows = true;
+            break;
+        case 'k':
+            job->accepts_future = true;
             break;
         case 'n':
             job->skips_check = true;

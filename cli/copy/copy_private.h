@@ -191,7 +191,8 @@ struct cli_table_copy {
     const char *name; /* KEYSPACE.TABLE */
     unsigned jobs;    /* number of worker threads */
     int consistency;
-    int64_t now_us; /* when work on this table started */
+    bool accepts_future; /* --keep-timestamps */
+    int64_t now_us;      /* when work on this table started */
     enum cli_copy_mode work;
     bool done[CLI_COPY_PARTS]; /* parts to skip because an earlier run completed them */
     FILE *state;               /* receives a line for each completed part; may be NULL */
@@ -228,11 +229,13 @@ struct cli_copy_worker {
     struct node_read *read_from, *read_to;
     struct cli_row_copy row;
     struct base_buf mutations, scratch;
-    size_t count;       /* number of buffered mutations */
-    uint64_t different; /* rows that differed, over all parts */
+    size_t count;        /* number of buffered mutations */
+    uint64_t different;  /* rows that differed, over all parts */
+    int64_t accepted_us; /* write times up to this one need no comparison with the clock */
 };
 /* Counts a mutation that the caller appended to w->mutations, and writes the buffer to the target
- * if it is full. */
+ * if it is full. Returns INVALID if w->row is so far ahead of the target's clock that later writes
+ * would have no effect. */
 BASE_MUST int cli_copy_count_mutation(struct cli_copy_worker *w, struct base_err *err);
 
 /* Compares the token range that the reads `from` and `to` select, and queues mutations for the

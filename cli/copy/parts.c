@@ -17,6 +17,7 @@
 #define WRITE_BYTES ((size_t)256 << 10) /* flush above this many bytes */
 #define WRITE_ROWS 1000                 /* or at this many mutations */
 #define PROGRESS_INTERVAL_US 100000     /* interval between progress updates */
+#define CLOCK_SKEW_US 1000000 /* how far the clock of a writer at the source may be ahead */
 
 volatile sig_atomic_t cli_copy_interrupted;
 
@@ -65,6 +66,16 @@ static int flush(struct cli_copy_worker *w, struct base_err *err)
 
 int cli_copy_count_mutation(struct cli_copy_worker *w, struct base_err *err)
 {
+    const struct cli_table_copy *copy = w->copy;
+    if (w->row.written_us > w->accepted_us)
+        w->accepted_us =
+            copy->accepts_future ? INT64_MAX : node_timestamp(copy->to->node) + CLOCK_SKEW_US;
+    if (w->row.written_us > w->accepted_us)
+        return base_err_set(err, BASE_E_INVALID,
+                            "a row has a write time %lld s ahead of the target's clock, so UPDATE "
+                            "and DELETE would not change it until then; copy it later, or accept "
+                            "that with --keep-timestamps",
+                            (long long)((w->row.written_us - w->accepted_us) / 1000000 + 2));
     w->count++;
     return w->count == WRITE_ROWS || w->mutations.len > WRITE_BYTES ? flush(w, err) : BASE_OK;
 }

@@ -1,6 +1,23 @@
 /* The checkpoint command, whose steps `ringlet backup` and ringlet_backup() run on each node. */
 #include "node/backup/checkpoint.h"
 #include "node/admin/admin_private.h"
+#include "node/client.h"
+
+static int end_checkpoint(struct nodei_admin *call, const char *id, bool is_backed_up)
+{
+    const int rc = nodei_checkpoint_end(call->node, id, call->err);
+    return rc == BASE_OK && is_backed_up
+               ? nodei_set_last_backup_s(call->node, node_now_s(call->node), call->err)
+               : rc;
+}
+
+static int record_backup(struct nodei_admin *call, const char *seconds)
+{
+    const size_t len = strspn(seconds, "0123456789");
+    if (len == 0 || len > 18 || seconds[len])
+        return base_err_set(call->err, BASE_E_SYNTAX, "record requires seconds since 1970");
+    return nodei_set_last_backup_s(call->node, strtoll(seconds, NULL, 10), call->err);
+}
 
 int nodei_admin_checkpoint(struct nodei_admin *call)
 {
@@ -20,7 +37,9 @@ int nodei_admin_checkpoint(struct nodei_admin *call)
     else if (strcmp(step, "renew") == 0 && !flag)
         rc = nodei_checkpoint_renew(call->node, id, call->err);
     else if (strcmp(step, "end") == 0 && (!flag || strcmp(flag, "--backed-up") == 0))
-        rc = nodei_checkpoint_end(call->node, id, flag != NULL, call->err);
+        rc = end_checkpoint(call, id, flag != NULL);
+    else if (strcmp(step, "record") == 0 && !flag)
+        rc = record_backup(call, id);
     else
         rc = base_err_set(call->err, BASE_E_SYNTAX,
                           "unknown step or flag; see `ringlet help checkpoint`");

@@ -73,10 +73,12 @@ const struct nodei_command nodei_commands[] = {
           "A checkpoint is a copy of the node's data at one instant, made of hard links in "
           "checkpoints/ID under the data directory. `ringlet backup create` runs these steps for "
           "you. `begin` fixes the instant, `write` creates the directory, and `end` removes it. A "
-          "checkpoint expires ten minutes after `write` or the last `renew`.",
+          "checkpoint expires ten minutes after `write` or the last `renew`. `record` takes "
+          "seconds "
+          "since 1970 in place of ID, and records them as the time of the last backup.",
       .flags = NODE_COMMAND_FLAGS(
           {"--hold", "With begin: delay writes until resume, for a second at most"},
-          {"--backed-up", "With end: record the time as that of the last backup"}),
+          {"--backed-up", "With end: record this node's time as that of the last backup"}),
       .examples = "ringlet checkpoint begin nightly"},
      FOR_SUPERUSER | CHANGES_STATE | NEEDS_STORE,
      2,
@@ -412,12 +414,13 @@ const struct nodei_command nodei_commands[] = {
           "The table may have another name and additional columns. A different primary key, "
           "clustering order or column type, or a corrupt file, is refused before anything is "
           "written.\n"
-          "In a cluster the rows are written to their present replicas at QUORUM. A snapshot has "
+          "In a cluster the rows are written to their present replicas. A snapshot has "
           "only one node's rows, so import that of every node.",
       .flags = NODE_COMMAND_FLAGS(
           DATA_FLAG,
           {"-v, --no-verify", "Do not read the files in advance; corruption then ends the import"},
           {"-q, --quick", "Do the same as --no-verify"},
+          {"--keep-timestamps", "Accept write times that are ahead of the clock"},
           {"-cd, --copy-data", "Accepted as in nodetool; the files always stay in place"},
           {"-e, --extended-verify", "Accepted as in nodetool; every block is verified by default"},
           {"-t, --no-tokens", "Accepted as in nodetool; any node can import any token"},

@@ -214,9 +214,9 @@ static void put_store_stats(struct nodei_admin *call, const struct lsm_stats *s)
 static void put_last_backup(struct nodei_admin *call)
 {
     const int64_t backup_s = nodei_get_last_backup_s(call->node);
-    const int64_t now_s = base_clock_wall_s(node_real_clock());
+    const int64_t now_s = node_now_s(call->node), skew_s = 600;
     base_json_key(&call->json, "last_backup_age_seconds");
-    if (backup_s > 0)
+    if (backup_s > 0 && backup_s <= now_s + skew_s) /* a wrong clock must not make it look fresh */
         base_json_i64(&call->json, now_s > backup_s ? now_s - backup_s : 0);
     else
         base_json_null(&call->json);

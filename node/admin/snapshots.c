@@ -501,13 +501,16 @@ static void put_import(struct nodei_admin *call, const struct nodei_import *impo
     nodei_admin_put_u64(call, "sstables", import->sstable_count);
     nodei_admin_put_u64(call, "rows", import->row_count);
     put_optional(call, "directory", dir);
+    put_optional(call, "warning",
+                 import->notes.has_missed_replica ? NODE_LOAD_MISSED_REPLICA_TEXT : NULL);
     base_json_close_object(&call->json);
 }
 
 int nodei_admin_import(struct nodei_admin *call)
 {
-    const char *no_verify = NULL;
+    const char *no_verify = NULL, *keep_timestamps = NULL;
     const struct option options[] = {{{"-v", "--no-verify", "-q", "--quick"}, false, &no_verify},
+                                     {{"--keep-timestamps"}, false, &keep_timestamps},
                                      {{"-c", "--no-invalidate-caches"}, false, NULL},
                                      {{"-cd", "--copy-data"}, false, NULL},
                                      {{"-e", "--extended-verify"}, false, NULL},
@@ -530,6 +533,7 @@ int nodei_admin_import(struct nodei_admin *call)
     if (rc == BASE_OK)
         rc = begin_import(call, operands.words, &import);
     import.skips_verification = no_verify != NULL;
+    import.accepts_future = keep_timestamps != NULL;
     if (rc == BASE_OK)
         rc = nodei_import_snapshots(call->session, &import, operands.words + 2, operands.count - 2,
                                     call->err);
@@ -561,4 +565,5 @@ void nodei_show_import(struct nodei_renderer *l, struct base_slice json)
               NODEI_COUNT_ARG(json, "sstables"));
     show_member(l, json, " into ", "keyspace", "");
     show_member(l, json, ".", "table", "\n");
+    show_member(l, json, "Warning: ", "warning", "\n");
 }

@@ -486,7 +486,7 @@ int nodei_checkpoint_renew(struct node *node, const char *id, struct base_err *e
                                           "cannot set the modification time of %s", dir);
 }
 
-int nodei_checkpoint_end(struct node *node, const char *id, bool is_backed_up, struct base_err *err)
+int nodei_checkpoint_end(struct node *node, const char *id, struct base_err *err)
 {
     char dir[NODEI_PATH_LEN_MAX];
     int rc = get_path(node, id, dir, err);
@@ -495,13 +495,14 @@ int nodei_checkpoint_end(struct node *node, const char *id, bool is_backed_up, s
     pthread_mutex_lock(&node->backups->mutex);
     free_checkpoint(take_pending(node, find_pending(node, id)));
     pthread_mutex_unlock(&node->backups->mutex);
-    rc = nodei_guarded_fs_remove_tree(&node->guard, dir, err);
-    if (rc != BASE_OK || !is_backed_up)
-        return rc;
-    const int64_t now_s = base_clock_wall_s(node_real_clock());
-    rc = cat_local_put_i64(node->catalog, NODEI_LAST_BACKUP_KEY, now_s, err);
+    return nodei_guarded_fs_remove_tree(&node->guard, dir, err);
+}
+
+int nodei_set_last_backup_s(struct node *node, int64_t time_s, struct base_err *err)
+{
+    const int rc = cat_local_put_i64(node->catalog, NODEI_LAST_BACKUP_KEY, time_s, err);
     if (rc == BASE_OK)
-        atomic_store(&node->backups->last_backup_s, now_s);
+        atomic_store(&node->backups->last_backup_s, time_s);
     return rc;
 }
 

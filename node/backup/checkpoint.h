@@ -41,10 +41,10 @@ BASE_MUST int nodei_checkpoint_read(struct node *node, const char *id, const cha
                                     struct base_err *err);
 /* Extends the lease to NODEI_CHECKPOINT_LEASE_S from now. Returns NOTFOUND if it has expired. */
 BASE_MUST int nodei_checkpoint_renew(struct node *node, const char *id, struct base_err *err);
-/* Removes the checkpoint, in whatever state it is. An unknown ID is not an error. With
- * `is_backed_up`, also records the present time as that of the node's last backup. */
-BASE_MUST int nodei_checkpoint_end(struct node *node, const char *id, bool is_backed_up,
-                                   struct base_err *err);
+/* Removes the checkpoint, in whatever state it is. An unknown ID is not an error. */
+BASE_MUST int nodei_checkpoint_end(struct node *node, const char *id, struct base_err *err);
+/* Durably records the time of the node's last backup, in seconds since 1970. */
+BASE_MUST int nodei_set_last_backup_s(struct node *node, int64_t time_s, struct base_err *err);
 /* Returns the time of the node's last backup in seconds since 1970, or 0 if there was none. It
  * does not block. */
 int64_t nodei_get_last_backup_s(struct node *node);

@@ -2,7 +2,6 @@
  * node_load_source(), so the store never adopts a file, and the rows reach the present replicas. */
 #include <stdio.h>
 
-#include "base/consistency.h"
 #include "base/fs.h"
 #include "base/json.h"
 #include "base/row/merge.h"
@@ -11,6 +10,7 @@
 #include "node/backup/load.h"
 #include "node/backup/snapshot_files.h"
 #include "node/backup/snapshots.h"
+#include "node/client.h"
 #include "node/core/core.h"
 
 enum { SSTABLE_NAME_SIZE = 32 };
@@ -116,6 +116,27 @@ static int open_snapshot(struct base_fs *fs, struct nodei_import *import, const 
     return rc;
 }
 
+/* Refuses data that later writes could not change. Lowering its timestamps, as a restore does,
+ * could let an old version win against a newer one in another snapshot or in the table. */
+static int check_timestamps(struct node *node, const struct saved_table *saved,
+                            struct base_err *err)
+{
+    const int64_t now_us = node_timestamp(node);
+    int64_t newest_us = now_us;
+    for (size_t i = 0; i < saved->sstable_count; i++) {
+        struct lsm_sstable_info info;
+        lsm_sstable_get_info(saved->sstables[i], &info);
+        newest_us = info.ts_max > newest_us ? info.ts_max : newest_us;
+    }
+    if (newest_us == now_us)
+        return BASE_OK;
+    return base_err_set(err, BASE_E_INVALID,
+                        "the snapshot has write times up to %lld s ahead of the clock, so UPDATE "
+                        "and DELETE would not change those rows until then; import it later, or "
+                        "accept that with `import --keep-timestamps` (%s)",
+                        (long long)((newest_us - now_us) / 1000000 + 1), saved->dir);
+}
+
 static void close_snapshot(struct saved_table *saved)
 {
     for (size_t i = 0; i < saved->sstable_count; i++)
@@ -146,7 +167,7 @@ static int load_snapshot(struct node_session *session, struct nodei_import *impo
     struct load_progress progress = {.import = import};
     const struct node_load load = {.from = saved->schema.table,
                                    .to = import->table,
-                                   .consistency = BASE_CL_QUORUM,
+                                   .notes = &import->notes,
                                    .progress = note_progress,
                                    .ctx = &progress};
     const int64_t *bounds = saved->schema.bounds;
@@ -180,6 +201,8 @@ int nodei_import_snapshots(struct node_session *session, struct nodei_import *im
     int rc = BASE_OK;
     for (size_t i = 0; rc == BASE_OK && i < dir_count; i++)
         rc = open_snapshot(session->node->fs, import, dirs[i], &saved[i], err);
+    for (size_t i = 0; rc == BASE_OK && !import->accepts_future && i < dir_count; i++)
+        rc = check_timestamps(session->node, &saved[i], err);
     for (size_t i = 0; rc == BASE_OK && i < dir_count; i++)
         rc = load_snapshot(session, import, &saved[i], err);
     for (size_t i = 0; i < dir_count; i++)

@@ -6,18 +6,20 @@
  *  - A process with an event loop for the cluster keeps several batches in flight.
  *  - Otherwise the load waits for each batch.
  *
- * Mutations commute and are idempotent, so batches may overtake each other and be repeated. */
+ * Mutations commute and are idempotent, so batches may overtake each other and be repeated.
+ *
+ * A batch is written at ALL, because the process may end before a slower replica has it or a hint
+ * is stored. If that fails, the load continues at QUORUM and reports it. */
 #include "node/backup/load.h"
 
 #include <semaphore.h>
 #include <time.h>
 
+#include "base/consistency.h"
 #include "base/row/merge.h"
 #include "base/type/type.h"
 #include "node/client.h"
 #include "node/core/core.h"
-#include "node/query/owned_tables.h"
-#include "node/session/ddl.h"
 #include "node/session/spill.h"
 
 #define BATCH_SIZE ((size_t)256 << 10)
@@ -29,6 +31,7 @@
  * partitions must end within one timeout. */
 enum { TRANSACTION_MUTATIONS_MAX = 16 };
 enum { BATCH_COUNT = 4, ATTEMPTS_MAX = 10, PAUSE_MS_MIN = 25, PAUSE_MS_MAX = 2000 };
+enum { ATTEMPTS_FOR_DOWN_REPLICA = 6 }; /* a client that has just connected may be misinformed */
 
 /* Comparing tables. */
 
@@ -160,43 +163,6 @@ int node_load_check_tables(const struct base_table *from, const struct base_tabl
                         BASE_SLICE_ARG(to->keyspace), BASE_SLICE_ARG(to->name), base_err_text(err));
 }
 
-/* Creating tables. */
-
-/* Implements nodei_ddl_fn for the table at `ctx`. */
-static int build_creation(struct node_session *session, struct base_arena *arena,
-                          const struct base_schema *schema, void *ctx, struct base_change *change,
-                          bool *nothing, struct base_err *err)
-{
-    const struct base_table *table = ctx;
-    const struct base_table *twin = node_find_by_original_id(schema, node_get_original_id(table));
-    (void)session, (void)arena;
-    if (twin && !base_slice_equal(twin->name, table->name))
-        return base_err_set(err, BASE_E_EXISTS, "it was renamed to %.*s meanwhile",
-                            BASE_SLICE_ARG(twin->name));
-    *change = (struct base_change){.kind = BASE_CHANGE_TABLE_CREATE,
-                                   .expected_epoch = schema->epoch,
-                                   .keyspace = table->keyspace,
-                                   .name = table->name,
-                                   .table_new = table};
-    *nothing = false;
-    return BASE_OK;
-}
-
-int node_load_create_table(struct node_session *session, const struct base_table *table,
-                           struct base_err *err)
-{
-    struct base_table copy = *table;
-    struct base_arena arena;
-    base_arena_init(&arena);
-    copy.truncated_us = INT64_MIN;
-    copy.truncated_epoch = 0;
-    int rc = nodei_assign_restored_id(&arena, &copy, nodei_uuid_v4(nodei_random(session->node)));
-    rc = rc == BASE_OK ? nodei_run_ddl(session, build_creation, &copy, err)
-                       : base_err_no_memory(err, NULL);
-    base_arena_fini(&arena);
-    return rc;
-}
-
 /* The state of a load. */
 
 /* What becomes of the cells of one saved column. */
@@ -219,6 +185,7 @@ struct loader {
     struct base_err *err;
     struct column_map *columns; /* ascending by from_id */
     size_t column_count;
+    int64_t ts_max; /* later data gets this timestamp, and a later deletion the one before it */
     /* The cells and the encoding of a row that is being converted. */
     struct base_cell *cells;
     size_t cell_cap;
@@ -273,6 +240,17 @@ static int map_columns(struct loader *l)
     return BASE_OK;
 }
 
+/* Applies l->ts_max to *ts, and returns whether that has changed it. Data that a deletion did not
+ * cover stays above it. */
+static bool lower_timestamp(const struct loader *l, int64_t *ts, bool is_deletion)
+{
+    if (!l->load->lowers_timestamps || *ts <= l->ts_max - is_deletion)
+        return false;
+    *ts = l->ts_max - is_deletion;
+    l->load->notes->has_lowered_timestamps = true;
+    return true;
+}
+
 /* Orders cells as a row does. A complex deletion has an empty path, and so comes first. */
 static int compare_cells(const void *a, const void *b)
 {
@@ -318,6 +296,9 @@ static int convert_row(struct loader *l, struct base_slice encoded, struct base_
     bool is_changed = false;
     if (!base_row_check(encoded) || !base_row_decode(encoded, &row))
         return BASE_E_CORRUPT;
+    struct base_row head = row; /* the cells are decoded against the original row_ts */
+    is_changed |= row.flags & BASE_ROW_LIVENESS && lower_timestamp(l, &head.row_ts, false);
+    is_changed |= lower_timestamp(l, &head.deletion.ts, true);
     for (struct base_cells it = base_cells_begin(&row); base_cells_next(&it, &cell) > 0;) {
         while (map < end && map->from_id < cell.column)
             map++;
@@ -328,10 +309,11 @@ static int convert_row(struct loader *l, struct base_slice encoded, struct base_
             continue;
         if (base_array_reserve((void **)&l->cells, &l->cell_cap, count + 1, sizeof cell) != BASE_OK)
             return BASE_E_NOMEM;
+        is_changed |= lower_timestamp(l, &cell.ts, cell.flags & BASE_CELL_COMPLEX_DELETION);
         cell.column = map->to_id;
         l->cells[count++] = cell;
     }
-    const int rc = is_changed ? encode_row(l, &row, count) : BASE_OK;
+    const int rc = is_changed ? encode_row(l, &head, count) : BASE_OK;
     return rc == BASE_OK ? base_arena_copy(&l->arena,
                                            is_changed ? base_buf_view(&l->converted) : encoded, out)
                          : rc;
@@ -339,11 +321,16 @@ static int convert_row(struct loader *l, struct base_slice encoded, struct base_
 
 /* Writing batches. */
 
+static bool waits_for_all(const struct loader *l)
+{
+    return !l->load->notes->has_missed_replica && !node_is_standalone(l->session->node);
+}
+
 static struct base_write describe_batch(const struct loader *l, const struct batch *batch)
 {
     return (struct base_write){.mutations = base_buf_view(&batch->mutations),
                                .mutation_count = batch->count,
-                               .consistency = l->load->consistency,
+                               .consistency = waits_for_all(l) ? BASE_CL_ALL : BASE_CL_QUORUM,
                                .keeps_timestamps = true};
 }
 
@@ -365,7 +352,7 @@ static int report_progress(struct loader *l)
 }
 
 /* Writes `batch`, or commits the transaction if that is NULL, and retries transient failures. */
-static int write_and_wait(struct loader *l, const struct batch *batch)
+static int write_with_retries(struct loader *l, const struct batch *batch)
 {
     long pause_ms = PAUSE_MS_MIN;
     for (int attempt = 1;; attempt++) {
@@ -373,11 +360,23 @@ static int write_and_wait(struct loader *l, const struct batch *batch)
         base_err_clear(l->err);
         int rc = batch ? node_write(l->session, l->load->to, &spec, NULL, l->err)
                        : node_txn_apply(l->session, l->err);
-        if (!is_transient(rc) || attempt == ATTEMPTS_MAX || (rc = report_progress(l)) != BASE_OK)
+        const int attempts_max =
+            rc == BASE_E_UNAVAILABLE && waits_for_all(l) ? ATTEMPTS_FOR_DOWN_REPLICA : ATTEMPTS_MAX;
+        if (!is_transient(rc) || attempt >= attempts_max || (rc = report_progress(l)) != BASE_OK)
             return rc;
         nanosleep(&(struct timespec){pause_ms / 1000, pause_ms % 1000 * 1000000}, NULL);
         pause_ms = pause_ms * 2 < PAUSE_MS_MAX ? pause_ms * 2 : PAUSE_MS_MAX;
     }
+}
+
+/* Does the same, and settles for a quorum if a replica keeps failing. */
+static int write_and_wait(struct loader *l, const struct batch *batch)
+{
+    const int rc = write_with_retries(l, batch);
+    if (!is_transient(rc) || !waits_for_all(l))
+        return rc;
+    l->load->notes->has_missed_replica = true;
+    return write_with_retries(l, batch);
 }
 
 static int commit(struct loader *l)
@@ -522,6 +521,7 @@ static int add_marker(struct loader *l, const struct base_item *item)
         l->size += range.lo.len + range.hi.len + sizeof range.deletion;
     }
     l->open_deletion = item->after;
+    lower_timestamp(l, &l->open_deletion.ts, true);
     base_buf_reset(&l->open_bound);
     return base_buf_put_slice(&l->open_bound, item->ckey);
 }
@@ -530,6 +530,7 @@ static int load_partition(struct loader *l, struct base_source *source)
 {
     struct base_slice *static_row = &l->partition.static_row;
     struct base_item item;
+    lower_timestamp(l, &l->partition.deletion.ts, true);
     int rc =
         describe_failure(l, static_row->len ? convert_row(l, *static_row, static_row) : BASE_OK);
     while (rc == BASE_OK && (rc = source->ops->next(source, &item, l->err)) == BASE_OK &&
@@ -574,6 +575,11 @@ static void init_loader(struct loader *l)
     if (l->uses_transactions && l->batch_size > size_max)
         l->batch_size = size_max;
     l->open_deletion = BASE_DELETION_NONE;
+    l->ts_max = node_timestamp(l->session->node);
+    for (size_t i = 0; i < to->dropped_count; i++) /* a drop must not hide the lowered cells */
+        if (to->dropped[i].dropped_us >= l->ts_max - 1)
+            l->ts_max = to->dropped[i].dropped_us < INT64_MAX - 1 ? to->dropped[i].dropped_us + 2
+                                                                  : INT64_MAX;
     base_arena_init(&l->arena);
     base_buf_init(&l->converted, SIZE_MAX / 2);
     base_buf_init(&l->open_bound, SIZE_MAX / 2);

@@ -12,10 +12,24 @@ struct base_table;
 struct cql_resource;
 struct node_session;
 
+#define NODE_LOAD_MISSED_REPLICA_TEXT                                                              \
+    "a replica was down or did not respond, so it may lack rows, which reads at ONE would miss; "  \
+    "run `ringlet repair` when all nodes are up"
+
+/* What loads have to tell the user. They only set the members, so several may share one. */
+struct node_load_notes {
+    bool has_missed_replica; /* see NODE_LOAD_MISSED_REPLICA_TEXT */
+    bool has_lowered_timestamps;
+};
+
 struct node_load {
     const struct base_table *from; /* the table as it was when the rows were saved */
     const struct base_table *to;
-    int consistency; /* in a cluster: enum base_consistency */
+    /* Moves timestamps that are ahead of the target's clock back to it, so that later writes
+     * prevail. The source must then be merged and hold all rows that the table is to have, because
+     * only the order of data and the deletions that cover it is preserved. */
+    bool lowers_timestamps;
+    struct node_load_notes *notes;
     /* Called with the load's totals after every mebibyte or so and at the end; may be NULL. If it
      * returns false before the end, the load fails with INTERRUPTED. */
     bool (*progress)(void *ctx, uint64_t rows, uint64_t bytes);
@@ -30,7 +44,8 @@ struct node_load {
 BASE_MUST int node_load_check_tables(const struct base_table *from, const struct base_table *to,
                                      struct base_err *err);
 /* Writes all of `source`, which includes tombstones, to load->to. Timestamps, expiry times and
- * counter shards stay as they are, so repeating a load changes nothing. Columns are matched by
+ * counter shards stay as they are, so repeating a load changes nothing. In a cluster, the load
+ * waits for all replicas until it has missed one, and then for a quorum. Columns are matched by
  * name, and data of columns that `from` had dropped is left out. Indexes, materialized views and
  * the change feed are maintained. The session must have no open transaction, and the caller keeps
  * ownership of `source`. Timeouts and overload are retried. After a failure some of the rows may
@@ -45,9 +60,18 @@ BASE_MUST int node_load_create_keyspace(struct node_session *session,
                                         const struct base_keyspace *keyspace, struct base_err *err);
 /* Creates a table or materialized view exactly as defined, including its indexes, its column IDs
  * and any options that only older releases accepted in CQL. It gets a new ID, but keeps the SQLite
- * database that owns it. Returns the errors of base_schema_apply(). */
+ * database that owns it. The times of its dropped columns are lowered to the clock, so that they
+ * hide no later write. Returns the errors of base_schema_apply(). */
 BASE_MUST int node_load_create_table(struct node_session *session, const struct base_table *table,
                                      struct base_err *err);
+/* Gives existing tables and views new names in one atomic schema change, which drops the tables
+ * that have those names, with their views. Each of `tables` is the new definition of the table that
+ * has its ID, and a view follows its base table. Returns the errors of base_schema_apply(), and
+ * INVALID if a guardrail or a member of an older release prevents the change. A `count` of 0 only
+ * tests for the latter. */
+BASE_MUST int node_load_replace_tables(struct node_session *session,
+                                       const struct base_table *tables, size_t count,
+                                       struct base_err *err);
 /* Creates the keyspace system_auth and its tables unless they exist, so that roles can be written
  * to a store or a cluster that has not served clients yet. */
 BASE_MUST int node_create_auth_tables(struct node_session *session, struct base_err *err);

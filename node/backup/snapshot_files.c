@@ -315,7 +315,7 @@ static int describe_table(const struct base_schema *schema, const struct base_ta
     struct base_table unowned = *table;
     struct base_arena arena;
     base_arena_init(&arena);
-    int rc = nodei_remove_table_owner(&arena, &unowned);
+    int rc = node_remove_table_owner(&arena, &unowned);
     if (rc == BASE_OK)
         rc = cql_describe_table_script(schema, &unowned, out);
     base_arena_fini(&arena);

@@ -5,6 +5,7 @@
 #ifndef NODE_BACKUP_SNAPSHOTS_H
 #define NODE_BACKUP_SNAPSHOTS_H
 
+#include "node/backup/load.h"
 #include "node/core/backups.h"
 #include "node/os/os.h"
 
@@ -68,14 +69,17 @@ bool nodei_parse_time(struct base_slice text, int64_t *ms);
 struct nodei_import {
     const struct base_table *table;
     bool skips_verification;
+    bool accepts_future; /* timestamps that are ahead of the node's clock are not refused */
     /* Polled during the import, which fails with INTERRUPTED if it returns false. */
     bool (*keep_going)(void *ctx);
     void *ctx;
     uint64_t sstable_count, row_count; /* results: what was read, and what was written */
+    struct node_load_notes notes;
 };
-/* Writes the rows of the snapshots in `dirs` to import->table through node_load_source(), at QUORUM
- * in a cluster. The files are left in place. All directories are checked before anything is
- * written: the result is INVALID if one is no snapshot or does not fit the table, and CORRUPT if a
+/* Writes the rows of the snapshots in `dirs` to import->table through node_load_source().
+ * The files are left in place. All directories are checked before anything is
+ * written: the result is INVALID if one is no snapshot, does not fit the table or has a timestamp
+ * that is ahead of the clock, and CORRUPT if a
  * file is missing or corrupt. After a later failure, repeating the import completes it. */
 BASE_MUST int nodei_import_snapshots(struct node_session *session, struct nodei_import *import,
                                      const char *const *dirs, size_t dir_count,

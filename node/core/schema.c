@@ -527,11 +527,28 @@ static int alter_view_base_tables(struct node *node, const struct base_schema *b
     return rc;
 }
 
+/* Gives the tables that a TABLES_REPLACE has altered their new names in the store. */
+static int alter_replacing_tables(struct node *node, const struct base_change *change,
+                                  const struct base_schema *after, struct base_err *err)
+{
+    int rc = BASE_OK;
+    for (size_t i = 0; rc == BASE_OK && i < change->part_count; i++) {
+        const struct base_table *altered = change->parts[i].table_new;
+        const struct base_table *table =
+            altered ? base_schema_table_by_id(after, altered->id) : NULL;
+        if (table)
+            rc = alter_in_store(node, table, err);
+    }
+    return rc;
+}
+
 /* Performs the store's part of a change that follows the log append and precedes publication. */
 static int apply_to_store(struct node *node, const struct base_change *change,
                           const struct base_schema *before, const struct base_schema *after,
                           struct base_err *err)
 {
+    if (change->kind == BASE_CHANGE_TABLES_REPLACE)
+        return alter_replacing_tables(node, change, after, err);
     if (before->view_count != after->view_count)
         return alter_view_base_tables(node, before, after, err);
     if (change->kind == BASE_CHANGE_TABLE_TRUNCATE) {
@@ -548,16 +565,12 @@ static int apply_to_store(struct node *node, const struct base_change *change,
 }
 
 /* Removes the dropped tables from the store. No session may be able to reach them any more. */
-static void drop_from_store(struct node *node, const struct base_change *change,
-                            const struct base_schema *before)
+static void drop_from_store(struct node *node, const struct base_schema *before,
+                            const struct base_schema *after)
 {
-    if (change->kind == BASE_CHANGE_TABLE_DROP) {
-        drop_table(node, change->table_id);
-    } else if (change->kind == BASE_CHANGE_KEYSPACE_DROP) {
-        const struct base_keyspace *keyspace = base_schema_keyspace(before, change->keyspace);
-        for (size_t i = 0; keyspace && i < keyspace->table_count; i++)
-            drop_table(node, keyspace->tables[i]->id);
-    }
+    for (size_t i = 0; i < before->table_count; i++)
+        if (!base_schema_table_by_id(after, before->tables_by_id[i]->id))
+            drop_table(node, before->tables_by_id[i]->id);
 }
 
 /* Returns true if the catalog has this entry at `epoch`: an earlier attempt recorded it. */
@@ -580,16 +593,22 @@ static int record_and_apply(struct node *node, const struct base_change *change,
     /* Reading node->schema needs no schema_mutex here, because only the holder of ddl_mutex
      * replaces it. */
     struct base_schema *before = base_schema_acquire(node->schema);
-    bool drops =
-        change->kind == BASE_CHANGE_TABLE_DROP || change->kind == BASE_CHANGE_KEYSPACE_DROP;
+    const bool replaces = change->kind == BASE_CHANGE_TABLES_REPLACE;
+    bool drops = change->kind == BASE_CHANGE_TABLE_DROP ||
+                 change->kind == BASE_CHANGE_KEYSPACE_DROP || replaces;
     bool new_view = after->view_count > before->view_count;
     /* Release 0.2.1 cannot apply a rename, so no node may replay the log across one. Only a
      * standalone store renames tables. Without the earlier entries, a node that joins it later
      * starts from a checkpoint. */
     const bool renames = change->kind == BASE_CHANGE_TABLE_ALTER &&
                          !base_schema_table(before, change->keyspace, change->name);
-    /* Likewise, the entry of a standalone TRUNCATE does not show that it recorded its epoch. */
-    const bool prevents_replay = renames || (change->records_epoch && !ring.len);
+    /* Likewise, the entry of a standalone TRUNCATE does not show that it recorded its epoch, and
+     * release 0.3.0 does not know TABLES_REPLACE. */
+    const bool prevents_replay = renames || ((change->records_epoch || replaces) && !ring.len);
+    /* The old tables are gone durably, so the rows of the new ones must be durable too. A member
+     * cannot refuse the change if this fails; its store then reports the failure. */
+    if (replaces && ring.len)
+        (void)!lsm_sync(node->store, NULL);
     int rc = prepare_store(node, change, after, err);
     if (rc == BASE_OK) {
         const struct cat_log_retention keep = {
@@ -634,7 +653,7 @@ static int record_and_apply(struct node *node, const struct base_change *change,
     if (drops || new_view)
         nodei_wait_for_sessions(node, after->epoch);
     if (drops)
-        drop_from_store(node, change, before);
+        drop_from_store(node, before, after);
     base_schema_release(before);
     return rc;
 }
@@ -724,9 +743,7 @@ static int install_checkpoint(struct node *node, struct base_schema *after, stru
         nodei_progress_advance(node, after->epoch, 0);
         nodei_schema_publish(node, base_schema_acquire(after));
         nodei_wait_for_sessions(node, after->epoch);
-        for (size_t i = 0; i < before->table_count; i++)
-            if (is_missing_from(after, before->tables_by_id[i]))
-                drop_table(node, before->tables_by_id[i]->id);
+        drop_from_store(node, before, after);
     }
     base_buf_fini(&truncated);
     base_schema_release(before);

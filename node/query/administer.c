@@ -158,6 +158,7 @@ int nodei_admin_set_change_result(const struct cql_admin *admin, const struct ba
         [BASE_CHANGE_TABLE_DROP] = {"DROPPED", "TABLE"},
         [BASE_CHANGE_TABLE_TRUNCATE] = {NULL, NULL},
         [BASE_CHANGE_TOPOLOGY] = {NULL, NULL},
+        [BASE_CHANGE_TABLES_REPLACE] = {NULL, NULL},
     };
     struct cql_result *result = admin->result;
     result->change = words[change->kind].change;

@@ -161,8 +161,7 @@ int node_set_original_id(struct base_arena *arena, struct base_table *table,
                               value);
 }
 
-int nodei_assign_restored_id(struct base_arena *arena, struct base_table *table,
-                             struct base_uuid id)
+int node_assign_restored_id(struct base_arena *arena, struct base_table *table, struct base_uuid id)
 {
     const struct base_slice owner = get_owner(table);
     table->id = id;
@@ -174,7 +173,7 @@ int nodei_assign_restored_id(struct base_arena *arena, struct base_table *table,
                          : rc;
 }
 
-int nodei_remove_table_owner(struct base_arena *arena, struct base_table *table)
+int node_remove_table_owner(struct base_arena *arena, struct base_table *table)
 {
     struct base_options *extensions = &table->options.extensions;
     const struct base_slice none = {0};

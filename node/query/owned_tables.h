@@ -41,10 +41,10 @@ bool node_is_restored_table(const struct base_table *table);
 /* Gives `table`, a definition from a backup, the ID `id`. If it has an owner and is in the default
  * keyspace, it keeps that owner and is marked as restored. The new options are allocated in
  * `arena`. Returns OK or NOMEM. */
-BASE_MUST int nodei_assign_restored_id(struct base_arena *arena, struct base_table *table,
-                                       struct base_uuid id);
+BASE_MUST int node_assign_restored_id(struct base_arena *arena, struct base_table *table,
+                                      struct base_uuid id);
 /* Removes the owner from a copy of a definition. The new options are allocated in `arena`. Returns
  * OK or NOMEM. */
-BASE_MUST int nodei_remove_table_owner(struct base_arena *arena, struct base_table *table);
+BASE_MUST int node_remove_table_owner(struct base_arena *arena, struct base_table *table);
 
 #endif

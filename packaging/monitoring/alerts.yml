@@ -74,9 +74,9 @@ groups:
         annotations:
           summary: "{{ $labels.instance }}: {{ $value }} compactions are pending"
       # A node that was down during a backup reports an older one, so these rules take the newest report in the job, also
-      # from nodes that are down now. They assume one job per cluster and a daily backup.
+      # from nodes that are down now. They assume one job per cluster and a daily backup. A time in the future is ignored.
       - alert: RingletBackupOld
-        expr: time() - (max by (job) (max_over_time(ringlet_last_backup_timestamp_seconds[26h])) > 0) > 26 * 3600
+        expr: time() - (max by (job) (max_over_time(ringlet_last_backup_timestamp_seconds[26h]) < time() + 600) > 0) > 26 * 3600
         for: 10m
         labels: {severity: warning}
         annotations:

@@ -42,6 +42,7 @@ const struct repl_feature_info repl_features[REPL_FEATURE_COUNT] = {
     [REPL_FEATURE_PROJECTED_PAGES] = {"pages with selected columns", 4},
     [REPL_FEATURE_BLOCK_PAGES] = {"pages with columnar blocks", 4},
     [REPL_FEATURE_PERMISSIONS] = {"permissions", 4},
+    [REPL_FEATURE_REPLACED_TABLES] = {"restores that replace tables", 5},
     /* Always belongs to the next version, so that tests can upgrade to it (tests/upgrade). */
     [REPL_FEATURE_TEST_ONLY] = {"made-up tables", BASE_VERSION_GREATEST + 1},
 };
@@ -125,6 +126,8 @@ static enum repl_feature required_feature(const struct base_change *change)
     if (change->kind == BASE_CHANGE_TOPOLOGY &&
         ring_change_kind(change->topology) == RING_CHANGE_REBUILD)
         return REPL_FEATURE_REBUILD;
+    if (change->kind == BASE_CHANGE_TABLES_REPLACE)
+        return REPL_FEATURE_REPLACED_TABLES;
     if (change->keyspace_new && !base_uuid_is_zero(change->keyspace_new->id))
         return REPL_FEATURE_PERMISSIONS;
     if (change->table_new && base_table_has_index_options(change->table_new))

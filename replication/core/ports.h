@@ -283,6 +283,7 @@ enum repl_feature {
     REPL_FEATURE_PROJECTED_PAGES, /* pages with the values of only some columns */
     REPL_FEATURE_BLOCK_PAGES,     /* pages with columnar blocks */
     REPL_FEATURE_PERMISSIONS,     /* grants, and the keyspace IDs that they refer to */
+    REPL_FEATURE_REPLACED_TABLES, /* BASE_CHANGE_TABLES_REPLACE */
     REPL_FEATURE_TEST_ONLY,       /* for tests */
     REPL_FEATURE_COUNT,
 };

@@ -1,7 +1,7 @@
 /* Fuzz target: a ring snapshot and a topology change. The input is the snapshot's length (le16),
  * the snapshot and the change. A snapshot that decodes must be valid, survive a round trip, apply
  * or reject the change, and support placement and token allocation. Rejected input must not cause a
- * crash. */
+ * crash. The same two parts are also tried as a schema and an entry of the metadata log. */
 #include "base/schema/schema.h"
 #include "ring/members.h"
 #include "tests/fuzz/fuzz_lib.h"
@@ -85,6 +85,21 @@ static void apply(const struct ring_state *state, struct base_slice bytes)
     base_arena_fini(&arena);
 }
 
+static void change_schema(struct base_slice snapshot, struct base_slice entry)
+{
+    struct base_arena arena;
+    struct base_change change;
+    struct base_schema *schema, *next;
+    base_arena_init(&arena);
+    if (base_change_decode(&arena, entry, &change, NULL) == BASE_OK &&
+        base_schema_decode(snapshot, &schema, NULL) == BASE_OK) {
+        if (base_schema_apply(schema, &change, &next, NULL) == BASE_OK)
+            base_schema_release(next);
+        base_schema_release(schema);
+    }
+    base_arena_fini(&arena);
+}
+
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
     struct base_reader in = base_reader(base_slice(data, size));
@@ -93,6 +108,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     if (!base_get_raw(&in, 2, &head) || !base_get_raw(&in, base_get_le16(head.data), &snapshot) ||
         !base_get_raw(&in, base_reader_left(&in), &change))
         return 0;
+    change_schema(snapshot, change);
     if (ring_state_decode(snapshot, &state, NULL) != BASE_OK && !(state = ring_state_new()))
         return 0;
     require(ring_state_check(state));

@@ -12,6 +12,8 @@ tests:
       - {series: 'ringlet_last_backup_timestamp_seconds{job="grown", instance="b"}', values: '_x25 0x5'}
       - {series: 'ringlet_last_backup_timestamp_seconds{job="old", instance="a"}', values: '3600x30'}
       - {series: 'ringlet_last_backup_timestamp_seconds{job="old", instance="b"}', values: '0x30'}
+      # Node c has recorded a time from a clock that was ahead.
+      - {series: 'ringlet_last_backup_timestamp_seconds{job="old", instance="c"}', values: '9000000x30'}
       - {series: 'ringlet_last_backup_timestamp_seconds{job="never", instance="a"}', values: '0x30'}
     alert_rule_test:
       - {eval_time: 25h, alertname: RingletBackupOld, exp_alerts: []}

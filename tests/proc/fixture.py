@@ -102,6 +102,12 @@ def reserve_subnet(numbers=itertools.cycle(range(256))):
     return f"127.{100 + reserve_slot()[0]}.{next(numbers)}"
 
 
+def shift_clock(seconds):
+    """Returns the environment variables of a process whose wall clock is off by `seconds`. It requires FAKETIME."""
+    return {"LD_PRELOAD": FAKETIME[0], "FAKETIME": f"{seconds:+d}", "FAKETIME_DONT_FAKE_MONOTONIC": "1",
+            "FAKETIME_FORCE_MONOTONIC_FIX": "0", "NO_FAKE_STAT": "1", "ASAN_OPTIONS": "verify_asan_link_order=0"}
+
+
 def spawn(command, **options):
     """Starts a process that may listen on reserved addresses. `options` are passed to subprocess.Popen."""
     return subprocess.Popen(command, stdin=subprocess.DEVNULL, pass_fds=[reserve_slot()[1]], **options)
@@ -500,4 +506,6 @@ def main():
     if not hasattr(sqlite3.Connection, "enable_load_extension") or sys.version_info < (3, 11):
         print("needs Python 3.11 with loadable extensions")
         sys.exit(77)
+    # A shell that starts the tests in the background makes them ignore SIGINT. Programs would inherit that.
+    signal.signal(signal.SIGINT, signal.default_int_handler)
     finish(unittest.main(exit=False).result.wasSuccessful())

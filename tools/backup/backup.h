@@ -28,6 +28,7 @@ struct tools_backup_file {
 struct tools_backup_node {
     struct base_uuid host_id;
     const char *name; /* HOST:PORT or the data directory, for messages */
+    int64_t taken_us; /* by the node's clock; known only while the backup is being created */
     struct tools_backup_file *files;
     size_t file_count;
 };
@@ -38,7 +39,7 @@ struct tools_backup {
     const char *source; /* the cluster's URL or the absolute path of the data directory */
     uint64_t source_id; /* equal for the backups of one cluster or one data directory */
     const char *cluster_name;
-    int64_t taken_us; /* the latest instant of its checkpoints, in microseconds since 1970 */
+    int64_t taken_us; /* the instant of its checkpoints, in microseconds since 1970 */
     struct base_schema *schema;
     struct ring_state *ring; /* NULL if the store was never in a cluster */
     /* The members of the source; 1 for a standalone store. If it is 1, the only node has all the
@@ -48,6 +49,9 @@ struct tools_backup {
     size_t node_count;
 };
 
+/* Returns NOTFOUND unless the store has a manifest, a file of a backup, or the lock of a `create`.
+ * It writes nothing. */
+BASE_MUST int tools_backup_check_repository(struct tools_objects *store, struct base_err *err);
 /* Loads and validates the manifest of the backup `id`. Returns NOTFOUND, CORRUPT, or VERSION if a
  * newer release wrote it. */
 BASE_MUST int tools_backup_load(struct tools_objects *store, const char *id,
@@ -68,6 +72,7 @@ struct tools_backup_summary {
     const char *source, *cluster_name;
     uint64_t source_id, size_bytes;
     int64_t taken_us;
+    int64_t stored_s; /* from tools_backup_list(): the manifest's time by the store's clock */
     size_t member_count, node_count;
 };
 /* Returns the summary of a backup, whose strings it borrows. */

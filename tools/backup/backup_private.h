@@ -22,6 +22,8 @@ enum {
 bool toolsi_backup_is_valid_id(const char *text);
 /* Returns NOTFOUND, saying that the backup does not exist. */
 int toolsi_backup_report_missing(const char *id, struct base_err *err);
+/* Returns whether `key` is that of a manifest, and if so sets `id`. */
+bool toolsi_backup_parse_manifest_key(const char *key, char id[TOOLS_BACKUP_ID_SIZE]);
 void toolsi_backup_get_manifest_key(const char *id, char key[TOOLSI_KEY_SIZE]);
 void toolsi_backup_get_file_key(const struct tools_backup *backup,
                                 const struct tools_backup_node *node,
@@ -29,9 +31,6 @@ void toolsi_backup_get_file_key(const struct tools_backup *backup,
 
 /* Returns whether a key below TOOLSI_FILES_PREFIX belongs to a backup and not another program. */
 bool toolsi_backup_is_file_key(const char *key);
-/* Returns NOTFOUND unless the store has a manifest, a file of a backup, or the lock of a `create`.
- * It writes nothing. */
-BASE_MUST int toolsi_backup_check_repository(struct tools_objects *store, struct base_err *err);
 
 /* The objects below a prefix, sorted by key. */
 struct toolsi_listing {
@@ -57,7 +56,7 @@ BASE_MUST int toolsi_manifest_encode(const struct tools_backup *backup, struct b
 /* Fills a zeroed backup with an initialized arena. Returns CORRUPT, VERSION or NOMEM. */
 BASE_MUST int toolsi_manifest_decode(struct base_slice text, struct tools_backup *backup,
                                      struct base_err *err);
-/* Decodes the description of a checkpoint into `node`, and into the backup's cluster name, instant,
+/* Decodes the description of a checkpoint into `node`, and into the backup's cluster name,
  * schema and ring. Returns STALE if an earlier call has seen another metadata epoch. */
 BASE_MUST int toolsi_checkpoint_decode(struct base_slice text, struct tools_backup *backup,
                                        struct tools_backup_node *node, struct base_err *err);

@@ -6,6 +6,7 @@
  * 3. A file that has a marker is only ever replaced by the same contents, so a source that has been
  *    corrupted cannot spoil the earlier backups that share the file.
  * 4. An SSTable is verified as it is sent, so a corrupt one fails before its object exists. */
+#include <ctype.h>
 #include <inttypes.h>
 #include <stdatomic.h>
 #include <stdio.h>
@@ -20,17 +21,39 @@
 #include "tools/backup/backup_private.h"
 #include "tools/backup/write.h"
 
+#define ID_TIME_FORMAT "%Y%m%d-%H%M%S-"
 enum { WORKER_NICENESS = 10, READ_SIZE_MAX = 1 << 20 };
 
 /* Describing the backup. */
 
-int tools_backup_new(const char *source, struct tools_backup **out, struct base_err *err)
+/* Raises the milliseconds at `ctx` above the time in the ID of a manifest. */
+static int follow_manifest(void *ctx, const struct tools_object_info *info)
 {
-    const int64_t now_us = base_clock_wall(node_real_clock()).us;
-    const time_t now_s = (time_t)(now_us / 1000000);
+    int64_t *id_ms = ctx;
+    char id[TOOLS_BACKUP_ID_SIZE];
+    struct tm tm = {0};
+    unsigned ms;
+    if (!toolsi_backup_parse_manifest_key(info->key, id))
+        return BASE_OK;
+    const char *rest = strptime(id, ID_TIME_FORMAT, &tm);
+    if (rest && isdigit((unsigned char)*rest) && sscanf(rest, "%3u", &ms) == 1) {
+        const int64_t next_ms = (int64_t)timegm(&tm) * 1000 + ms + 1;
+        *id_ms = next_ms > *id_ms ? next_ms : *id_ms;
+    }
+    return BASE_OK;
+}
+
+int tools_backup_new(struct tools_objects *store, const char *source, struct tools_backup **out,
+                     struct base_err *err)
+{
+    int64_t id_ms = base_clock_wall(node_real_clock()).us / 1000;
+    *out = NULL;
+    const int rc = store->ops->list(store, TOOLSI_MANIFESTS_PREFIX, follow_manifest, &id_ms, err);
+    if (rc != BASE_OK)
+        return rc;
+    const time_t id_s = (time_t)(id_ms / 1000);
     struct tm tm;
     struct tools_backup *b = calloc(1, sizeof *b);
-    *out = NULL;
     if (b) {
         base_arena_init(&b->arena);
         b->source = base_arena_strdup(&b->arena, base_slice_str(source));
@@ -39,8 +62,8 @@ int tools_backup_new(const char *source, struct tools_backup **out, struct base_
         tools_backup_free(b);
         return base_err_no_memory(err, "begin a backup");
     }
-    const size_t len = strftime(b->id, sizeof b->id, "%Y%m%d-%H%M%S-", gmtime_r(&now_s, &tm));
-    snprintf(b->id + len, sizeof b->id - len, "%03d%05x", (int)(now_us / 1000 % 1000),
+    const size_t len = strftime(b->id, sizeof b->id, ID_TIME_FORMAT, gmtime_r(&id_s, &tm));
+    snprintf(b->id + len, sizeof b->id - len, "%03d%05x", (int)(id_ms % 1000),
              (unsigned)(base_random_u64(node_real_random()) & 0xfffff));
     *out = b;
     return BASE_OK;
@@ -53,6 +76,29 @@ static uint64_t identify_source(const struct tools_backup *b, struct base_uuid h
         return base_checksum(&b->ring->cluster_id, sizeof b->ring->cluster_id);
     return base_checksum_seeded(b->source, strlen(b->source),
                                 base_checksum(&host_id, sizeof host_id));
+}
+
+/* Returns the median of the nodes' clocks, so that a wrong one does not date the backup. This
+ * machine's clock breaks a tie, and overrules a single node. */
+static int64_t choose_time(const struct tools_backup *b)
+{
+    const int64_t own_us = base_clock_wall(node_real_clock()).us;
+    int64_t low_us = INT64_MAX, high_us = INT64_MIN; /* of the one or two clocks in the middle */
+    for (size_t i = 0; i < b->node_count; i++) {
+        const int64_t us = b->nodes[i].taken_us;
+        size_t earlier_count = 0, later_count = 0;
+        for (size_t k = 0; k < b->node_count; k++) {
+            earlier_count += b->nodes[k].taken_us < us;
+            later_count += b->nodes[k].taken_us > us;
+        }
+        if (earlier_count <= b->node_count / 2 && later_count <= b->node_count / 2) {
+            low_us = us < low_us ? us : low_us;
+            high_us = us > high_us ? us : high_us;
+        }
+    }
+    if (b->node_count == 1)
+        return own_us;
+    return own_us < low_us ? low_us : own_us > high_us ? high_us : own_us;
 }
 
 int tools_backup_add_node(struct tools_backup *backup, const char *name,
@@ -380,6 +426,7 @@ int tools_backup_write(struct tools_objects *store, struct tools_backup_lock *lo
                        struct base_err *err)
 {
     struct copier c = {.store = store, .backup = backup, .copy = copy};
+    backup->taken_us = choose_time(backup);
     pthread_mutex_init(&c.mutex, NULL);
     toolsi_init_monotonic_cond(&c.finished);
     int rc = tools_backup_check_coverage(backup, NULL, NULL, err);

@@ -16,8 +16,9 @@
 
 enum { LEASE_S = 600, TRUSTED_S = LEASE_S / 2, RENEW_S = 60 };
 
-static const char *const kind_names[] = {
-    [TOOLS_BACKUP_LOCK_CREATE] = "create", [TOOLS_BACKUP_LOCK_PRUNE] = "prune"};
+static const char *const kind_names[] = {[TOOLS_BACKUP_LOCK_CREATE] = "create",
+                                         [TOOLS_BACKUP_LOCK_READ] = "read",
+                                         [TOOLS_BACKUP_LOCK_PRUNE] = "prune"};
 
 struct tools_backup_lock {
     struct tools_objects *store;
@@ -101,16 +102,19 @@ static int check_other_lock(const struct tools_backup_lock *lock,
         (void)lock->store->ops->remove(lock->store, other->key, NULL);
         return BASE_OK;
     }
-    if (lock->kind == TOOLS_BACKUP_LOCK_CREATE && strcmp(kind, kind_names[lock->kind]) == 0)
+    const bool is_read = strcmp(kind, kind_names[TOOLS_BACKUP_LOCK_READ]) == 0;
+    if (lock->kind != TOOLS_BACKUP_LOCK_PRUNE &&
+        (is_read || strcmp(kind, kind_names[TOOLS_BACKUP_LOCK_CREATE]) == 0))
         return BASE_OK;
+    const char *command = is_read ? "verify` or `ringlet restore" : kind;
     if (is_local)
         return base_err_set(err, BASE_E_BUSY,
-                            "the destination is in use by `ringlet backup %s` (process %d)", kind,
-                            (int)pid);
+                            "the destination is in use by `ringlet backup %s` (process %d)",
+                            command, (int)pid);
     return base_err_set(err, BASE_E_BUSY,
                         "the destination is in use by `ringlet backup %s` on another machine; if "
                         "that was killed, its lock %s expires within %d minutes",
-                        kind, other->key, LEASE_S / 60);
+                        command, other->key, LEASE_S / 60);
 }
 
 static int check_other_locks(const struct tools_backup_lock *lock, struct base_err *err)

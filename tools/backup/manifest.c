@@ -167,14 +167,12 @@ int toolsi_checkpoint_decode(struct base_slice text, struct tools_backup *backup
 {
     struct decoder d = {backup, BASE_OK, err};
     const uint64_t epoch = get_number(&d, text, "epoch", INT64_MAX);
-    const int64_t taken_us = (int64_t)get_number(&d, text, "taken_us", INT64_MAX);
+    node->taken_us = (int64_t)get_number(&d, text, "taken_us", INT64_MAX);
     decode_node(&d, text, false, node);
     if (!backup->schema)
         decode_metadata(&d, text);
     if (d.rc == BASE_OK && epoch != backup->schema->epoch)
         return base_err_set(err, BASE_E_STALE, "the nodes have different metadata epochs");
-    if (taken_us > backup->taken_us)
-        backup->taken_us = taken_us;
     return d.rc;
 }
 

@@ -45,6 +45,17 @@ static int select_by_id(struct pruner *p, struct base_err *err)
     return BASE_OK;
 }
 
+/* Returns whether `backup` was stored after all others of its source. Release 0.3.0 took IDs from
+ * the clock alone, so such a backup need not have the greatest ID. */
+static bool is_last_stored(const struct pruner *p, const struct tools_backup_summary *backup)
+{
+    for (const struct tools_backup_summary *b = p->backups; b < p->backups + p->backup_count; b++)
+        if (!b->error && b->source_id == backup->source_id &&
+            (b > backup ? b->stored_s >= backup->stored_s : b->stored_s > backup->stored_s))
+            return false;
+    return true;
+}
+
 static void select_by_policy(struct pruner *p)
 {
     const struct tools_backup_prune *prune = p->prune;
@@ -54,6 +65,7 @@ static void select_by_policy(struct pruner *p)
     for (size_t i = p->backup_count; i-- > 0;) {
         const struct tools_backup_summary *b = &p->backups[i];
         if (!b->error && count_kept(p, b, i + 1) >= (prune->keep ? prune->keep : 1) &&
+            !is_last_stored(p, b) &&
             (prune->older_than_s == 0 || now_s - b->taken_us / 1000000 > prune->older_than_s))
             p->is_removed[i] = true;
     }
@@ -150,7 +162,7 @@ int tools_backup_prune(struct tools_objects *store, struct tools_backup_prune *p
                        struct base_err *err)
 {
     struct pruner p = {.store = store, .prune = prune};
-    int rc = toolsi_backup_check_repository(store, err);
+    int rc = tools_backup_check_repository(store, err);
     if (rc == BASE_OK && !prune->is_dry_run)
         rc = tools_backup_lock_acquire(store, TOOLS_BACKUP_LOCK_PRUNE, &p.lock, err);
     if (rc != BASE_OK)

@@ -191,8 +191,7 @@ int tools_backup_load(struct tools_objects *store, const char *id, struct tools_
     return base_err_wrap(err, rc, "read the manifest %s", key);
 }
 
-/* Returns whether `key` is that of a manifest, and if so sets `id`. */
-static bool parse_manifest_key(const char *key, char id[TOOLS_BACKUP_ID_SIZE])
+bool toolsi_backup_parse_manifest_key(const char *key, char id[TOOLS_BACKUP_ID_SIZE])
 {
     const char *name = key + strlen(TOOLSI_MANIFESTS_PREFIX);
     const size_t len = strcspn(name, ".");
@@ -215,13 +214,13 @@ static int stop_at_own_object(void *ctx, const struct tools_object_info *info)
     const char *key = info->key;
     (void)ctx;
     if (has_prefix(key, TOOLSI_MANIFESTS_PREFIX))
-        return parse_manifest_key(key, id) ? BASE_E_EXISTS : BASE_OK;
+        return toolsi_backup_parse_manifest_key(key, id) ? BASE_E_EXISTS : BASE_OK;
     if (has_prefix(key, TOOLSI_FILES_PREFIX))
         return toolsi_backup_is_file_key(key) ? BASE_E_EXISTS : BASE_OK;
     return has_prefix(key, TOOLSI_LOCKS_PREFIX "create.") ? BASE_E_EXISTS : BASE_OK;
 }
 
-int toolsi_backup_check_repository(struct tools_objects *store, struct base_err *err)
+int tools_backup_check_repository(struct tools_objects *store, struct base_err *err)
 {
     static const char *const prefixes[] = {TOOLSI_MANIFESTS_PREFIX, TOOLSI_FILES_PREFIX,
                                            TOOLSI_LOCKS_PREFIX};
@@ -285,9 +284,10 @@ int tools_backup_list(struct tools_objects *store, struct base_arena *arena,
         rc = base_err_no_memory(err, "list the backups");
     for (size_t i = 0; rc == BASE_OK && i < listing.count; i++) {
         struct tools_backup_summary *summary = &(*out)[*count];
-        if (!parse_manifest_key(listing.objects[i].key, summary->id))
+        if (!toolsi_backup_parse_manifest_key(listing.objects[i].key, summary->id))
             continue;
         rc = summarize(store, arena, summary, err);
+        summary->stored_s = listing.objects[i].modified_s;
         *count += rc == BASE_OK;
         if (rc == BASE_E_NOTFOUND) /* it was pruned after the listing */
             rc = BASE_OK;

@@ -7,10 +7,14 @@
 
 #include "tools/backup/backup.h"
 
-/* Locks. Any number of processes may create backups at once, but pruning excludes them all. */
+/* Locks. Any number of processes may create and read backups at once, but prune excludes them. */
 
 struct tools_backup_lock;
-enum tools_backup_lock_kind { TOOLS_BACKUP_LOCK_CREATE, TOOLS_BACKUP_LOCK_PRUNE };
+enum tools_backup_lock_kind {
+    TOOLS_BACKUP_LOCK_CREATE,
+    TOOLS_BACKUP_LOCK_READ,
+    TOOLS_BACKUP_LOCK_PRUNE
+};
 
 /* Locks the repository, and renews the lock on a thread of its own. Returns BUSY, without waiting,
  * if a conflicting lock is live. */
@@ -21,8 +25,10 @@ void tools_backup_lock_release(struct tools_backup_lock *lock); /* accepts NULL 
 
 /* Creating. */
 
-/* Creates a backup with a new ID and without nodes. `source` is copied. */
-BASE_MUST int tools_backup_new(const char *source, struct tools_backup **out, struct base_err *err);
+/* Creates a backup without nodes, whose ID follows those in `store` whatever the clock shows.
+ * `source` is copied. */
+BASE_MUST int tools_backup_new(struct tools_objects *store, const char *source,
+                               struct tools_backup **out, struct base_err *err);
 /* Adds the node whose checkpoint has this description. `name` is copied. Returns STALE if its epoch
  * differs from that of the other nodes. After any failure the backup can only be freed. */
 BASE_MUST int tools_backup_add_node(struct tools_backup *backup, const char *name,
@@ -74,7 +80,8 @@ BASE_MUST int tools_backup_verify(struct tools_objects *store, const char *id,
 
 struct tools_backup_prune {
     /* If either of the next two is not 0, a backup is removed unless it is among the `keep` newest
-     * of its source, is younger than `older_than_s`, or is the newest of its source. */
+     * of its source, is younger than `older_than_s`, or is the newest of its source, by its ID
+     * or by the time at which it was stored. */
     size_t keep;
     int64_t older_than_s;
     /* These backups are removed in any case. Unless `is_forced` is set, they must leave a backup of

@@ -236,3 +236,27 @@ int tools_restore_fetch(struct tools_restore *r, struct base_err *err)
     free(f.jobs);
     return rc;
 }
+
+int tools_restore_find_newest_write(const struct tools_restore *r, int64_t *out,
+                                    struct base_err *err)
+{
+    const struct tools_backup_node *node = r->input.backup->nodes;
+    *out = INT64_MIN;
+    for (const struct tools_backup_file *file = node->files; file < node->files + node->file_count;
+         file++) {
+        char path[NODEI_PATH_LEN_MAX];
+        struct lsm_sstable *sst;
+        struct lsm_sstable_info info;
+        if (!has_prefix(file, SSTABLE_PREFIX) || !strstr(file->path, ".sst"))
+            continue;
+        toolsi_restore_join(path, r->nodes->dir, file->path);
+        const int rc = lsm_sstable_open_file(node_posix_fs(), path, &sst, err);
+        if (rc != BASE_OK)
+            return rc;
+        lsm_sstable_get_info(sst, &info);
+        lsm_sstable_close(sst);
+        if (toolsi_restore_is_selected(r, info.table_id) && info.ts_max > *out)
+            *out = info.ts_max;
+    }
+    return BASE_OK;
+}

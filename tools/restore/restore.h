@@ -65,6 +65,10 @@ BASE_MUST int tools_restore_read(struct tools_restore *restore, const struct bas
 /* Returns the staged data directory of a copy. After tools_restore_recover(), the caller may open
  * it as a node in order to write the recovered mutations. */
 const char *tools_restore_get_staged_dir(const struct tools_restore *restore);
+/* Sets *out to the greatest write timestamp in the fetched SSTables of a copy's input->tables, or
+ * to INT64_MIN if there are none. Call it before the staged directory is opened as a node. */
+BASE_MUST int tools_restore_find_newest_write(const struct tools_restore *restore, int64_t *out,
+                                              struct base_err *err);
 /* Durably turns the directory of a copy into a data directory. */
 BASE_MUST int tools_restore_publish(struct tools_restore *restore, struct base_err *err);
 

@@ -162,8 +162,7 @@ static int create(const char *source, int first, bool is_full)
              first, FILE_SIZE, first + 1, FILE_SIZE, CATALOG_SIZE);
     copy = (struct tools_backup_copy){
         .read = read_source, .tick = tick, .meter = &meter, .is_full = is_full};
-    usleep(1100); /* IDs are ordered by the millisecond */
-    int rc = tools_backup_new(source, &backup, &err);
+    int rc = tools_backup_new(real, source, &backup, &err);
     if (rc == BASE_OK)
         rc = tools_backup_add_node(backup, "node", base_slice_str(text), &err);
     if (rc == BASE_OK && (rc = tools_backup_lock_acquire(&faulty, TOOLS_BACKUP_LOCK_CREATE, &lock,
@@ -345,9 +344,9 @@ START_TEST(prune_keeps_the_last_backup_of_each_source)
     OK(PRUNE(.keep = 1, .is_dry_run = true));
     OK(PRUNE(.keep = 1, .older_than_s = INT64_MAX));
     ck_assert_uint_eq(verify(0), 4);
-    OK(PRUNE(.keep = 2, .older_than_s = 1));
+    OK(PRUNE(.keep = 2, .older_than_s = -1)); /* every backup is older than that */
     ck_assert_uint_eq(verify(0), 3);
-    OK(PRUNE(.older_than_s = 1));
+    OK(PRUNE(.older_than_s = -1));
     ck_assert_uint_eq(verify(0), 2);
     ck_assert_uint_eq(count_objects("files/"), 11);
     EXPECT(BASE_E_INVALID, PRUNE(.ids = &(const char *){last_id}, .id_count = 1));
@@ -355,6 +354,19 @@ START_TEST(prune_keeps_the_last_backup_of_each_source)
     put("backups/0.json", "{");
     EXPECT(BASE_E_CORRUPT, keep_one());
     OK(PRUNE(.ids = &(const char *){"0"}, .id_count = 1));
+    ck_assert_uint_eq(verify(0), 2);
+}
+END_TEST
+
+/* Release 0.3.0 could give the greatest ID to an older backup. */
+START_TEST(prune_keeps_the_backup_that_was_stored_last)
+{
+    char path[256];
+    OK(create("/a", 1, false));
+    OK(create("/a", 2, false));
+    snprintf(path, sizeof path, "%s/backups/%s.json", dir, last_id);
+    ck_assert_int_eq(utimensat(AT_FDCWD, path, (struct timespec[2]){{1, 0}, {1, 0}}, 0), 0);
+    OK(keep_one());
     ck_assert_uint_eq(verify(0), 2);
 }
 END_TEST
@@ -511,6 +523,7 @@ int main(void)
     tcase_add_test(tc, a_full_destination_keeps_its_backups_and_can_be_pruned);
     tcase_add_test(tc, damage_is_named_and_healed);
     tcase_add_test(tc, prune_keeps_the_last_backup_of_each_source);
+    tcase_add_test(tc, prune_keeps_the_backup_that_was_stored_last);
     tcase_add_test(tc, prune_excludes_everything_else);
     tcase_add_test(tc, manifests_are_validated);
     tcase_add_test(tc, the_nodes_must_intersect_every_quorum);

@@ -153,6 +153,47 @@ START_TEST(equal_changes_of_two_proposers_differ)
 }
 END_TEST
 
+START_TEST(a_table_replaces_another_in_one_change)
+{
+    struct base_schema *schema = lab(), *both, *after;
+    struct base_table staged = *make_table(&arena, "lab", "staged", "p k int");
+    struct base_change c = make_create_table(schema, &staged), again;
+    ck_assert_int_eq(base_schema_apply(schema, &c, &both, &err), BASE_OK);
+    staged.name = S("readings");
+    struct base_change parts[] = {{.kind = BASE_CHANGE_TABLE_DROP,
+                                   .keyspace = S("lab"),
+                                   .name = staged.name,
+                                   .table_id = base_schema_table(both, S("lab"), staged.name)->id},
+                                  {.kind = BASE_CHANGE_TABLE_ALTER,
+                                   .keyspace = S("lab"),
+                                   .name = staged.name,
+                                   .table_new = &staged}};
+    c = (struct base_change){.kind = BASE_CHANGE_TABLES_REPLACE,
+                             .expected_epoch = both->epoch,
+                             .parts = parts,
+                             .part_count = 2};
+    again = change_through_bytes(&c);
+    ck_assert_int_eq(base_schema_apply(both, &again, &after, &err), BASE_OK);
+    ck_assert_uint_eq(after->epoch, both->epoch + 1);
+    ck_assert_uint_eq(after->table_count, both->table_count - 1);
+    ck_assert(base_uuid_equal(base_schema_table(after, S("lab"), staged.name)->id, staged.id));
+    base_schema_release(after);
+
+    staged.id.b[0] ^= 0xff; /* the drop must not take effect alone */
+    ck_assert_int_eq(base_schema_apply(both, &c, &after, &err), BASE_E_NOTFOUND);
+
+    struct base_buf bytes;
+    base_buf_init(&bytes, 1 << 20);
+    parts[1] = (struct base_change){.kind = BASE_CHANGE_TABLES_REPLACE};
+    ck_assert_int_eq(base_change_encode(&c, &bytes), BASE_OK);
+    ck_assert_int_eq(base_change_decode(&arena, base_buf_view(&bytes), &again, &err),
+                     BASE_E_CORRUPT);
+    base_buf_fini(&bytes);
+    base_schema_release(both);
+    base_schema_release(schema);
+}
+END_TEST
+
 START_TEST(things_are_created_once)
 {
     struct base_schema *schema = lab(), *after;
@@ -724,6 +765,7 @@ int main(void)
     tcase_add_test(tc, lookup_finds_everything);
     tcase_add_test(tc, a_change_makes_a_new_snapshot_and_leaves_the_old);
     tcase_add_test(tc, equal_changes_of_two_proposers_differ);
+    tcase_add_test(tc, a_table_replaces_another_in_one_change);
     tcase_add_test(tc, things_are_created_once);
     tcase_add_test(tc, keyspaces_are_altered_and_dropped_with_all_in_them);
     tcase_add_test(tc, columns_come_and_go_and_ids_stay);

@@ -89,8 +89,10 @@ static const struct base_table *find_table(const struct base_schema *schema, con
 static int load_with(const char *from, const char *to, bool (*progress)(void *, uint64_t, uint64_t))
 {
     struct base_schema *schema = node_schema(fixture.node);
-    const struct node_load spec = {find_table(schema, from), find_table(schema, to), BASE_CL_QUORUM,
-                                   progress, NULL};
+    const struct node_load spec = {.from = find_table(schema, from),
+                                   .to = find_table(schema, to),
+                                   .notes = &(struct node_load_notes){0},
+                                   .progress = progress};
     struct base_read cmd = BASE_READ_INIT;
     struct base_source *source;
     cmd.table_id = spec.from->id;
@@ -253,7 +255,8 @@ START_TEST(attached_process_loads_shards)
     run("UPDATE hits SET n = n + 1 WHERE k = 1");
     fixture.schema = node_schema(fixture.node);
     const struct base_table *table = find_table(fixture.schema, "hits");
-    const struct node_load spec = {.from = table, .to = table, .consistency = BASE_CL_ONE};
+    const struct node_load spec = {
+        .from = table, .to = table, .notes = &(struct node_load_notes){0}};
     struct lsm_overlay *overlay = lsm_overlay_new();
     struct base_read cmd = BASE_READ_INIT;
     cmd.table_id = table->id;
