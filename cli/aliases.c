@@ -51,7 +51,6 @@ static bool find_option(const char *argument, const char *next, enum option_kind
 
 int cli_parse_nodetool_options(struct cli_options *options, int *argc, char ***argv)
 {
-    options->nodetool = true;
     while (*argc > 0 && (*argv)[0][0] == '-') {
         enum option_kind option_kind;
         const char *value;

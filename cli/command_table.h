@@ -41,8 +41,8 @@ int cli_node(const struct cli_options *options, const struct cli_command *comman
 /* Returns true if the last component of `path` is `name`. Used to detect that the program was
  * invoked as nodetool or cqlsh (aliases.c). */
 bool cli_is_invoked_as(const char *path, const char *name);
-/* Switches to nodetool mode and consumes the leading options of Cassandra's nodetool, advancing
- * *argc and *argv. Returns CLI_OK or CLI_USAGE. */
+/* Consumes the leading options of Cassandra's nodetool, advancing *argc and *argv. Returns CLI_OK
+ * or CLI_USAGE. */
 int cli_parse_nodetool_options(struct cli_options *options, int *argc, char ***argv);
 /* Parses a port from 1 to 65535. Returns CLI_OK, or prints an error and returns CLI_USAGE. */
 int cli_parse_port(const char *text, unsigned short *port);

@@ -35,6 +35,7 @@ static const struct node_command_flag global_flags[] = {
     {"--cacert FILE", "Use TLS and trust the certificate authorities in FILE (PEM)"},
     {"--cert FILE", "Use TLS and present this client certificate (PEM)"},
     {"--key FILE", "Read the client certificate's private key from FILE (PEM)"},
+    {"-D", "Ignored in nodetool's commands, as in -Djava.property=value"},
     {"--help", "Show the list of commands"},
     {"--version", "Show the program's version"},
     {NULL, NULL},

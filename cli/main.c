@@ -185,6 +185,8 @@ static int extract_global_options(struct cli_options *options, struct cli_comman
         if (left == 0 || strcmp(*rest, "--") == 0)
             break;
         char *word = take_word(&rest, &left), *value = strchr(word, '=');
+        if (command->run == cli_nodetool && strncmp(word, "-D", 2) == 0)
+            continue; /* a Java system property */
         const struct option *option = find_global_option(word);
         bool takes_value = false;
         if (!option || is_shadowed(command, option, word)) {
@@ -286,18 +288,31 @@ static int run_command(struct cli_options *options, int argc, char **argv)
 /* Parses the options before the command, runs the command, and returns the exit code. */
 static int run_arguments(struct cli_options *options, int argc, char **argv)
 {
-    int code;
+    struct cli_command command;
+    bool has_java_property = false;
     opterr = 0;
-    while ((code = getopt_long(argc, argv, "+h:p:", global_options, NULL)) != -1) {
+    for (;;) {
+        char **rest = argv + optind;
+        int left = argc - optind;
+        if (options->nodetool && cli_parse_nodetool_options(options, &left, &rest) != CLI_OK)
+            return CLI_USAGE;
+        optind = argc - left;
+        const int code = getopt_long(argc, argv, "+h:p:D::", global_options, NULL);
+        if (code == -1)
+            break;
+        has_java_property |= code == 'D';
         if (code == 'H')
             return cli_help(options, NULL, 0, NULL);
         if (code == 'V')
             return cli_version(options, NULL, 0, NULL);
         if (code == '?')
-            return cli_unknown_option(NULL, argv[optind - 1]);
+            return cli_reject_option(NULL, argv);
         if (apply_global_option(options, code, optarg) != CLI_OK)
             return CLI_USAGE;
     }
+    if (has_java_property && optind < argc && find_command(options, argv[optind], &command) &&
+        command.run != cli_nodetool && !options->nodetool)
+        return cli_usage(&command, "option -D is accepted only by nodetool's commands");
     return run_command(options, argc - optind, argv + optind);
 }
 
@@ -310,13 +325,6 @@ int main(int argc, char **argv)
         argv[0] = "shell";
         return flush_output(run_command(&options, argc, argv));
     }
-    if (cli_is_invoked_as(argv[0], "nodetool")) {
-        argc--;
-        argv++;
-        if (cli_parse_nodetool_options(&options, &argc, &argv) != CLI_OK)
-            return CLI_USAGE;
-        argc++; /* getopt skips argv[0] */
-        argv--;
-    }
+    options.nodetool = cli_is_invoked_as(argv[0], "nodetool");
     return flush_output(run_arguments(&options, argc, argv));
 }

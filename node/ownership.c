@@ -26,6 +26,7 @@
 #include "lsm/fence.h"
 #include "node/backup/backup.h"
 #include "node/backup/checkpoint.h"
+#include "node/backup/snapshots.h"
 #include "node/client.h"
 #include "node/cluster/cluster.h"
 #include "node/core/core.h"
@@ -375,6 +376,8 @@ static int open_as_owner(struct node *node, const struct nodei_daemon *daemon, s
                                        : BASE_REFERENCE_NONE);
     if (rc == BASE_OK)
         rc = create_for_directory_owner(node, err);
+    if (rc == BASE_OK && daemon)
+        rc = nodei_snapshots_check_none_copied(node, err);
     if (rc == BASE_OK)
         rc = open_catalog(node, err);
     if (rc == BASE_OK)

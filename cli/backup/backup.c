@@ -229,7 +229,7 @@ static int parse_arguments(const struct cli_command *command, const struct subco
     for (int code, index;
          rc == CLI_OK && (code = getopt_long(argc, argv, "", long_options, &index)) != -1;) {
         if (code == '?')
-            rc = cli_unknown_option(command, argv[optind - 1]);
+            rc = cli_reject_option(command, argv);
         else if (!strchr(subcommand->options, code))
             rc = cli_usage(command, "%s has no option --%s", command->name,
                            long_options[index].name);

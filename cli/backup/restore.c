@@ -5,7 +5,6 @@
 #include <getopt.h>
 #include <inttypes.h>
 #include <stdio.h>
-#include <sys/resource.h>
 
 #include "base/change/event.h"
 #include "base/row/merge.h"
@@ -430,7 +429,7 @@ static int parse_arguments(const struct cli_command *command, int argc, char **a
         else if (code == 't')
             rc = cli_backup_parse_throttle(command, optarg, &out->bytes_per_s);
         else
-            rc = cli_unknown_option(command, argv[optind - 1]);
+            rc = cli_reject_option(command, argv);
     }
     if (rc != CLI_OK)
         return rc;
@@ -445,14 +444,6 @@ static int parse_arguments(const struct cli_command *command, int argc, char **a
     return CLI_OK;
 }
 
-/* Raises the limit on open files, because the SSTables of all nodes are open at once. */
-static void raise_open_file_limit(void)
-{
-    struct rlimit limit;
-    if (getrlimit(RLIMIT_NOFILE, &limit) == 0)
-        (void)setrlimit(RLIMIT_NOFILE, &(struct rlimit){limit.rlim_max, limit.rlim_max});
-}
-
 int cli_restore(const struct cli_options *options, const struct cli_command *command, int argc,
                 char **argv)
 {
@@ -462,7 +453,6 @@ int cli_restore(const struct cli_options *options, const struct cli_command *com
     int rc = parse_arguments(command, argc + 1, argv - 1, &r.request);
     if (rc != CLI_OK)
         return rc;
-    raise_open_file_limit();
     cli_backup_catch_signals(options);
     base_arena_init(&r.arena);
     base_buf_init(&text, JSON_SIZE_MAX);

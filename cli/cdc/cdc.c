@@ -240,7 +240,7 @@ static int parse_arguments(struct job *job, const struct cli_command *command, b
         else if (option == 'n')
             job->stops_at_end = true;
         else
-            return cli_unknown_option(command, argv[optind - 1]);
+            return cli_reject_option(command, argv);
     }
     if (job->dir && !job->dir[0])
         return cli_usage(command, "option --data requires a value");

@@ -736,7 +736,7 @@ static int parse_arguments(struct job *job, int argc, char **argv)
                                   &job->rf);
             break;
         default:
-            return cli_unknown_option(job->command, argv[optind - 1]);
+            return cli_reject_option(job->command, argv);
         }
     }
     job->names = argv + optind;

@@ -450,7 +450,7 @@ static int parse_arguments(struct job *job, const struct cli_command *command, i
             job->skips_check = true;
             break;
         default:
-            return cli_usage(command, "unknown option %s", words[optind - 1]);
+            return cli_reject_option(command, words);
         }
     }
     if (job->follows && job->skips_check)

@@ -54,6 +54,9 @@ int cli_fail(const struct base_err *err);
 int cli_usage(const struct cli_command *command, const char *fmt, ...) BASE_PRINTF(2, 3);
 /* Reports `argument` as an unknown option, without its value, which may be a password. */
 int cli_unknown_option(const struct cli_command *command, const char *argument);
+/* Calls cli_unknown_option() for the option at which getopt_long() has just failed. `argv` is the
+ * array that it was given. */
+int cli_reject_option(const struct cli_command *command, char **argv);
 
 /* Parses `text`, the value of `option`, as a whole number from `min` to `max`. Returns CLI_OK, or
  * prints an error and returns CLI_USAGE. `command` may be NULL. */

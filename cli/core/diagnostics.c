@@ -77,6 +77,16 @@ int cli_unknown_option(const struct cli_command *command, const char *argument)
                      argument);
 }
 
+int cli_reject_option(const struct cli_command *command, char **argv)
+{
+    /* getopt_long() advances optind only at the end of a group of short options, such as -xyz. */
+    const char *last = argv[optind - 1], *next = argv[optind];
+    const bool is_in_group =
+        optopt && next && next[0] == '-' && next[1] != '-' && strchr(next, optopt);
+    const bool is_long = !is_in_group && strncmp(last, "--", 2) == 0;
+    return cli_unknown_option(command, is_long ? last : (char[]){'-', (char)optopt, 0});
+}
+
 int cli_parse_number(const struct cli_command *command, const char *option, const char *text,
                      unsigned min, unsigned max, unsigned *out)
 {

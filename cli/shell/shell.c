@@ -480,7 +480,7 @@ static int apply_option(struct cli_shell *shell, struct arguments *a,
                    ? CLI_OK
                    : cli_usage(command, "--connect-timeout must be a number of seconds");
     default:
-        return cli_unknown_option(command, argv[optind - 1]);
+        return cli_reject_option(command, argv);
     }
 }
 

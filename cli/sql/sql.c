@@ -281,7 +281,7 @@ static int parse_arguments(struct cli_sql *sql, struct arguments *a,
         else if (option == 's')
             sql->safe = true;
         else if (option != 'r')
-            return cli_unknown_option(command, words[optind - 1]);
+            return cli_reject_option(command, words);
         else if ((sql->rows_max = strtoull(optarg, &end, 10)) == 0 || *end || *optarg == '-')
             return cli_usage(command, "--rows must be a positive integer, not \"%s\"", optarg);
     }

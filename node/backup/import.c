@@ -13,8 +13,6 @@
 #include "node/client.h"
 #include "node/core/core.h"
 
-enum { SSTABLE_NAME_SIZE = 32 };
-
 /* A snapshot that has been opened. */
 struct saved_table {
     char dir[NODEI_PATH_LEN_MAX];
@@ -38,18 +36,17 @@ static bool keep_verifying(void *ctx, double fraction)
     return import->keep_going(import->ctx);
 }
 
-/* Opens the SSTable that an element of the manifest's list names. */
+/* Opens the SSTable that an element of the snapshot's list names. */
 static int open_sstable(struct base_fs *fs, struct saved_table *saved,
                         const struct base_json_token *element, struct base_err *err)
 {
-    char name[SSTABLE_NAME_SIZE] = "", path[NODEI_PATH_LEN_MAX];
+    char name[NODEI_SNAPSHOT_NAME_SIZE] = "", path[NODEI_PATH_LEN_MAX];
     struct lsm_sstable_info info;
     if (element->kind == BASE_JSON_STRING && element->text.len < sizeof name)
         memcpy(name, element->text.data, element->text.len);
     if (!nodei_is_sstable_name(name))
         return base_err_set(err, BASE_E_CORRUPT,
-                            "%s/" NODEI_SNAPSHOT_MANIFEST " lists a file that is not an SSTable",
-                            saved->dir);
+                            "the snapshot %s lists a file that is not an SSTable", saved->dir);
     if (base_array_reserve((void **)&saved->sstables, &saved->sstable_capacity,
                            saved->sstable_count + 1, sizeof(struct lsm_sstable *)) != BASE_OK)
         return base_err_no_memory(err, "open a snapshot");
@@ -67,16 +64,15 @@ static int open_sstable(struct base_fs *fs, struct saved_table *saved,
     return BASE_OK;
 }
 
-/* Opens the SSTables of the manifest. Other SSTables are refused rather than ignored, because the
+/* Opens the SSTables of the list. Other SSTables are refused rather than ignored, because the
  * caller expects their rows, and the saved schema may not describe them. */
-static int open_sstables(struct base_fs *fs, struct saved_table *saved, struct base_slice files,
-                         struct base_err *err)
+static int open_sstables(struct base_fs *fs, struct saved_table *saved, struct base_err *err)
 {
     struct base_json_walk walk;
     size_t present_count = 0;
     bool has_more;
     int rc;
-    base_json_walk_begin(&walk, files);
+    base_json_walk_begin(&walk, saved->schema.files);
     while ((rc = base_json_walk_next(&walk, &has_more, err)) == BASE_OK && has_more)
         if ((rc = open_sstable(fs, saved, &walk.first, err)) != BASE_OK)
             return rc;
@@ -84,8 +80,8 @@ static int open_sstables(struct base_fs *fs, struct saved_table *saved, struct b
         rc = base_fs_list(fs, saved->dir, count_sstable, &present_count, err);
     if (rc == BASE_OK && present_count != saved->sstable_count)
         return base_err_set(err, BASE_E_INVALID,
-                            "%s has %zu SSTables, but its " NODEI_SNAPSHOT_MANIFEST
-                            " lists %zu; keep each snapshot in a directory of its own",
+                            "%s has %zu SSTables, but its snapshot lists %zu; keep each snapshot "
+                            "in a directory of its own",
                             saved->dir, present_count, saved->sstable_count);
     return rc;
 }
@@ -94,12 +90,9 @@ static int open_snapshot(struct base_fs *fs, struct nodei_import *import, const 
                          struct saved_table *saved, struct base_err *err)
 {
     const struct lsm_wait wait = {keep_verifying, import};
-    struct nodei_snapshot_manifest manifest = {0};
     int rc = nodei_resolve_path(dir, true, saved->dir, err);
     if (rc == BASE_OK)
         rc = nodei_snapshot_read_schema(fs, saved->dir, &saved->schema, err);
-    if (rc == BASE_OK)
-        rc = nodei_snapshot_read_manifest(fs, saved->dir, &manifest, err);
     if (rc == BASE_E_NOTFOUND)
         rc = base_err_set(err, BASE_E_INVALID,
                           "the directory does not hold all files of a Ringlet snapshot (%s); "
@@ -108,11 +101,10 @@ static int open_snapshot(struct base_fs *fs, struct nodei_import *import, const 
     if (rc == BASE_OK)
         rc = node_load_check_tables(saved->schema.table, import->table, err);
     if (rc == BASE_OK)
-        rc = open_sstables(fs, saved, manifest.files, err);
+        rc = open_sstables(fs, saved, err);
     for (size_t i = 0; rc == BASE_OK && !import->skips_verification && i < saved->sstable_count;
          i++)
         rc = lsm_sstable_verify(saved->sstables[i], &wait, err);
-    base_buf_fini(&manifest.text);
     return rc;
 }
 
@@ -220,6 +212,12 @@ struct removal {
     struct base_err *err;
 };
 
+static int count_snapshot_file(void *count, const char *name)
+{
+    *(size_t *)count += nodei_is_snapshot_file_name(name);
+    return 0;
+}
+
 static int remove_snapshot_file(void *ctx, const char *name)
 {
     struct removal *r = ctx;
@@ -236,7 +234,7 @@ int nodei_refresh_table(struct node_session *session, struct nodei_import *impor
     struct removal removal = {
         session->node->fs, nodei_table_get_path(session->node, import->table, path), BASE_OK, err};
     size_t count = 0;
-    int rc = base_fs_list(removal.fs, path, count_sstable, &count, err);
+    int rc = base_fs_list(removal.fs, path, count_snapshot_file, &count, err);
     if (rc == BASE_E_NOTFOUND || (rc == BASE_OK && count == 0)) {
         base_err_clear(err);
         return BASE_OK;

@@ -11,6 +11,7 @@ struct node;
 struct ring_state;
 
 #define NODEI_SNAPSHOT_MANIFEST "manifest.json"
+#define NODEI_SNAPSHOT_NAME_SIZE 48 /* holds the name of any file of a snapshot */
 
 /* Writes DIR/NAME to `path`, which may be `dir`, and returns it. The result is the empty string,
  * which names no file, if it is too long or `dir` is empty. */
@@ -50,9 +51,12 @@ struct nodei_snapshot_schema {
     const struct base_table *table; /* part of `schema` */
     int64_t *bounds; /* the ascending token ranges (after, upto] that the node owned, as pairs */
     size_t range_count;
+    struct base_slice files; /* the JSON array of the SSTables' names; points into `bytes` */
+    struct base_buf bytes;
 };
-/* Reads schema.bin. The caller calls nodei_snapshot_schema_fini(), also after a failure. Returns
- * NOTFOUND if the file is missing, CORRUPT if it is malformed, and VERSION if it is too new. */
+/* Reads the schema file. The caller calls nodei_snapshot_schema_fini(), also after a failure.
+ * Returns NOTFOUND if the file is missing, CORRUPT if it is malformed, and VERSION if it is too
+ * new. Returns INVALID if there are several, or if one of release 0.3.0 lacks its manifest. */
 BASE_MUST int nodei_snapshot_read_schema(struct base_fs *fs, const char *dir,
                                          struct nodei_snapshot_schema *out, struct base_err *err);
 void nodei_snapshot_schema_fini(struct nodei_snapshot_schema *schema);

@@ -158,6 +158,9 @@ struct own_file {
 
 struct scan {
     const struct node *node;
+    /* Called for each directory data/KEYSPACE/TABLE-ID. */
+    int (*visit_table)(struct scan *scan, const char *keyspace_path, const char *keyspace,
+                       const char *table_dir);
     struct nodei_snapshot_list list;
     struct own_file *files;
     size_t file_count, file_capacity;
@@ -167,12 +170,13 @@ struct scan {
 static int measure_file(struct scan *scan, const char *dir, const char *name,
                         struct nodei_table_snapshot *s)
 {
-    char path[NODEI_PATH_LEN_MAX];
+    char path[NODEI_PATH_LEN_MAX], live_name[ENTRY_NAME_SIZE];
     struct stat st, live;
     if (lstat(nodei_join_path(path, dir, name), &st) != 0)
         return BASE_OK;
     s->size_bytes += (uint64_t)st.st_size;
-    nodei_join_path(path, nodei_join_path(path, scan->node->dir, "store/sst"), name);
+    snprintf(live_name, sizeof live_name, "store/sst/%.*s.sst", (int)strcspn(name, "-."), name);
+    nodei_join_path(path, scan->node->dir, live_name);
     if (lstat(path, &live) == 0 && live.st_ino == st.st_ino)
         return BASE_OK;
     s->true_size_bytes += (uint64_t)st.st_size;
@@ -235,9 +239,50 @@ static int scan_keyspace(struct scan *scan, const char *root, const char *keyspa
     struct base_listing tables;
     int rc = list_directory(scan->node, nodei_join_path(path, root, keyspace), &tables, scan->err);
     for (const char *name; rc == BASE_OK && (name = base_listing_next(&tables));)
-        rc = scan_table(scan, path, keyspace, name);
+        rc = scan->visit_table(scan, path, keyspace, name);
     base_listing_fini(&tables);
     return rc;
+}
+
+static int scan_keyspaces(struct scan *scan)
+{
+    char root[NODEI_PATH_LEN_MAX];
+    struct base_listing keyspaces;
+    nodei_join_path(root, scan->node->dir, DATA_DIR);
+    int rc = list_directory(scan->node, root, &keyspaces, scan->err);
+    for (const char *name; rc == BASE_OK && (name = base_listing_next(&keyspaces));)
+        rc = name[0] == '.' ? BASE_OK : scan_keyspace(scan, root, name);
+    base_listing_fini(&keyspaces);
+    return rc;
+}
+
+static int refuse_copied_files(struct scan *scan, const char *keyspace_path, const char *keyspace,
+                               const char *table_dir)
+{
+    char path[NODEI_PATH_LEN_MAX];
+    struct base_listing files;
+    (void)keyspace;
+    nodei_join_path(path, keyspace_path, table_dir);
+    int rc = list_directory(scan->node, path, &files, scan->err);
+    for (const char *name; rc == BASE_OK && (name = base_listing_next(&files));)
+        if (nodei_is_snapshot_file_name(name))
+            rc = base_err_set(scan->err, BASE_E_CONFIG,
+                              "a node does not load the files of a snapshot when it starts; move "
+                              "them out of the data directory, start the node, and run `ringlet "
+                              "import`: %s/%s",
+                              path, name);
+    base_listing_fini(&files);
+    return rc;
+}
+
+int nodei_snapshots_check_none_copied(const struct node *node, struct base_err *err)
+{
+    struct scan scan = {.node = node, .visit_table = refuse_copied_files, .err = err};
+    /* A directory that cannot be listed is no reason to stay down. */
+    if (scan_keyspaces(&scan) == BASE_E_CONFIG)
+        return BASE_E_CONFIG;
+    base_err_clear(err);
+    return BASE_OK;
 }
 
 static int compare_snapshots(const void *a, const void *b)
@@ -259,12 +304,8 @@ static int compare_inodes(const void *a, const void *b)
 static int scan_snapshots(const struct node *node, struct nodei_snapshot_list *out,
                           uint64_t *true_size_bytes, struct base_err *err)
 {
-    char root[NODEI_PATH_LEN_MAX];
-    struct scan scan = {.node = node, .err = err};
-    struct base_listing keyspaces;
-    int rc = list_directory(node, nodei_join_path(root, node->dir, DATA_DIR), &keyspaces, err);
-    for (const char *name; rc == BASE_OK && (name = base_listing_next(&keyspaces));)
-        rc = name[0] == '.' ? BASE_OK : scan_keyspace(&scan, root, name);
+    struct scan scan = {.node = node, .visit_table = scan_table, .err = err};
+    const int rc = scan_keyspaces(&scan);
     if (scan.list.count)
         qsort(scan.list.items, scan.list.count, sizeof *scan.list.items, compare_snapshots);
     if (scan.file_count)
@@ -275,7 +316,6 @@ static int scan_snapshots(const struct node *node, struct nodei_snapshot_list *o
             *true_size_bytes += scan.files[i].size;
     *out = scan.list;
     free(scan.files);
-    base_listing_fini(&keyspaces);
     return rc;
 }
 

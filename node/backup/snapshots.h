@@ -46,6 +46,9 @@ BASE_MUST int nodei_snapshots_clear(struct node *node,
 /* Completes or undoes what a crash has interrupted, and fills node->backups->snapshots. Failures
  * are only logged. */
 void nodei_snapshots_recover(struct node *node);
+/* Returns CONFIG if files of a snapshot were copied into the directory of a table. Cassandra would
+ * load them when it starts, so whoever put them there expects their rows. */
+BASE_MUST int nodei_snapshots_check_none_copied(const struct node *node, struct base_err *err);
 /* Removes the snapshots that have expired, and returns whether any others have a TTL. */
 bool nodei_snapshots_sweep(struct node *node);
 
@@ -85,7 +88,7 @@ BASE_MUST int nodei_import_snapshots(struct node_session *session, struct nodei_
                                      const char *const *dirs, size_t dir_count,
                                      struct base_err *err);
 /* Imports the files of a snapshot that were copied into the directory of nodei_table_get_path(),
- * and then removes them. Does nothing if that has no SSTables. */
+ * and then removes them. Does nothing if that has no such files. */
 BASE_MUST int nodei_refresh_table(struct node_session *session, struct nodei_import *import,
                                   struct base_err *err);
 

@@ -224,6 +224,22 @@ tests_fuzz_fuzz_backup_LDADD = $(FUZZ_BACKUP_LIBS)
 endif
 EXTRA_DIST += tests/fuzz/corpus/backup
 
+# The schema file and the manifest of a snapshot (node/). Checksums are off.
+FUZZ_SNAPSHOT_LIBS = tests/lib/libsim.la tests/fuzz/libchecksum_off.la $(NODE_LIBS)
+check_PROGRAMS += tests/fuzz/fuzz_snapshot_replay
+TESTS += tests/fuzz/fuzz_snapshot_replay
+tests_fuzz_fuzz_snapshot_replay_SOURCES = tests/fuzz/fuzz_snapshot.c tests/fuzz/replay.c
+tests_fuzz_fuzz_snapshot_replay_CPPFLAGS = $(AM_CPPFLAGS) -DCORPUS_DIR='"$(abs_top_srcdir)/tests/fuzz/corpus/snapshot"'
+tests_fuzz_fuzz_snapshot_replay_LDFLAGS = $(AM_LDFLAGS) $(CHECKSUM_OFF)
+tests_fuzz_fuzz_snapshot_replay_LDADD = $(FUZZ_SNAPSHOT_LIBS)
+if FUZZERS
+check_PROGRAMS += tests/fuzz/fuzz_snapshot
+tests_fuzz_fuzz_snapshot_SOURCES = tests/fuzz/fuzz_snapshot.c
+tests_fuzz_fuzz_snapshot_LDFLAGS = $(AM_LDFLAGS) -fsanitize=fuzzer $(CHECKSUM_OFF)
+tests_fuzz_fuzz_snapshot_LDADD = $(FUZZ_SNAPSHOT_LIBS)
+endif
+EXTRA_DIST += tests/fuzz/corpus/snapshot
+
 # Internode frames (net/). Checksums and MACs are off.
 MAC_OFF = -Wl,--wrap=gnutls_memcmp
 FUZZ_NET_LIBS = libnet.la tests/fuzz/libchecksum_off.la libbase.la

@@ -1,6 +1,7 @@
 /* Injects failures and crashes into the file operations of snapshots, one after another.
  * Without these tests, a crash could leave a snapshot of only some tables or files, and DROP could
  * remove rows that no snapshot has. */
+#include <glob.h>
 #include <sys/wait.h>
 
 #include "base/checksum.h"
@@ -153,14 +154,24 @@ START_TEST(failed_snapshot_removes_no_rows)
 }
 END_TEST
 
-/* Every changed byte of schema.bin is detected, since it could put values in the wrong column. */
+static FILE *open_schema_file(const char *dir)
+{
+    char pattern[NODEI_PATH_LEN_MAX + 16];
+    glob_t found;
+    snprintf(pattern, sizeof pattern, "%s/schema-*.bin", dir);
+    ck_assert_int_eq(glob(pattern, 0, NULL, &found), 0);
+    FILE *file = fopen(found.gl_pathv[0], "r+");
+    globfree(&found);
+    return file;
+}
+
+/* Every changed byte of the schema is detected, since it could put values in the wrong column. */
 START_TEST(corrupt_schema_is_refused)
 {
-    char dir[NODEI_PATH_LEN_MAX], path[NODEI_PATH_LEN_MAX + 16];
+    char dir[NODEI_PATH_LEN_MAX];
     OK(RUN("snapshot", "-kt", "lab.readings"));
     nodei_snapshot_get_path(fixture.node, &fixture.node->backups->snapshots.items[0], dir);
-    snprintf(path, sizeof path, "%s/schema.bin", dir);
-    FILE *file = fopen(path, "r+");
+    FILE *file = open_schema_file(dir);
     for (int byte; (byte = fgetc(file)) != EOF;) {
         for (int is_corrupt = 1; is_corrupt >= 0; is_corrupt--) {
             fseek(file, -1, SEEK_CUR);
@@ -171,7 +182,7 @@ START_TEST(corrupt_schema_is_refused)
         }
     }
     fclose(file);
-    SAYS("schema.bin");
+    SAYS("/schema-");
     ck_assert_uint_eq(count_complete_snapshots(), 1);
 }
 END_TEST
@@ -200,14 +211,13 @@ END_TEST
 START_TEST(rows_outside_the_owned_ranges_are_left_out)
 {
     enum { UPTO_OFFSET = 1 + 16 + 1 + 8 };
-    char dir[NODEI_PATH_LEN_MAX], path[NODEI_PATH_LEN_MAX + 16];
+    char dir[NODEI_PATH_LEN_MAX];
     uint8_t bytes[4096];
     for (char name[] = "b"; name[0] <= 'z'; name[0]++)
         OK(fixture_write(fixture.session, name, 1, 20));
     OK(RUN("snapshot", "-kt", "lab.readings"));
     nodei_snapshot_get_path(fixture.node, &fixture.node->backups->snapshots.items[0], dir);
-    snprintf(path, sizeof path, "%s/schema.bin", dir);
-    FILE *file = fopen(path, "r+");
+    FILE *file = open_schema_file(dir);
     const size_t len = fread(bytes, 1, sizeof bytes, file);
     base_put_le64(bytes + UPTO_OFFSET, 0);
     base_put_le64(bytes + len - 8, base_checksum(bytes, len - 8));
