@@ -33,6 +33,11 @@ enum base_open_flag {
     BASE_OPEN_EXCLUSIVE = 8, /* with CREATE, fail with EXISTS if the file exists */
     BASE_OPEN_DIRECT = 16,   /* hint: large aligned writes that will not be read soon */
     BASE_OPEN_STREAM = 32, /* hint: written sequentially, then synced; writeback may start early */
+    /* With READ only: the file never changes, and any number of such files may be open. `read` and
+     * `size` may then fail for reasons that say nothing about the contents: with OVERLOADED if the
+     * process is out of descriptors, and with BUSY if the file was removed or replaced by other
+     * means than `remove` or `rename` of its own path in this process. */
+    BASE_OPEN_CACHED = 64,
 };
 
 struct base_file_ops {

@@ -187,6 +187,8 @@ libnode_la_SOURCES = \
 	node/open.c \
 	node/os/dirlock.c \
 	node/os/executor.c \
+	node/os/file_cache.c \
+	node/os/file_cache.h \
 	node/os/guarded_fs.c \
 	node/os/guarded_fs.h \
 	node/os/os.h \

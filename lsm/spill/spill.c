@@ -5,7 +5,10 @@
  *  1. All mutations of a run lie on the same side of every position to which the caller can still
  *     roll back. A rollback therefore only discards whole runs.
  *  2. Merges keep all tombstones and expired cells, because they may shadow data in the store.
- *  3. An open source holds references to its SSTables and to the spill, which owns their cache. */
+ *  3. An open source holds references to its SSTables and to the spill, which owns their cache.
+ *  4. From RUNS_MANY runs on, the runs of one level that one call writes share a file, so that the
+ *     descriptors do not grow with the number of tables. Such runs tend to be merged at the same
+ *     time, which frees the file. No later call appends to it, because a forked child could too. */
 #include "lsm/spill/spill.h"
 
 #include "base/compress.h"
@@ -17,8 +20,9 @@
 
 /* The number of runs of one level that are merged into one of the next. A wide merge rewrites the
  * data least often. A narrow one leaves fewer runs for each read to search, and the narrowest saves
- * file descriptors once there are RUNS_MANY runs. */
+ * memory once there are RUNS_MANY runs. */
 enum { FAN_IN_WIDE = 16, FAN_IN_READ = 4, FAN_IN_MANY = 2, RUNS_MANY = 64 };
+enum { TAIL_COUNT = 32 };
 enum { STEP_BYTES = 1 << 20 }; /* bytes merged between checks for an interrupt */
 #define RUN_NAME "(temporary file of a transaction)" /* stands for the path in error messages */
 
@@ -38,8 +42,9 @@ struct lsm_spill {
     size_t stage_count, stage_cap;
     struct lsm_spill_run *runs;
     size_t run_count, run_cap;
-    bool was_read; /* since the last lsm_spill_compact */
-    char dir[];    /* where files are created */
+    struct lsmi_temp_file *tails[TAIL_COUNT]; /* by level: the last run of a shared file, or NULL */
+    bool was_read;                            /* since the last lsm_spill_compact */
+    char dir[];                               /* where files are created */
 };
 
 static const struct base_merge_options keep_everything = {
@@ -103,6 +108,33 @@ const struct lsm_spill_run *lsm_spill_get_runs(const struct lsm_spill *spill, si
 
 /* Writing runs. */
 
+/* Creates the file for a run of this level. */
+static int create_file(struct lsm_spill *spill, unsigned level, struct lsmi_temp_file **out,
+                       struct base_err *err)
+{
+    struct lsmi_temp_file **tail = &spill->tails[level % TAIL_COUNT];
+    int rc = BASE_OK;
+    if (!*tail)
+        rc = lsmi_temp_file_create(spill->fs, spill->random, spill->dir, out, err);
+    else if (!(*out = lsmi_temp_file_append(*tail)))
+        rc = base_err_no_memory(err, NULL);
+    if (rc == BASE_OK && (*tail || spill->run_count >= RUNS_MANY)) {
+        lsmi_temp_file_release(*tail);
+        *tail = *out;
+        (*tail)->refs++;
+    }
+    return rc;
+}
+
+/* Ends the writing of the shared files. */
+static void release_tails(struct lsm_spill *spill)
+{
+    for (size_t i = 0; i < TAIL_COUNT; i++) {
+        lsmi_temp_file_release(spill->tails[i]);
+        spill->tails[i] = NULL;
+    }
+}
+
 /* Opens the SSTable in `temp` and appends it as a run. `run` supplies the guard, position and
  * level. */
 static int append_run(struct lsm_spill *spill, struct lsmi_temp_file *temp,
@@ -115,17 +147,27 @@ static int append_run(struct lsm_spill *spill, struct lsmi_temp_file *temp,
     if (rc != BASE_OK)
         return rc;
     run.table_id = lsmi_sst_info(run.sstable)->table_id;
+    run.temp = temp;
     run.file = temp->file;
+    run.offset = temp->offset;
+    run.size = temp->size;
     spill->runs[spill->run_count++] = run;
     return BASE_OK;
 }
 
-int lsm_spill_add_run(struct lsm_spill *spill, struct base_file *file, enum lsm_guard guard,
-                      struct base_err *err)
+int lsm_spill_add_run(struct lsm_spill *spill, struct base_file *file, uint64_t offset,
+                      uint64_t size, enum lsm_guard guard, struct base_err *err)
 {
-    struct lsmi_temp_file *temp = lsmi_temp_file_wrap(file);
-    const int rc = temp ? append_run(spill, temp, (struct lsm_spill_run){.guard = guard}, err)
-                        : base_err_no_memory(err, NULL);
+    size_t i = 0;
+    while (i < spill->run_count && spill->runs[i].file != file)
+        i++;
+    struct lsmi_temp_file *temp = i < spill->run_count ? lsmi_temp_file_append(spill->runs[i].temp)
+                                                       : lsmi_temp_file_wrap(file);
+    if (!temp)
+        return base_err_no_memory(err, NULL);
+    temp->offset = offset;
+    temp->size = size;
+    const int rc = append_run(spill, temp, (struct lsm_spill_run){.guard = guard}, err);
     lsmi_temp_file_release(temp);
     return rc;
 }
@@ -208,7 +250,7 @@ static int write_stage(struct lsm_spill *spill, const struct stage *stage, uint6
     struct lsmi_sst_writer *writer;
     struct lsm_sstable_info info;
     uint64_t row_count;
-    int rc = lsmi_temp_file_create(spill->fs, spill->random, spill->dir, &temp, err);
+    int rc = create_file(spill, 0, &temp, err);
     if (rc != BASE_OK)
         return rc;
     struct lsmi_sst_params params = make_run_params(temp, stage->table_id);
@@ -234,6 +276,7 @@ int lsm_spill_flush(struct lsm_spill *spill, uint64_t position, struct base_err 
         rc = write_stage(spill, stage, position, err);
         lsmi_memtable_release(stage->memtable);
     }
+    release_tails(spill);
     return rc;
 }
 
@@ -298,7 +341,7 @@ static int merge_runs(struct lsm_spill *spill, const size_t *chosen, size_t coun
         inputs[i] = run->sstable;
         merged.position = run->position < merged.position ? run->position : merged.position;
     }
-    int rc = lsmi_temp_file_create(spill->fs, spill->random, spill->dir, &temp, err);
+    int rc = create_file(spill, merged.level, &temp, err);
     if (rc != BASE_OK)
         return rc;
     const struct lsmi_sst_params params = make_run_params(temp, merged.table_id);
@@ -322,23 +365,19 @@ static bool can_merge(const struct lsm_spill_run *a, const struct lsm_spill_run 
     return true;
 }
 
-/* Stores the ascending indexes of the runs to merge next in `chosen`, and returns their number, or
- * 0 if no merge is due. */
-static size_t choose_runs(const struct lsm_spill *spill, const uint64_t *savepoints,
+/* Stores the ascending indexes of the runs to merge with the run `first` in `chosen`, and returns
+ * their number, or 0 if no such merge is due. */
+static size_t choose_runs(const struct lsm_spill *spill, size_t first, const uint64_t *savepoints,
                           size_t savepoint_count, size_t chosen[FAN_IN_WIDE])
 {
     const size_t fan_in = spill->run_count >= RUNS_MANY ? FAN_IN_MANY
                           : spill->was_read             ? FAN_IN_READ
                                                         : FAN_IN_WIDE;
-    for (size_t first = 0; first < spill->run_count; first++) {
-        size_t count = 0;
-        for (size_t i = first; i < spill->run_count && count < FAN_IN_WIDE; i++)
-            if (can_merge(&spill->runs[first], &spill->runs[i], savepoints, savepoint_count))
-                chosen[count++] = i;
-        if (count >= fan_in)
-            return count;
-    }
-    return 0;
+    size_t count = 0;
+    for (size_t i = first; i < spill->run_count && count < FAN_IN_WIDE; i++)
+        if (can_merge(&spill->runs[first], &spill->runs[i], savepoints, savepoint_count))
+            chosen[count++] = i;
+    return count >= fan_in ? count : 0;
 }
 
 int lsm_spill_compact(struct lsm_spill *spill, const uint64_t *savepoints, size_t savepoint_count,
@@ -346,8 +385,16 @@ int lsm_spill_compact(struct lsm_spill *spill, const uint64_t *savepoints, size_
 {
     size_t chosen[FAN_IN_WIDE], count;
     int rc = BASE_OK;
-    while (rc == BASE_OK && (count = choose_runs(spill, savepoints, savepoint_count, chosen)) > 0)
-        rc = merge_runs(spill, chosen, count, wait, err);
+    for (bool has_merged = true; rc == BASE_OK && has_merged;) {
+        has_merged = false;
+        for (size_t first = 0; rc == BASE_OK && first < spill->run_count; first++) {
+            if ((count = choose_runs(spill, first, savepoints, savepoint_count, chosen)) == 0)
+                continue;
+            rc = merge_runs(spill, chosen, count, wait, err);
+            has_merged = true;
+        }
+    }
+    release_tails(spill);
     spill->was_read = false;
     return rc;
 }

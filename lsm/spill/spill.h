@@ -23,6 +23,7 @@ struct base_source;
 struct lsm_spill;
 struct lsm_sstable;
 struct lsm_wait;
+struct lsmi_temp_file;
 
 /* What must be absent from the store when a mutation is committed. */
 enum lsm_guard {
@@ -45,8 +46,10 @@ struct lsm_spill_options {
 struct lsm_spill_run {
     struct base_uuid table_id;
     enum lsm_guard guard;
-    struct base_file *file;      /* owned by the spill */
-    struct lsm_sstable *sstable; /* likewise; reads `file` */
+    struct base_file *file;      /* owned by the spill; several runs may share one */
+    uint64_t offset, size;       /* the run's bytes in `file` */
+    struct lsmi_temp_file *temp; /* presents these bytes as a file to `sstable` */
+    struct lsm_sstable *sstable; /* owned by the spill */
     uint64_t position;           /* of its earliest mutations */
     unsigned level;              /* 0, or 1 + the highest level of the runs merged into it */
 };
@@ -78,10 +81,11 @@ BASE_MUST int lsm_spill_read(struct lsm_spill *spill, const struct base_read *cm
 
 /* Returns the runs, in no particular order. The array is valid until the spill changes. */
 const struct lsm_spill_run *lsm_spill_get_runs(const struct lsm_spill *spill, size_t *count);
-/* Adds a run that another process has written. Takes ownership of `file`, even on failure. Returns
- * CORRUPT if it is not an SSTable. */
-BASE_MUST int lsm_spill_add_run(struct lsm_spill *spill, struct base_file *file,
-                                enum lsm_guard guard, struct base_err *err);
+/* Appends a run that another process has written as `size` bytes at `offset` of `file`. That is the
+ * file of an earlier run, or else the spill takes ownership of it, even on failure. Returns CORRUPT
+ * if the bytes are not an SSTable. */
+BASE_MUST int lsm_spill_add_run(struct lsm_spill *spill, struct base_file *file, uint64_t offset,
+                                uint64_t size, enum lsm_guard guard, struct base_err *err);
 
 /* For use inside lsm/. */
 

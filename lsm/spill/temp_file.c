@@ -14,13 +14,18 @@ static struct lsmi_temp_file *get_temp(struct base_file *handle)
 static int read_bytes(struct base_file *handle, uint64_t offset, void *buf, size_t len, size_t *got,
                       struct base_err *err)
 {
-    return base_file_read(get_temp(handle)->file, offset, buf, len, got, err);
+    const struct lsmi_temp_file *temp = get_temp(handle);
+    const uint64_t left = offset < temp->size ? temp->size - offset : 0;
+    return base_file_read(temp->file, temp->offset + offset, buf, len < left ? len : (size_t)left,
+                          got, err);
 }
 
 static int write_bytes(struct base_file *handle, uint64_t offset, const void *buf, size_t len,
                        struct base_err *err)
 {
-    return base_file_write(get_temp(handle)->file, offset, buf, len, err);
+    struct lsmi_temp_file *temp = get_temp(handle);
+    temp->size = offset + len > temp->size ? offset + len : temp->size;
+    return base_file_write(temp->file, temp->offset + offset, buf, len, err);
 }
 
 static int skip_sync(struct base_file *handle, struct base_err *err)
@@ -31,7 +36,9 @@ static int skip_sync(struct base_file *handle, struct base_err *err)
 
 static int get_size(struct base_file *handle, uint64_t *size, struct base_err *err)
 {
-    return base_file_size(get_temp(handle)->file, size, err);
+    (void)err;
+    *size = get_temp(handle)->size;
+    return BASE_OK;
 }
 
 static void close_handle(struct base_file *handle)
@@ -65,9 +72,21 @@ struct lsmi_temp_file *lsmi_temp_file_wrap(struct base_file *file)
                                                   .close = close_handle};
     struct lsmi_temp_file *temp = malloc(sizeof *temp);
     if (temp)
-        *temp = (struct lsmi_temp_file){{&fs_ops}, {&file_ops}, file, 1};
+        *temp = (struct lsmi_temp_file){{&fs_ops}, {&file_ops}, .file = file, .refs = 1};
     else
         base_file_close(file);
+    return temp;
+}
+
+struct lsmi_temp_file *lsmi_temp_file_append(struct lsmi_temp_file *previous)
+{
+    struct lsmi_temp_file *temp = lsmi_temp_file_wrap(NULL);
+    if (!temp)
+        return NULL;
+    temp->file = previous->file;
+    temp->owner = previous->owner ? previous->owner : previous;
+    temp->owner->refs++;
+    temp->offset = previous->offset + previous->size;
     return temp;
 }
 
@@ -94,6 +113,9 @@ void lsmi_temp_file_release(struct lsmi_temp_file *temp)
 {
     if (!temp || --temp->refs > 0)
         return;
-    base_file_close(temp->file);
+    if (temp->owner)
+        lsmi_temp_file_release(temp->owner);
+    else
+        base_file_close(temp->file);
     free(temp);
 }

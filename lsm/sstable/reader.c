@@ -288,7 +288,7 @@ static int open_footer(struct base_fs *fs, const char *path, struct lsm_sstable 
     struct lsm_sstable *sst = sst_new(fs, path);
     if (!sst)
         return base_err_set(err, BASE_E_NOMEM, "sstable %s: out of memory", path);
-    int rc = base_fs_open(fs, path, BASE_OPEN_READ, &sst->file, err);
+    int rc = base_fs_open(fs, path, BASE_OPEN_READ | BASE_OPEN_CACHED, &sst->file, err);
     if (!rc)
         rc = read_footer(sst, err);
     if (rc)
@@ -346,7 +346,7 @@ int lsmi_sst_open_placeholder(struct base_fs *fs, const char *path,
     sst->root = lsmi_block_new(0);
     int rc = sst->root ? BASE_OK : base_err_no_memory(err, path);
     if (rc == BASE_OK && reads_file)
-        rc = base_fs_open(fs, path, BASE_OPEN_READ, &sst->file, err);
+        rc = base_fs_open(fs, path, BASE_OPEN_READ | BASE_OPEN_CACHED, &sst->file, err);
     if (rc && rc != BASE_E_NOTFOUND) {
         free_sst(sst);
         return rc;
@@ -377,6 +377,8 @@ void lsmi_sst_release(struct lsm_sstable *sst)
     BASE_ASSERT(refs > 0);
     if (refs > 1)
         return;
+    base_file_close(sst->file); /* first, so that the removal need not keep the file readable */
+    sst->file = NULL;
     if (atomic_load(&sst->removed))
         /* If this fails, the file is removed when the store is next opened. */
         (void)base_fs_remove(sst->fs, sst->path, NULL);

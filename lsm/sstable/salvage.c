@@ -54,42 +54,53 @@ static int report_loss(struct lsmi_walk *walk, struct base_key_range keys, struc
     return walk->sink.lost(walk->sink.ctx, &keys, &walk->fault, err);
 }
 
+/* Reports a failure that says nothing about the file's contents, and must not count as a loss. */
+static int fail_read(const struct lsmi_walk *walk, int rc, struct base_err *err)
+{
+    return base_err_set(err, rc, "%s: %s", walk->cursor->sst->path, base_err_describe(rc));
+}
+
 /* Reads a block. *out is NULL, and *cause is set, if it is unreadable. */
 static int try_read_block(struct lsmi_walk *walk, uint32_t level, uint64_t offset, uint32_t len,
                           struct lsmi_block **out, struct base_err *cause, struct base_err *err)
 {
     int rc = lsmi_cursor_fetch_by_offset(walk->cursor, level, offset, len, out, cause);
-    return rc == BASE_OK || rc == BASE_E_CORRUPT ? BASE_OK
-                                                 : base_err_no_memory(err, walk->cursor->sst->path);
+    return rc == BASE_OK || rc == BASE_E_CORRUPT ? BASE_OK : fail_read(walk, rc, err);
 }
 
 /* The search for frames. */
 
-/* Fills the chunk from `offset` on. Pages that cannot be read appear as zeros. */
-static void load_chunk(struct lsmi_walk *walk, uint64_t offset)
+/* Fills the chunk from `offset` on. Pages that the disk cannot read appear as zeros. */
+static int load_chunk(struct lsmi_walk *walk, uint64_t offset, struct base_err *err)
 {
     struct base_file *file = walk->cursor->sst->file;
     walk->chunk_at = offset;
     if (base_file_read(file, offset, walk->chunk, CHUNK_SIZE, &walk->chunk_len, NULL) == BASE_OK)
-        return;
+        return BASE_OK;
     for (size_t at = 0, len, got; at < CHUNK_SIZE; at += len) {
         len = PAGE_SIZE_BYTES - (offset + at) % PAGE_SIZE_BYTES;
         len = len < CHUNK_SIZE - at ? len : CHUNK_SIZE - at;
-        if (base_file_read(file, offset + at, walk->chunk + at, len, &got, NULL) != BASE_OK)
-            got = 0;
+        const int rc = base_file_read(file, offset + at, walk->chunk + at, len, &got, NULL);
+        if (rc != BASE_OK && rc != BASE_E_IO)
+            return fail_read(walk, rc, err);
+        got = rc == BASE_OK ? got : 0;
         memset(walk->chunk + at + got, 0, len - got);
     }
     walk->chunk_len = CHUNK_SIZE;
+    return BASE_OK;
 }
 
-/* Returns the bytes at `offset` that would form a frame trailer, or NULL if the file is too
+/* Sets *out to the bytes at `offset` that would form a frame trailer, or to NULL if the file is too
  * short. */
-static const uint8_t *get_trailer(struct lsmi_walk *walk, uint64_t offset)
+static int get_trailer(struct lsmi_walk *walk, uint64_t offset, const uint8_t **out,
+                       struct base_err *err)
 {
+    int rc = BASE_OK;
     if (offset < walk->chunk_at || offset + LSMI_FRAME_TRAILER > walk->chunk_at + walk->chunk_len)
-        load_chunk(walk, offset);
+        rc = load_chunk(walk, offset, err);
     size_t at = (size_t)(offset - walk->chunk_at);
-    return at + LSMI_FRAME_TRAILER <= walk->chunk_len ? walk->chunk + at : NULL;
+    *out = at + LSMI_FRAME_TRAILER <= walk->chunk_len ? walk->chunk + at : NULL;
+    return rc;
 }
 
 /* Sets *out if [start, end) is a frame that holds a data block or a leaf of the index. The leaves
@@ -120,8 +131,8 @@ static int find_frame(struct lsmi_walk *walk, uint64_t end, struct lsmi_block **
     if (!walk->chunk && !(walk->chunk = malloc(CHUNK_SIZE)))
         return base_err_no_memory(err, walk->cursor->sst->path);
     for (uint64_t at = walk->offset + 1; at + LSMI_FRAME_TRAILER <= end && !rc && !*out; at++) {
-        const uint8_t *trailer = get_trailer(walk, at);
-        if (!trailer)
+        const uint8_t *trailer;
+        if ((rc = get_trailer(walk, at, &trailer, err)) != BASE_OK || !trailer)
             break;
         uint32_t size = base_get_le32(trailer + 1);
         uint64_t frame_end = at + LSMI_FRAME_TRAILER;

@@ -20,6 +20,7 @@
 #include "node/client.h"
 #include "node/config/snitch.h"
 #include "node/core/core.h"
+#include "node/os/file_cache.h"
 #include "node/os/os.h"
 
 static struct {
@@ -43,10 +44,12 @@ static void before_fork(void)
     pthread_mutex_lock(&registry.mutex);
     run_fork_handlers(NODEI_FORK_BEFORE);
     net_block_forks();
+    nodei_file_cache_before_fork();
 }
 
 static void after_fork_in_parent(void)
 {
+    nodei_file_cache_after_fork(false);
     net_unblock_forks();
     run_fork_handlers(NODEI_FORK_PARENT);
     pthread_mutex_unlock(&registry.mutex);
@@ -54,6 +57,7 @@ static void after_fork_in_parent(void)
 
 static void after_fork_in_child(void)
 {
+    nodei_file_cache_after_fork(true);
     net_close_inherited();
     net_unblock_forks();
     run_fork_handlers(NODEI_FORK_CHILD);

@@ -28,6 +28,7 @@
 
 #define LOAD_TIMEOUT_NS UINT64_C(10000000000)
 #define LOAD_RETRY_US 2000
+#define REQUEST_TRIES_MAX 100
 
 struct nodei_secondary {
     pthread_rwlock_t lock;
@@ -293,16 +294,25 @@ int nodei_secondary_handle(struct nodei_secondary *s, const struct node *reader,
                            struct base_err *err)
 {
     int rc;
-    pthread_rwlock_rdlock(&s->lock);
-    if (!s->node || !s->is_idle || has_catalog_changed(s)) {
+    for (unsigned tries = 1;; tries++) {
+        pthread_rwlock_rdlock(&s->lock);
+        if (!s->node || !s->is_idle || has_catalog_changed(s)) {
+            pthread_rwlock_unlock(&s->lock);
+            pthread_rwlock_wrlock(&s->lock);
+            rc = refresh(s, reader, err);
+        } else {
+            rc = check_not_replaced(s, err);
+        }
+        if (rc == BASE_OK)
+            rc = nodei_handle_locally(s->node, parts, count, response, err);
+        /* A response begins with its result code. BUSY means that another process has removed an
+         * SSTable whose descriptor was not cached (BASE_OPEN_CACHED). */
+        const bool retry = rc == BASE_OK && response->data[0] == BASE_E_BUSY &&
+                           tries < REQUEST_TRIES_MAX &&
+                           (rc = check_not_replaced(s, err)) == BASE_OK;
         pthread_rwlock_unlock(&s->lock);
-        pthread_rwlock_wrlock(&s->lock);
-        rc = refresh(s, reader, err);
-    } else {
-        rc = check_not_replaced(s, err);
+        if (!retry)
+            return rc;
+        nodei_secondary_unload(s);
     }
-    if (rc == BASE_OK)
-        rc = nodei_handle_locally(s->node, parts, count, response, err);
-    pthread_rwlock_unlock(&s->lock);
-    return rc;
 }

@@ -3,6 +3,8 @@
  *
  * The files have no names, so the client passes their descriptors. After the request it sends one
  * message for each run on the connection's socket: a byte with the run's guard, and the descriptor.
+ * If the run shares its file with others, the byte has the bit IS_PART, and three le64 follow: the
+ * run's offset and size, and the index of the file's first run, which alone has the descriptor.
  * Anything further on the socket, including its end, asks the owner to abandon the commit. The
  * client still waits for the response, so that it knows the outcome, and then discards the
  * connection. */
@@ -19,18 +21,20 @@
 #include "node/os/os.h"
 #include "node/session/spill.h"
 
-/* A message of one byte and one descriptor. */
+enum { IS_PART = 0x80, PART_SIZE = 24 };
+
+/* A message, initially of one byte and one descriptor. */
 struct run_message {
     struct msghdr header;
     struct iovec part;
-    uint8_t guard;
+    uint8_t bytes[1 + PART_SIZE];
     _Alignas(struct cmsghdr) char control[CMSG_SPACE(sizeof(int))];
 };
 
 static void init_message(struct run_message *m)
 {
     memset(m, 0, sizeof *m);
-    m->part = (struct iovec){&m->guard, 1};
+    m->part = (struct iovec){m->bytes, 1};
     m->header = (struct msghdr){.msg_iov = &m->part,
                                 .msg_iovlen = 1,
                                 .msg_control = m->control,
@@ -39,30 +43,48 @@ static void init_message(struct run_message *m)
 
 /* The owner's side. */
 
+/* Receives a message, and sets *fd to its descriptor or -1. Returns false if it is truncated. */
+static bool receive_message(int socket, struct run_message *m, int *fd)
+{
+    ssize_t len;
+    *fd = -1;
+    init_message(m);
+    do
+        len = recvmsg(socket, &m->header, MSG_CMSG_CLOEXEC);
+    while (len < 0 && errno == EINTR);
+    const struct cmsghdr *head = len == 1 ? CMSG_FIRSTHDR(&m->header) : NULL;
+    if (head && head->cmsg_type == SCM_RIGHTS && head->cmsg_len == CMSG_LEN(sizeof *fd))
+        memcpy(fd, CMSG_DATA(head), sizeof *fd);
+    return len == 1 && (!(m->bytes[0] & IS_PART) ||
+                        recv(socket, m->bytes + 1, PART_SIZE, MSG_WAITALL) == PART_SIZE);
+}
+
 static int receive_run(int socket, struct lsm_spill *spill, struct base_err *err)
 {
     struct run_message m;
-    struct base_file *file;
-    ssize_t len;
-    int fd = -1;
-    init_message(&m);
-    do
-        len = recvmsg(socket, &m.header, MSG_CMSG_CLOEXEC);
-    while (len < 0 && errno == EINTR);
-    const struct cmsghdr *head = len == 1 ? CMSG_FIRSTHDR(&m.header) : NULL;
-    if (head && head->cmsg_type == SCM_RIGHTS && head->cmsg_len == CMSG_LEN(sizeof fd))
-        memcpy(&fd, CMSG_DATA(head), sizeof fd);
-    if (fd < 0)
+    struct base_file *file = NULL;
+    size_t count;
+    int fd;
+    const struct lsm_spill_run *runs = lsm_spill_get_runs(spill, &count);
+    const bool is_complete = receive_message(socket, &m, &fd), is_part = m.bytes[0] & IS_PART;
+    const unsigned guard = m.bytes[0] & (IS_PART - 1);
+    const uint64_t offset = base_get_le64(m.bytes + 1), first = base_get_le64(m.bytes + 17);
+    uint64_t size = base_get_le64(m.bytes + 9);
+    if (fd < 0 && !(is_part && first < count))
         return base_err_set(err, BASE_E_LIMIT,
                             "process %ld, which owns the data directory, did not receive the "
                             "transaction's temporary files; check its limit on open files",
                             (long)getpid());
-    if (m.guard >= LSM_GUARD_COUNT) {
-        close(fd);
-        return base_err_set(err, BASE_E_CORRUPT, "commit: malformed request");
-    }
-    const int rc = nodei_file_from_descriptor(fd, "a temporary file", &file, err);
-    return rc == BASE_OK ? lsm_spill_add_run(spill, file, (enum lsm_guard)m.guard, err) : rc;
+    int rc = fd < 0 ? BASE_OK : nodei_file_from_descriptor(fd, "a temporary file", &file, err);
+    if (rc == BASE_OK && (!is_complete || guard >= LSM_GUARD_COUNT))
+        rc = base_err_set(err, BASE_E_CORRUPT, "commit: malformed request");
+    if (rc == BASE_OK && !is_part)
+        rc = base_file_size(file, &size, err);
+    if (rc == BASE_OK)
+        return lsm_spill_add_run(spill, file ? file : runs[first].file, offset, size,
+                                 (enum lsm_guard)guard, err);
+    base_file_close(file);
+    return rc;
 }
 
 bool nodei_handler_is_cancelled(void *handler)
@@ -95,13 +117,27 @@ int nodei_handle_commit_spill(struct nodei_handler *handler, struct base_reader 
 
 /* The client's side. */
 
-static bool send_run(int socket, const struct lsm_spill_run *run)
+static bool send_run(int socket, const struct lsm_spill_run *runs, size_t index)
 {
-    struct run_message m;
+    const struct lsm_spill_run *run = &runs[index];
     const int fd = nodei_file_get_descriptor(run->file);
+    struct run_message m;
+    uint64_t file_size;
+    size_t first = 0;
     ssize_t len;
     init_message(&m);
-    m.guard = (uint8_t)run->guard;
+    m.bytes[0] = (uint8_t)run->guard;
+    while (runs[first].file != run->file)
+        first++;
+    if (base_file_size(run->file, &file_size, NULL) != BASE_OK || run->size != file_size) {
+        m.bytes[0] |= IS_PART;
+        base_put_le64(m.bytes + 1, run->offset);
+        base_put_le64(m.bytes + 9, run->size);
+        base_put_le64(m.bytes + 17, first);
+        m.part.iov_len = sizeof m.bytes;
+    }
+    if (first < index)
+        m.header.msg_controllen = 0;
     struct cmsghdr *head = (struct cmsghdr *)(void *)m.control;
     head->cmsg_level = SOL_SOCKET;
     head->cmsg_type = SCM_RIGHTS;
@@ -110,7 +146,7 @@ static bool send_run(int socket, const struct lsm_spill_run *run)
     do
         len = sendmsg(socket, &m.header, MSG_NOSIGNAL);
     while (len < 0 && errno == EINTR);
-    return len == 1;
+    return len == (ssize_t)m.part.iov_len;
 }
 
 struct commit_wait {
@@ -136,7 +172,7 @@ int nodei_send_spill(struct node_session *session, struct nodei_channel *channel
     size_t count = 0;
     const struct lsm_spill_run *runs = spill ? lsm_spill_get_runs(spill, &count) : NULL;
     /* If a run cannot be sent, the owner has exited or will report that the run is missing. */
-    for (size_t i = 0; i < count && send_run(channel->socket, &runs[i]); i++)
+    for (size_t i = 0; i < count && send_run(channel->socket, runs, i); i++)
         continue;
     base_buf_reset(response);
     return nodei_channel_receive(channel, response, &policy, err);

@@ -15,6 +15,7 @@
 #include <unistd.h>
 
 #include "base/err.h"
+#include "node/os/file_cache.h"
 #include "node/os/os.h"
 
 #define TREE_DEPTH_MAX 8 /* The store uses three levels, and ignores whatever is deeper. */
@@ -63,10 +64,28 @@ static int explain_directory_error(int parent, const char *name, const char *pat
 
 /* Opening. */
 
+/* Calls openat(2), or nodei_create_file() for O_CREAT. If the process has run out of descriptors,
+ * it takes some from the cache. */
+static int open_at(int parent, const char *name, int flags)
+{
+    for (;;) {
+        const int fd =
+            flags & O_CREAT ? nodei_create_file(parent, name, flags) : openat(parent, name, flags);
+        const int errnum = errno;
+        if (fd >= 0)
+            return fd;
+        if (errnum == EINTR ||
+            ((errnum == EMFILE || errnum == ENFILE) && nodei_file_cache_shrink()))
+            continue;
+        errno = errnum;
+        return -1;
+    }
+}
+
 int nodei_open_parent(const char *path, int *fd, const char **name, struct base_err *err)
 {
     *name = path;
-    *fd = open(path[0] == '/' ? "/" : ".", O_PATH | O_DIRECTORY | O_CLOEXEC);
+    *fd = open_at(AT_FDCWD, path[0] == '/' ? "/" : ".", O_PATH | O_DIRECTORY | O_CLOEXEC);
     if (*fd < 0)
         return base_err_errno(err, "open", path);
     for (const char *end; (end = strchr(*name, '/')); *name = end + 1) {
@@ -74,7 +93,7 @@ int nodei_open_parent(const char *path, int *fd, const char **name, struct base_
         if (end == *name)
             continue;
         snprintf(component, sizeof component, "%.*s", (int)(end - *name), *name);
-        const int next = openat(*fd, component, O_PATH | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC);
+        const int next = open_at(*fd, component, O_PATH | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC);
         int rc = next >= 0
                      ? BASE_OK
                      : explain_directory_error(*fd, component, path, (size_t)(end - path), err);
@@ -96,7 +115,7 @@ int nodei_open_directory(const char *path, int flags, int *fd, struct base_err *
     int rc = nodei_open_parent(path, &parent, &name, err);
     if (rc != BASE_OK)
         return rc;
-    *fd = openat(parent, name, flags | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC);
+    *fd = open_at(parent, name, flags | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC);
     if (*fd < 0)
         rc = explain_directory_error(parent, name, path, strlen(path), err);
     close(parent);
@@ -114,11 +133,7 @@ static int open_file_at(int parent, const char *name, const char *path, int flag
         rc = check_file(path, &st, writes, err);
     if (rc != BASE_OK)
         return rc;
-    flags |= O_NOFOLLOW | O_NONBLOCK | O_NOCTTY | O_CLOEXEC;
-    do {
-        *fd =
-            flags & O_CREAT ? nodei_create_file(parent, name, flags) : openat(parent, name, flags);
-    } while (*fd < 0 && errno == EINTR);
+    *fd = open_at(parent, name, flags | O_NOFOLLOW | O_NONBLOCK | O_NOCTTY | O_CLOEXEC);
     if (*fd < 0)
         return base_err_errno(err, "open", path);
     /* The entry may have been replaced since the first check. */

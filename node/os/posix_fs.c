@@ -15,7 +15,9 @@
  *     overlap, and the port's users have only one writer at a time.
  *  5. BASE_OPEN_STREAM is a hint. Writeback of each STREAM_CHUNK starts as soon as it is full, so
  *     that the final sync has little to wait for.
- *  6. Every path is resolved by paths.c, which follows no symbolic link. */
+ *  6. Every path is resolved by paths.c, which follows no symbolic link.
+ *  7. A file that is opened with BASE_OPEN_CACHED borrows its descriptor from file_cache.c for each
+ *     operation. */
 #include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>
@@ -28,6 +30,7 @@
 
 #include "base/err.h"
 #include "base/fs.h"
+#include "node/os/file_cache.h"
 #include "node/os/os.h"
 
 #define DIRECT_ALIGN 4096u
@@ -36,6 +39,7 @@
 
 struct posix_file {
     struct base_file file;
+    struct nodei_cached_file *cached; /* if not NULL, the file has no descriptor of its own */
     int fd;
     int direct_fd; /* -1: none */
     bool has_early_writeback;
@@ -49,24 +53,41 @@ static struct posix_file *posix_file(struct base_file *f)
 
 /* File operations. */
 
+/* Sets *fd to the file's descriptor. After a success, the caller calls release_descriptor(). */
+static int acquire_descriptor(struct posix_file *file, int *fd, struct base_err *err)
+{
+    *fd = file->fd;
+    return file->cached ? nodei_cached_file_acquire(file->cached, fd, err) : BASE_OK;
+}
+
+static void release_descriptor(struct posix_file *file)
+{
+    if (file->cached)
+        nodei_cached_file_release(file->cached);
+}
+
 static int posix_read(struct base_file *f, uint64_t offset, void *buf, size_t len, size_t *got,
                       struct base_err *err)
 {
     struct posix_file *file = posix_file(f);
+    int fd, rc = acquire_descriptor(file, &fd, err);
     *got = 0;
+    if (rc != BASE_OK)
+        return rc;
     while (*got < len) {
-        ssize_t n = pread(file->fd, (uint8_t *)buf + *got, len - *got, (off_t)(offset + *got));
+        ssize_t n = pread(fd, (uint8_t *)buf + *got, len - *got, (off_t)(offset + *got));
         if (n < 0 && errno == EINTR)
             continue;
         if (n < 0) {
             *got = 0;
-            return base_err_errno(err, "read", file->path);
+            rc = base_err_errno(err, "read", file->path);
         }
-        if (n == 0)
+        if (n <= 0)
             break;
         *got += (size_t)n;
     }
-    return BASE_OK;
+    release_descriptor(file);
+    return rc;
 }
 
 /* Writes the whole buffer. Returns 0, or -1 with errno set. */
@@ -131,13 +152,18 @@ static int posix_sync(struct base_file *f, struct base_err *err)
 
 static int posix_size(struct base_file *f, uint64_t *size, struct base_err *err)
 {
+    struct posix_file *file = posix_file(f);
     struct stat st;
-    if (fstat(posix_file(f)->fd, &st) != 0) {
-        *size = 0;
-        return base_err_errno(err, "stat", posix_file(f)->path);
-    }
-    *size = (uint64_t)st.st_size;
-    return BASE_OK;
+    int fd, rc = acquire_descriptor(file, &fd, err);
+    *size = 0;
+    if (rc != BASE_OK)
+        return rc;
+    if (fstat(fd, &st) == 0)
+        *size = (uint64_t)st.st_size;
+    else
+        rc = base_err_errno(err, "stat", file->path);
+    release_descriptor(file);
+    return rc;
 }
 
 static int posix_truncate(struct base_file *f, uint64_t size, struct base_err *err)
@@ -188,7 +214,10 @@ static void posix_close(struct base_file *f)
     struct posix_file *file = posix_file(f);
     if (file->direct_fd >= 0)
         close(file->direct_fd);
-    close(file->fd);
+    if (file->cached)
+        nodei_cached_file_close(file->cached);
+    else
+        close(file->fd);
     free(file);
 }
 
@@ -204,7 +233,7 @@ static const struct base_file_ops posix_file_ops = {
 
 int nodei_file_get_descriptor(struct base_file *file)
 {
-    BASE_ASSERT(file->ops == &posix_file_ops);
+    BASE_ASSERT(file->ops == &posix_file_ops && !posix_file(file)->cached);
     return posix_file(file)->fd;
 }
 
@@ -216,6 +245,7 @@ static struct posix_file *new_file(const char *name)
     if (!file)
         return NULL;
     file->file.ops = &posix_file_ops;
+    file->cached = NULL;
     file->fd = file->direct_fd = -1;
     file->has_early_writeback = false;
     memcpy(file->path, name, len);
@@ -244,6 +274,7 @@ static int posix_open(struct base_fs *fs, const char *path, int flags, struct ba
     (void)fs;
     BASE_ASSERT(flags & (BASE_OPEN_READ | BASE_OPEN_WRITE));
     BASE_ASSERT(!(flags & BASE_OPEN_EXCLUSIVE) || (flags & BASE_OPEN_CREATE));
+    BASE_ASSERT(!(flags & BASE_OPEN_CACHED) || flags == (BASE_OPEN_READ | BASE_OPEN_CACHED));
     *out = NULL;
     int how = flags & BASE_OPEN_WRITE ? O_RDWR : O_RDONLY;
     how |= flags & BASE_OPEN_CREATE ? O_CREAT : 0;
@@ -251,7 +282,8 @@ static int posix_open(struct base_fs *fs, const char *path, int flags, struct ba
     struct posix_file *file = new_file(path); /* first, so that a failure creates nothing */
     if (!file)
         return base_err_set(err, BASE_E_NOMEM, "open %s: out of memory", path);
-    const int rc = nodei_open_file(path, how, &file->fd, err);
+    const int rc = flags & BASE_OPEN_CACHED ? nodei_cached_file_open(path, &file->cached, err)
+                                            : nodei_open_file(path, how, &file->fd, err);
     if (rc != BASE_OK) {
         free(file);
         return rc;
@@ -279,6 +311,7 @@ static int remove_entry(const char *path, int flags, const char *operation, stru
 static int posix_remove(struct base_fs *fs, const char *path, struct base_err *err)
 {
     (void)fs;
+    nodei_file_cache_pin(path);
     return remove_entry(path, 0, "remove", err);
 }
 
@@ -305,6 +338,8 @@ static int link_or_rename(const char *from, const char *to, bool keep_old, struc
 static int posix_rename(struct base_fs *fs, const char *from, const char *to, struct base_err *err)
 {
     (void)fs;
+    nodei_file_cache_pin(from);
+    nodei_file_cache_pin(to);
     return link_or_rename(from, to, false, err);
 }
 

@@ -17,7 +17,8 @@
 #include "node/session/session.h"
 #include "node/session/write_checks.h"
 
-/* Runs cannot be merged across a savepoint, so each one that follows a write costs open files. */
+/* Runs cannot be merged across a savepoint, so each one that follows a write adds runs for
+ * every read to search. */
 #define SAVEPOINTS_MAX 100
 /* A transaction that reads spills at transaction_size_max divided by this. */
 #define READER_DIVISOR 4

@@ -321,6 +321,28 @@ START_TEST(truncated_file_is_salvaged_without_its_index)
 }
 END_TEST
 
+/* A read that fails for lack of descriptors must not make the salvage skip intact blocks. */
+START_TEST(transient_error_during_salvage_loses_nothing)
+{
+    for (uint64_t k = 0, hits = 1; hits > 0; k++) {
+        store_tables_init(&w, 1);
+        store_tables_open(&w);
+        store_put(&w, 1, 10, "value");
+        store_tables_close(&w, 0);
+        sim_fs_walk(w.s.fs, note_path, ".sst");
+        ck_assert(sim_fs_flip(w.s.fs, path, sim_fs_bytes(w.s.fs, path).len - 10, 3));
+        store_tables_open(&w);
+        sim_fs_fail(w.s.fs, SIM_FS_READ, k, 2, BASE_E_OVERLOADED);
+        (void)!lsm_scrub(w.s.store, STORE_T1, NULL, &(struct lsm_verify_report){0}, count_loss,
+                         &(size_t){0}, NULL);
+        hits = sim_fs_clear_faults(w.s.fs);
+        scrub();
+        ck_assert_uint_eq(store_count(&w, w.table), 1);
+        finish();
+    }
+}
+END_TEST
+
 START_TEST(missing_file_fences_its_bounds)
 {
     build_store(BASE_COMPRESS_LZ4);
@@ -598,6 +620,7 @@ int main(void)
     tcase_add_test(tcase, healing_clears_only_the_loss_it_knew);
     tcase_add_loop_test(tcase, fault_outside_the_data_loses_nothing, 0, 12);
     tcase_add_loop_test(tcase, truncated_file_is_salvaged_without_its_index, 0, 2);
+    tcase_add_test(tcase, transient_error_during_salvage_loses_nothing);
     tcase_add_test(tcase, missing_file_fences_its_bounds);
     tcase_add_test(tcase, io_error_fences_until_the_block_is_readable);
     tcase_add_test(tcase, discard_does_not_wait_for_healing);

@@ -266,6 +266,77 @@ START_TEST(descriptors_are_not_inherited_by_programs)
 }
 END_TEST
 
+/* Creates a file whose only byte is the first of its name, and opens it through the cache. */
+static struct base_file *open_cached(const char *name)
+{
+    struct base_file *f = open_file(name, BASE_OPEN_WRITE | BASE_OPEN_CREATE);
+    ck_assert_int_eq(base_file_write(f, 0, name, 1, &err), 0);
+    base_file_close(f);
+    return open_file(name, BASE_OPEN_READ | BASE_OPEN_CACHED);
+}
+
+/* Returns the file's first byte, or the negated error. */
+static int read_byte(struct base_file *f)
+{
+    char byte;
+    size_t got;
+    const int rc = base_file_read(f, 0, &byte, 1, &got, NULL);
+    return rc ? -rc : byte;
+}
+
+START_TEST(evicted_files_keep_their_contents)
+{
+    struct base_fs *fs = node_posix_fs();
+    struct base_file *f[5];
+    setenv("RINGLET_OPEN_FILES_MAX", "1", 1);
+    for (int i = 0; i < 5; i++)
+        f[i] = open_cached((char[]){(char)('a' + i), 0});
+    ck_assert_int_eq(base_fs_remove(fs, path_of("a"), &err), 0);
+    ck_assert_int_eq(base_fs_rename(fs, path_of("b"), path_of("c"), &err), 0);
+    ck_assert_int_eq(unlink(path_of("d")), 0); /* as by another process */
+    ck_assert_int_eq(read_byte(f[3]), -BASE_E_BUSY);
+    ck_assert_int_eq(link(path_of("e"), path_of("d")), 0);
+    for (int i = 0; i < 5; i++) {
+        ck_assert_int_eq(read_byte(f[i]), i == 3 ? -BASE_E_BUSY : 'a' + i);
+        base_file_close(f[i]);
+    }
+    setenv("RINGLET_OPEN_FILES_MAX", "many", 1);
+    ck_assert_int_eq(base_fs_open(fs, path_of("e"), BASE_OPEN_READ | BASE_OPEN_CACHED, f, &err),
+                     BASE_E_CONFIG);
+    unsetenv("RINGLET_OPEN_FILES_MAX");
+}
+END_TEST
+
+enum { SHARED_COUNT = 8 };
+
+static void *read_shared_files(void *ctx)
+{
+    struct base_file **files = ctx;
+    for (int i = 0; i < 2000; i++)
+        if (read_byte(files[i % SHARED_COUNT]) != 'a' + i % SHARED_COUNT)
+            return ctx;
+    return NULL;
+}
+
+START_TEST(threads_never_read_through_an_evicted_descriptor)
+{
+    struct base_file *files[SHARED_COUNT];
+    pthread_t threads[4];
+    void *failure;
+    setenv("RINGLET_OPEN_FILES_MAX", "2", 1);
+    for (int i = 0; i < SHARED_COUNT; i++)
+        files[i] = open_cached((char[]){(char)('a' + i), 0});
+    for (int i = 0; i < 4; i++)
+        ck_assert_int_eq(pthread_create(&threads[i], NULL, read_shared_files, files), 0);
+    ck_assert_int_eq(base_fs_rename(node_posix_fs(), path_of("a"), path_of("b"), &err), 0);
+    for (int i = 0; i < 4; i++)
+        ck_assert(pthread_join(threads[i], &failure) == 0 && !failure);
+    for (int i = 0; i < SHARED_COUNT; i++)
+        base_file_close(files[i]);
+    unsetenv("RINGLET_OPEN_FILES_MAX");
+}
+END_TEST
+
 START_TEST(clock_and_random)
 {
     struct base_clock *clock = node_real_clock();
@@ -298,6 +369,8 @@ int main(void)
     tcase_add_test(tc, direct_is_only_a_hint);
     tcase_add_test(tc, names);
     tcase_add_test(tc, descriptors_are_not_inherited_by_programs);
+    tcase_add_test(tc, evicted_files_keep_their_contents);
+    tcase_add_test(tc, threads_never_read_through_an_evicted_descriptor);
     tcase_add_test(tc, clock_and_random);
     suite_add_tcase(suite, tc);
     SRunner *runner = srunner_create(suite);
