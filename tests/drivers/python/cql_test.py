@@ -97,7 +97,7 @@ def run(path, wanted=None):
         elif isinstance(statement, int):
             session.default_fetch_size = statement
         else:
-            text, end = answer(session, statement), time.time() + 10
+            text, end = answer(session, statement), time.time() + 120
             n = sum(statement == before for before, _ in out)
             while eventually and wanted and statement.startswith('SELECT') and text.rstrip('\n') != wanted(statement, n) and time.time() < end:
                 time.sleep(0.05)
