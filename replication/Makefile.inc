@@ -21,6 +21,8 @@ libreplication_la_SOURCES = \
 	replication/core/internal_tables.c \
 	replication/core/leases.c \
 	replication/core/offline.h \
+	replication/core/pieces.c \
+	replication/core/pieces.h \
 	replication/core/ports.h \
 	replication/core/rpc.c \
 	replication/core/subsystem.h \

@@ -6,6 +6,7 @@
 #include "replication/cdc/cdc.h"
 #include "replication/core/core.h"
 #include "replication/core/fences.h"
+#include "replication/core/pieces.h"
 #include "replication/counter/counter.h"
 #include "replication/gossip/gossip.h"
 #include "replication/lwt/lwt.h"
@@ -68,12 +69,7 @@ void repl_on_reply(struct repl *repl, const struct base_message *message)
             repl_on_unanswered(repl, message->id);
     } else if (call) {
         note_epoch(repl, message->sender, message->epoch);
-        int rc = BASE_OK;
-        if (message->flags & BASE_MESSAGE_FAILED) {
-            struct base_slice detail, text;
-            rc = repli_failure_get(message, &detail, &text);
-        }
-        repli_call_end(repl, call, rc, message);
+        repli_call_on_reply(repl, call, message);
     }
     repli_event_end(repl);
 }
@@ -254,6 +250,11 @@ void repl_on_request(struct repl *repl, struct repl_inbound *in)
     repli_event_begin(repl);
     repl->stats.messages_received++;
     in->next = NULL;
+    if (BASE_UNLIKELY(in->message.verb == REPL_VERB_PIECE) && !repl->closing &&
+        !in->message.unknown && !repli_pieces_handle(repl, in)) {
+        repli_event_end(repl);
+        return;
+    }
     bool must_defer = !repl->closing && must_wait(repl, in);
     if (repl->closing || repli_is_coordinator_only(repl)) {
         repli_drop(repl, in);
@@ -310,6 +311,7 @@ void repl_config_init(struct repl_config *config)
         .repair_interval_ns = UINT64_C(3) * 86400 * 1000000000,
         .repair_bytes_s = 16u << 20,
         .requests_max_bytes = UINT64_C(64) << 20,
+        .message_size_max = (size_t)16 << 20,
         .batch_size_max = (size_t)16 << 20,
         .page_size_bytes = UINT64_C(1) << 20,
         .metadata_log_entries = 1000,
@@ -447,6 +449,7 @@ void repl_close(struct repl *repl)
         repli_drop(repl, in);
     }
     repli_timer_disarm(repl, &repl->deferred_timer);
+    repli_pieces_close(repl);
     repli_fences_close(repl);
     BASE_ASSERT(repl->calls.count == 0 && repl->store_ops == 0 && repl->meta_ops == 0);
     BASE_ASSERT(!repl->timers.first);

@@ -40,6 +40,15 @@ enum base_page_blocks base_command_choose_blocks(const struct base_command *r,
     return r->cmd.tombstones ? BASE_PAGE_BLOCKS_WITHOUT_TOMBSTONES : BASE_PAGE_BLOCKS_ANY;
 }
 
+bool base_command_names_rows(const struct base_read *cmd)
+{
+    const struct base_range *range = cmd->slices.ranges;
+    for (size_t i = 0; i < cmd->slices.count; i++)
+        if (!range[i].lo.len || !base_slice_equal(range[i].lo, range[i].hi))
+            return false;
+    return cmd->pkey.len > 0;
+}
+
 /* Encodes a limit as its value plus one, so that "no limit" becomes 0 and takes one byte. */
 static uint64_t encode_limit(uint64_t limit)
 {

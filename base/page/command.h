@@ -47,6 +47,9 @@ struct base_command {
  * request->limits. The caller must not use the result if it compares or merges pages. */
 enum base_page_blocks base_command_choose_blocks(const struct base_command *request,
                                                  const struct base_table *table);
+/* Returns whether `cmd` selects only rows of one partition by their whole keys, or only its static
+ * row, so that the number of rows does not depend on the data. */
+bool base_command_names_rows(const struct base_read *cmd);
 /* A flag in the first byte of the encoding. A sender may set or clear it in place. */
 #define BASE_COMMAND_DIGEST 0x01
 /* Appends the encoding of `request` to `out`. */

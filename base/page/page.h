@@ -78,10 +78,12 @@ struct base_page_writer {
     struct base_page_limits limits;
     struct base_purge purge;
     bool reversed;
-    size_t start;        /* offset of the page in `out` */
-    bool ended;          /* a limit was reached; nothing more is accepted */
-    bool has_content;    /* the page is not empty */
-    bool static_counted; /* the last partition was counted for its static row only */
+    size_t start;           /* offset of the page in `out` */
+    size_t free_bytes;      /* bytes that do not count towards the limit (page_write.c) */
+    bool spares_large_rows; /* set by base_page_write() */
+    bool ended;             /* a limit was reached; nothing more is accepted */
+    bool has_content;       /* the page is not empty */
+    bool static_counted;    /* the last partition was counted for its static row only */
     /* live rows in the page, and in the current partition including earlier pages */
     uint64_t rows, partition_rows;
     /* The partition that the previous page ended in, as passed to base_page_add(). It is borrowed
@@ -131,7 +133,8 @@ BASE_MUST int base_page_finish(struct base_page_writer *w, const struct base_pag
                                struct base_err *err);
 /* Frees the writer's resources and removes the unfinished page from the output buffer. */
 void base_page_abandon(struct base_page_writer *w);
-/* Writes a complete page from one source. Appends nothing on failure. */
+/* Writes a complete page from one source, for a reader that cannot ask for another page. Rows of 4
+ * MiB or more therefore do not count towards limits->bytes_max. Appends nothing on failure. */
 BASE_MUST int base_page_write(struct base_source *source, bool reversed, int64_t now_s,
                               int64_t gc_before_s, const struct base_page_limits *limits,
                               struct base_buf *out, struct base_err *err);

@@ -21,7 +21,12 @@
 
 #define ROW_LEN_MAX ((size_t)1 << 30)
 #define END_RESERVE_BYTES 128 /* bytes kept free for the page's end, not counting keys */
-#define BATCH_BACKOFF_MAX 32  /* the most items between two requests for a batch */
+/* One row must not end a projected page. That would cause a digest mismatch with a replica whose
+ * source has omitted the values already, and all replicas would then send the whole row. */
+#define OMITTED_ROW_BYTES_MAX (BASE_PAGE_OMITTED_BYTES_MAX / 16)
+#define LARGE_ROW_BYTES ((size_t)4 << 20)
+#define LARGE_STATIC_BYTES ((size_t)64 << 10)
+#define BATCH_BACKOFF_MAX 32 /* the most items between two requests for a batch */
 
 void base_page_begin(struct base_page_writer *w, bool reversed, int64_t now_s, int64_t gc_before_s,
                      const struct base_page_limits *limits, struct base_buf *out)
@@ -127,8 +132,10 @@ static int close_open_tombstone(struct base_page_writer *w)
 
 static bool is_full(const struct base_page_writer *w)
 {
+    const size_t len = w->out->len - w->start;
     return w->has_content &&
-           (w->rows >= w->limits.rows_max || w->out->len - w->start >= w->limits.bytes_max ||
+           (w->rows >= w->limits.rows_max ||
+            (len >= w->free_bytes && len - w->free_bytes >= w->limits.bytes_max) ||
             w->omitted_bytes >= BASE_PAGE_OMITTED_BYTES_MAX);
 }
 
@@ -195,8 +202,8 @@ static int project_row(struct base_page_writer *w, struct base_slice *encoded)
     const int rc = base_row_project(&row, choose_fate, &projection, &w->projected);
     if (rc != BASE_OK)
         return rc;
-    if (encoded->len > w->projected.len)
-        w->omitted_bytes += encoded->len - w->projected.len;
+    const size_t omitted = encoded->len > w->projected.len ? encoded->len - w->projected.len : 0;
+    w->omitted_bytes += omitted < OMITTED_ROW_BYTES_MAX ? omitted : OMITTED_ROW_BYTES_MAX;
     *encoded = base_buf_view(&w->projected);
     return BASE_OK;
 }
@@ -277,11 +284,15 @@ static void put_item(struct base_page_writer *w, enum base_page_tag tag,
 }
 
 /* Sets `err` for a failure to reserve space for a row of `bytes` bytes, and returns `rc`. */
-static int report_reserve_error(int rc, size_t bytes, struct base_err *err)
+static int report_reserve_error(const struct base_page_writer *w, const struct partition *partition,
+                                int rc, size_t bytes, struct base_err *err)
 {
     return rc == BASE_E_LIMIT
-               ? base_err_set(err, rc, "a row of %zu bytes does not fit in an internode message",
-                              bytes)
+               ? base_err_set(err, rc,
+                              "a row of %zu bytes in the partition with token %lld exceeds the "
+                              "limit of %zu bytes; upgrade all nodes, or delete part of the row",
+                              bytes + partition->static_row.len,
+                              (long long)base_token_get(partition->pkey.data), w->out->len_max)
                : base_err_set(err, rc, "encode page: %s", base_err_describe(rc));
 }
 
@@ -304,7 +315,7 @@ static int reserve_or_end_page(struct base_page_writer *w, const struct partitio
         w->ended = true;
         return BASE_OK;
     }
-    return rc == BASE_OK ? rc : report_reserve_error(rc, bytes, err);
+    return rc == BASE_OK ? rc : report_reserve_error(w, partition, rc, bytes, err);
 }
 
 static int add_item(struct base_page_writer *w, struct partition *partition, enum base_page_tag tag,
@@ -316,6 +327,7 @@ static int add_item(struct base_page_writer *w, struct partition *partition, enu
     if (!partition->written)
         put_partition(w, partition);
     put_item(w, tag, item, row);
+    w->free_bytes += w->spares_large_rows && row.len >= LARGE_ROW_BYTES ? row.len : 0;
     return BASE_OK;
 }
 
@@ -427,6 +439,10 @@ static int begin_partition(struct base_page_writer *w, const struct base_partiti
     }
     if (rc != BASE_OK)
         return base_err_set(err, rc, "encode page: static row: %s", base_err_describe(rc));
+    /* A large static row would leave room for one row in each page that repeats it. Such a page
+     * gets as many bytes of rows again, so that reading the partition takes linear time. */
+    if (partition->static_row.len >= LARGE_STATIC_BYTES && !w->has_content)
+        w->free_bytes = 2 * partition->static_row.len;
     /* Every page of a partition includes its deletion, because another replica may have rows that
      * it covers. It also includes the static row while more rows are wanted, because each page may
      * come from different replicas, and the one with the newest static row may have none of the
@@ -589,6 +605,7 @@ int base_page_write(struct base_source *source, bool reversed, int64_t now_s, in
 {
     struct base_page_writer w;
     base_page_begin(&w, reversed, now_s, gc_before_s, limits, out);
+    w.spares_large_rows = true;
     int rc = base_page_add(&w, source, (struct base_slice){0}, 0, err);
     if (rc == BASE_OK)
         rc = base_page_finish(&w, NULL, err);

@@ -18,6 +18,7 @@
  *  3. Expiry and purging are applied only to merged content.
  *  4. Nothing is allocated in the steady state, because arrays and scratch buffers only grow. */
 #include "base/row/merge.h"
+#include "base/type/key.h"
 
 #define ROW_LEN_MAX ((size_t)1 << 30)
 #define ROW_NEEDS_PURGE (BASE_ROW_MORTAL | BASE_ROW_DELETION | BASE_ROW_LIVENESS_TTL)
@@ -232,6 +233,17 @@ static int resolve_row(struct merge *m, const struct base_slice *versions, size_
     return rc;
 }
 
+/* Sets `err` for a failure of resolve_row(), and returns `rc`. */
+static int report_row_error(const struct merge *m, int rc, struct base_err *err)
+{
+    if (rc != BASE_E_LIMIT || has_too_many_tombstones(m))
+        return base_err_set(err, rc, "merge of %zu sources: cannot read row", m->active_count);
+    return base_err_set(err, rc,
+                        "a row of the partition with token %lld exceeds the limit of %zu MiB; "
+                        "delete the row or its largest collection",
+                        (long long)base_token_get(m->pkey.data), ROW_LEN_MAX >> 20);
+}
+
 /* Items of a partition. */
 
 /* Ends the merge permanently with `rc`, which it returns. */
@@ -334,7 +346,7 @@ static int next_single(struct merge *m, struct base_item *out, struct base_err *
             struct base_slice row = out->row;
             rc = resolve_row(m, &row, 1, m->covering, &m->rows_scratch, &out->row);
             if (rc != BASE_OK)
-                return merge_error(m, out, err, rc, "cannot read row");
+                return merge_fail(m, report_row_error(m, rc, err), out);
             if (out->row.len || m->options.keep_empty)
                 return BASE_OK;
         } else if (out->kind == BASE_ITEM_MARKER) {
@@ -420,7 +432,7 @@ static int next_merged(struct merge *m, struct base_item *out, struct base_err *
         *out = (struct base_item){.kind = BASE_ITEM_ROW, .ckey = item->ckey};
         rc = resolve_row(m, m->versions, n, m->covering, &m->rows_scratch, &out->row);
         if (BASE_UNLIKELY(rc != BASE_OK))
-            return merge_error(m, out, err, rc, "a row cannot be read");
+            return merge_fail(m, report_row_error(m, rc, err), out);
         if (out->row.len || m->options.keep_empty)
             return BASE_OK;
     }
@@ -500,9 +512,7 @@ static int merge_static_rows(struct merge *m, struct base_partition *out, struct
         return BASE_OK;
     int rc =
         resolve_row(m, m->versions, n, m->partition_deletion, &m->static_scratch, &out->static_row);
-    if (rc != BASE_OK)
-        return base_err_set(err, rc, "merge of %zu sources: cannot read static row", n);
-    return BASE_OK;
+    return rc == BASE_OK ? rc : report_row_error(m, rc, err);
 }
 
 /* Starts the active inputs' partition and merges its deletion and static row into `*out`. */

@@ -4,6 +4,8 @@
  * only on corruption. The contents of rows are validated by base_mutation_check(). */
 #include "base/row/mutation.h"
 
+#include <stdlib.h>
+
 #include "base/arena.h"
 #include "base/row/merge.h"
 #include "base/type/key.h"
@@ -327,4 +329,110 @@ int base_mutation_put_merged(struct base_buf *out, const struct base_mutation *a
     return rc == BASE_OK ? base_mutation_put(out, all->table_id, all->pkey, deletion, statics.row,
                                              ranges, range_count, rows, row_count)
                          : rc;
+}
+
+/* Splitting a mutation. */
+
+struct splitter {
+    const struct base_mutation *m;
+    size_t size_bytes;
+    int (*emit)(void *ctx, struct base_slice mutation);
+    void *ctx;
+    int emit_rc;
+    struct base_buf row, mutation;
+};
+
+static int emit_mutation(struct splitter *s)
+{
+    return s->emit_rc = s->emit(s->ctx, base_buf_view(&s->mutation));
+}
+
+static int emit_deletions(struct splitter *s)
+{
+    const struct base_mutation *m = s->m;
+    struct base_reader in = m->ranges;
+    if (!m->range_count && base_deletion_is_none(m->deletion))
+        return BASE_OK;
+    struct base_range_deletion *ranges = calloc((size_t)m->range_count + 1, sizeof *ranges);
+    int rc = ranges ? BASE_OK : BASE_E_NOMEM;
+    for (size_t i = 0; rc == BASE_OK && i < m->range_count; i++)
+        rc = base_mutation_next_range(&in, &ranges[i]) ? BASE_OK : BASE_E_CORRUPT;
+    if (rc == BASE_OK)
+        rc = base_mutation_put(&s->mutation, m->table_id, m->pkey, m->deletion,
+                               (struct base_slice){0}, ranges, (size_t)m->range_count, NULL, 0);
+    free(ranges);
+    return rc == BASE_OK ? emit_mutation(s) : rc;
+}
+
+/* Emits s->row under `ckey`, which is empty for the static row. */
+static int emit_part(struct splitter *s, struct base_slice ckey)
+{
+    const struct base_mutation *m = s->m;
+    const struct base_slice row = base_buf_view(&s->row);
+    base_buf_reset(&s->mutation);
+    const int rc = ckey.len ? base_mutation_put_row(&s->mutation, m->table_id, m->pkey, ckey, row)
+                            : base_mutation_put(&s->mutation, m->table_id, m->pkey,
+                                                BASE_DELETION_NONE, row, NULL, 0, NULL, 0);
+    return rc == BASE_OK ? emit_mutation(s) : rc;
+}
+
+/* Begins a part of `row` in s->row. Only the first part has the liveness and the deletion. Every
+ * part has the original clustering values, because a merge takes them from the newest version. */
+static int begin_part(struct splitter *s, const struct base_row *row, bool is_first,
+                      const struct base_cell *first_cell, struct base_row_builder *b)
+{
+    base_buf_reset(&s->row);
+    int rc = base_row_begin(b, &s->row, is_first ? row->row_ts : first_cell->ts);
+    if (rc == BASE_OK && is_first && (row->flags & BASE_ROW_LIVENESS))
+        rc = base_row_put_liveness(b, row->ttl, row->expires_s);
+    if (rc == BASE_OK && is_first)
+        rc = base_row_put_deletion(b, row->deletion);
+    return rc == BASE_OK ? base_row_put_originals(b, row->originals) : rc;
+}
+
+static int emit_row(struct splitter *s, struct base_slice ckey, struct base_slice encoded)
+{
+    struct base_row row;
+    struct base_row_builder b;
+    struct base_cell cell;
+    if (!base_row_check(encoded) || !base_row_decode(encoded, &row))
+        return BASE_E_CORRUPT;
+    struct base_cells cells = base_cells_begin(&row);
+    bool has_cell = base_cells_next(&cells, &cell) > 0;
+    int rc = BASE_OK;
+    for (bool is_first = true; rc == BASE_OK && (is_first || has_cell); is_first = false) {
+        rc = begin_part(s, &row, is_first, &cell, &b);
+        while (rc == BASE_OK && has_cell) {
+            const size_t used = s->row.len - b.cells_at;
+            if (used &&
+                used + cell.path.len + cell.path_original.len + cell.value.len > s->size_bytes)
+                break;
+            rc = base_row_put_cell(&b, &cell);
+            has_cell = base_cells_next(&cells, &cell) > 0;
+        }
+        if (rc == BASE_OK) {
+            base_row_end(&b);
+            rc = emit_part(s, ckey);
+        }
+    }
+    return rc;
+}
+
+int base_mutation_split(const struct base_mutation *m, size_t size_bytes,
+                        int (*emit)(void *ctx, struct base_slice mutation), void *ctx,
+                        struct base_err *err)
+{
+    struct splitter s = {.m = m, .size_bytes = size_bytes, .emit = emit, .ctx = ctx};
+    struct base_reader rows = m->rows;
+    struct base_slice ckey = {0}, row;
+    base_buf_init(&s.row, SIZE_MAX / 2);
+    base_buf_init(&s.mutation, SIZE_MAX / 2);
+    int rc = emit_deletions(&s);
+    if (rc == BASE_OK && m->static_row.len)
+        rc = emit_row(&s, ckey, m->static_row);
+    for (uint64_t i = 0; rc == BASE_OK && i < m->row_count; i++)
+        rc = base_mutation_next_row(&rows, &ckey, &row) ? emit_row(&s, ckey, row) : BASE_E_CORRUPT;
+    base_buf_fini(&s.row);
+    base_buf_fini(&s.mutation);
+    return rc == s.emit_rc ? rc : base_err_set(err, rc, "split a row: %s", base_err_describe(rc));
 }

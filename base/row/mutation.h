@@ -98,6 +98,23 @@ bool base_mutation_get_timestamp_range(const struct base_mutation *m, int64_t *o
 BASE_MUST int base_mutation_put_merged(struct base_buf *out, const struct base_mutation *all,
                                        size_t count, struct base_arena *arena);
 
+/* The size from which copies of stored data are split. It is well below the limits on a write, and
+ * large enough that few merges rebuild a row. */
+#define BASE_SPLIT_BYTES ((size_t)4 << 20)
+
+/* Splits a mutation. A row is a set of cells, so its parts merge into the whole in any order.
+ *
+ * Calls `emit` with encoded mutations that together have the effect of `m`, but not its atomicity
+ * or its epoch. Its partition and range deletions come first, in one mutation. Each further one has
+ * a part of one row, with about `size_bytes` of cells or one larger cell, in the order of the
+ * cells. The bytes are valid during the call. `m` must not be of a materialized view, whose rows
+ * replace each other.
+ *
+ * Returns CORRUPT, NOMEM or the first error of `emit`, which must set `err` itself. */
+BASE_MUST int base_mutation_split(const struct base_mutation *m, size_t size_bytes,
+                                  int (*emit)(void *ctx, struct base_slice mutation), void *ctx,
+                                  struct base_err *err);
+
 /* A write request, passed from the code that encodes it to the coordinator. */
 struct base_write {
     /* Encoded mutations with their timestamps, for any number of partitions. */

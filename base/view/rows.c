@@ -11,7 +11,7 @@
  *     in any order, eventually write the same data to the views.
  *  2. A view row is written in full whenever its liveness cell is new, because the merge may
  *     discard the earlier contents. While the liveness cell is unchanged, the changed columns
- *     suffice.
+ *     suffice, and of a collection the changed elements.
  *  3. Liveness cells are ordered like the moving column's cells (base_cell_compare()). The path
  *     encodes the tie-breakers for equal timestamps, so a row is never removed by a version that
  *     its own value has superseded.
@@ -47,6 +47,7 @@ struct change {
     struct base_slice *keys;     /* the base row's primary key values, by column */
     struct base_slice originals; /* of the version whose clustering values are in `keys` */
     uint8_t *written;            /* bitmap of the columns that the mutations wrote */
+    bool is_over_limit;          /* the mutations for earlier base rows exceed w->size_max */
     struct base_err *err;
 };
 
@@ -305,6 +306,47 @@ static bool select_cell(const struct change *c, bool full_row, struct base_cell 
     return true;
 }
 
+/* A position among the cells of a written version of the row. */
+struct written_cursor {
+    struct base_cells cells;
+    struct base_cell cell;
+    bool has_cell;
+};
+
+/* Returns a cursor for each written version, or NULL if memory is exhausted. */
+static struct written_cursor *open_written_cursors(struct change *c)
+{
+    const size_t count = c->input->written_count;
+    struct written_cursor *cursors = base_arena_zalloc(c->arena, (count + 1) * sizeof *cursors);
+    struct base_row head;
+    for (size_t i = 0; cursors && i < count; i++) {
+        if (!base_row_decode(c->input->written[i], &head))
+            continue; /* mark_written_columns() has reported it */
+        cursors[i].cells = base_cells_begin(&head);
+        cursors[i].has_cell = base_cells_next(&cursors[i].cells, &cursors[i].cell) > 0;
+    }
+    return cursors;
+}
+
+/* Returns whether the mutations wrote this element. Successive calls must pass ascending cells. */
+static bool was_element_written(const struct change *c, struct written_cursor *cursors,
+                                const struct base_cell *element)
+{
+    for (struct written_cursor *at = cursors; at < cursors + c->input->written_count; at++) {
+        for (; at->has_cell && at->cell.column <= element->column;
+             at->has_cell = base_cells_next(&at->cells, &at->cell) > 0) {
+            const int order = at->cell.column < element->column
+                                  ? -1
+                                  : base_slice_compare(at->cell.path, element->path);
+            if (order == 0)
+                return true;
+            if (order > 0)
+                break;
+        }
+    }
+    return false;
+}
+
 /* Encodes the view row from the base row after the change, with the liveness cell `place` if there
  * is a moving column. The output is empty if the row has no content. */
 static int put_view_row(struct change *c, const struct place *to, const struct base_cell *place,
@@ -314,6 +356,9 @@ static int put_view_row(struct change *c, const struct place *to, const struct b
     struct base_row_builder row;
     if (c->input->after.len && !base_row_decode(c->input->after, &head))
         return report_corrupt(c);
+    struct written_cursor *written = open_written_cursors(c);
+    if (!written)
+        return report_no_memory(c);
     bool live = !place && (head.flags & BASE_ROW_LIVENESS);
     int64_t row_ts = place ? place->ts : c->input->after.len ? head.row_ts : c->input->deletion.ts;
     int rc = base_row_begin(&row, out, row_ts);
@@ -329,7 +374,8 @@ static int put_view_row(struct change *c, const struct place *to, const struct b
     struct base_cell cell;
     int more = 0;
     while (rc == BASE_OK && c->input->after.len && (more = base_cells_next(&it, &cell)) > 0)
-        if (select_cell(c, full_row, &cell))
+        if (select_cell(c, full_row, &cell) &&
+            (full_row || !cell.path.len || was_element_written(c, written, &cell)))
             rc = base_row_put_cell(&row, &cell);
     if (rc == BASE_OK && more < 0)
         return report_corrupt(c);
@@ -346,7 +392,9 @@ static int put_mutation(struct change *c, const struct place *at, struct base_sl
 {
     if (row.len == 0)
         return BASE_OK;
-    int rc = base_mutation_put_row(c->w->out, c->view->id, at->pkey, at->ckey, row);
+    int rc = c->is_over_limit
+                 ? BASE_E_LIMIT
+                 : base_mutation_put_row(c->w->out, c->view->id, at->pkey, at->ckey, row);
     c->w->count += rc == BASE_OK;
     return rc == BASE_OK
                ? rc
@@ -592,6 +640,7 @@ int basei_view_change(struct base_view_writer *w, const struct basei_view_change
     struct base_arena arena;
     base_arena_init(&arena);
     struct change c = {.w = w, .input = input, .arena = &arena, .err = err};
+    c.is_over_limit = w->size_max && w->out->len > w->size_max;
     int rc = read_keys(&c);
     if (rc == BASE_OK)
         rc = mark_written_columns(&c);

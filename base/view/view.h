@@ -51,11 +51,14 @@ struct base_view_writer {
     int64_t now_s;                  /* current time, for the local deletion time of tombstones */
     struct base_buf *out;           /* view mutations are appended here */
     size_t count;                   /* number of mutations appended */
+    /* If not 0, the length of `out` beyond which a further base row is refused. The mutations for
+     * one base row may exceed it, however large that row is. */
+    size_t size_max;
 };
 /* Appends the view mutations that result from `mutations`, which all belong to one partition.
  * `before` is the result of the read from base_view_prepare_read(), executed before they are
  * applied, in ascending order and with tombstones. Returns CORRUPT or NOMEM on failure, or LIMIT if
- * w->out would exceed its limit. */
+ * they exceed w->size_max or the limit of w->out. */
 BASE_MUST int base_view_update(struct base_view_writer *w, struct base_slice mutations,
                                struct base_source *before, struct base_err *err);
 /* Appends the view mutations for an existing base row. `covering` is the partition or range

@@ -47,18 +47,39 @@ static struct base_read make_part_read(const struct base_table *table, unsigned 
 
 /* Copying. */
 
-/* Writes the buffered mutations to the target. */
-static int flush(struct cli_copy_worker *w, struct base_err *err)
+struct target_write {
+    struct cli_copy_worker *worker;
+    size_t count; /* mutations in each write */
+    struct base_err *err;
+};
+
+/* Writes mutations to the target for the struct target_write at `ctx`. */
+static int write_mutations(void *ctx, struct base_slice mutations)
 {
-    const struct cli_table_copy *copy = w->copy;
-    const struct base_write spec = {.mutations = base_buf_view(&w->mutations),
-                                    .mutation_count = w->count,
+    const struct target_write *write = ctx;
+    const struct cli_table_copy *copy = write->worker->copy;
+    const struct base_write spec = {.mutations = mutations,
+                                    .mutation_count = write->count,
                                     .consistency = copy->consistency,
                                     /* counters are copied as increments */
                                     .keeps_timestamps = !base_table_has_counters(copy->target)};
-    if (w->count == 0)
-        return BASE_OK;
-    int rc = node_write(w->to, copy->target, &spec, NULL, err);
+    return node_write(write->worker->to, copy->target, &spec, NULL, write->err);
+}
+
+/* Writes the buffered mutations to the target, in parts if one has a large row. */
+static int flush(struct cli_copy_worker *w, struct base_err *err)
+{
+    const bool is_large = w->mutations.len > BASE_SPLIT_BYTES;
+    struct target_write write = {w, is_large ? 1 : w->count, err};
+    struct base_reader in = base_reader(base_buf_view(&w->mutations));
+    struct base_mutation m;
+    int rc =
+        w->count && !is_large ? write_mutations(&write, base_buf_view(&w->mutations)) : BASE_OK;
+    for (size_t i = 0; is_large && rc == BASE_OK && i < w->count; i++) {
+        const bool is_decoded = base_mutation_decode(&in, &m);
+        BASE_ASSERT(is_decoded);
+        rc = base_mutation_split(&m, BASE_SPLIT_BYTES, write_mutations, &write, err);
+    }
     base_buf_reset(&w->mutations);
     w->count = 0;
     return rc;

@@ -10,6 +10,7 @@
 #include "cql/select/select_private.h"
 
 #define KEY_LEN_MAX ((size_t)1 << 20)
+#define KEY_TEXT_MAX 200 /* bytes of a key in an error message */
 #define JSON_LEN_MAX ((size_t)1 << 28)
 
 int cqli_output_init(struct cqli_output *o, const struct cqli_select *select, struct cql_exec *exec,
@@ -181,6 +182,51 @@ int cqli_output_append_row(struct cqli_output *o)
     else
         result->row_count++;
     return rc;
+}
+
+/* Appends the primary key of the current row as text, such as "k = 1, c = a". */
+static int print_key(struct cqli_output *o, struct base_buf *out)
+{
+    const struct base_table *table = o->select->table;
+    const size_t pk_count = table->partition_key_count,
+                 count = pk_count + (o->row.live.ckey.len ? table->clustering_count : 0);
+    struct base_reader ckey = base_reader(o->row.live.ckey);
+    struct base_buf bytes;
+    base_buf_init_in_arena(&bytes, &o->row_arena, KEY_LEN_MAX);
+    struct base_slice *values = base_arena_alloc(&o->row_arena, count * sizeof *values);
+    int rc = values ? base_pkey_decode(o->row.live.pkey, &bytes, NULL) : BASE_E_NOMEM;
+    if (rc == BASE_OK)
+        rc = base_pk_split(base_buf_view(&bytes), values, pk_count, NULL);
+    for (size_t i = 0; rc == BASE_OK && i < count; i++) {
+        const struct base_column *column = &table->columns[i];
+        uint8_t position;
+        bool empty;
+        if (i >= pk_count) {
+            base_buf_reset(&bytes);
+            rc = base_ckey_get(column->type, column->descending, &ckey, &bytes, &empty, &position,
+                               NULL);
+            values[i] = base_buf_view(&bytes);
+        }
+        if (rc == BASE_OK)
+            rc = base_buf_printf(out, "%s%.*s = ", i ? ", " : "", BASE_SLICE_ARG(column->name));
+        if (rc == BASE_OK)
+            rc = base_value_to_text(column->type, values[i], out, NULL);
+    }
+    return rc;
+}
+
+int cqli_output_report_oversized_row(struct cqli_output *o)
+{
+    const struct base_table *table = o->select->table;
+    struct base_buf key;
+    base_buf_init_in_arena(&key, &o->row_arena, KEY_TEXT_MAX);
+    const bool is_whole = print_key(o, &key) == BASE_OK;
+    return base_err_set(&o->exec->err, BASE_E_LIMIT,
+                        "The row (%.*s%s) of table %.*s.%.*s is too large for a result of %zu "
+                        "bytes: select fewer columns, or elements or slices of its collections",
+                        BASE_SLICE_ARG(base_buf_view(&key)), is_whole ? "" : "...",
+                        BASE_SLICE_ARG(table->keyspace), BASE_SLICE_ARG(table->name),
+                        o->exec->result.rows.len_max);
 }
 
 /* Grouping. */

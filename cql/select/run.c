@@ -226,6 +226,8 @@ static int handle_append_error(struct cqli_select_run *run, int rc, enum next_ac
         *next_action = STOP_WITH_MORE;
         return BASE_OK;
     }
+    if (run->exec->result.row_count == 0 && !run->select->aggregated)
+        return cqli_output_report_oversized_row(&run->output);
     return base_err_set(&run->exec->err, BASE_E_LIMIT, "The result is larger than %zu bytes%s",
                         run->exec->result.rows.len_max, run->paged ? "" : ": use paging");
 }

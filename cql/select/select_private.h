@@ -110,6 +110,8 @@ void cqli_output_fini(struct cqli_output *o);
 /* Appends the current row to the result. Returns LIMIT, leaving result.rows unchanged, if the row
  * does not fit. */
 BASE_MUST int cqli_output_append_row(struct cqli_output *o);
+/* Reports that the current row alone exceeds the limit on a result, and returns LIMIT. */
+int cqli_output_report_oversized_row(struct cqli_output *o);
 /* Sets *same if the current row, which must be loaded, belongs to the open group. */
 BASE_MUST int cqli_output_same_group(struct cqli_output *o, bool *same);
 /* Adds the current row to the open group, or opens a group with it. */

@@ -17,6 +17,7 @@
 
 #include "base/consistency.h"
 #include "base/row/merge.h"
+#include "base/row/mutation.h"
 #include "base/type/type.h"
 #include "node/client.h"
 #include "node/core/core.h"
@@ -197,6 +198,7 @@ struct loader {
     struct base_mutation_row_part *rows;
     struct base_range_deletion *ranges;
     size_t row_count, row_cap, range_count, range_cap, size;
+    struct base_buf mutation; /* its encoding */
     /* The start of the range deletion that is open, if any. */
     struct base_buf open_bound;
     struct base_deletion open_deletion;
@@ -458,37 +460,44 @@ static int describe_failure(const struct loader *l, int rc)
                : base_err_set(l->err, rc, "%s", base_err_describe(rc));
 }
 
-/* Moves the collected parts to the current batch as one mutation, and sends a full batch. */
-static int end_mutation(struct loader *l)
+/* Appends a mutation to the current batch of the loader at `ctx`, and sends a full batch. */
+static int add_mutation(void *ctx, struct base_slice mutation)
 {
+    struct loader *l = ctx;
     struct batch *batch = &l->batches[l->current];
-    struct base_partition *p = &l->partition;
-    const size_t at = batch->mutations.len;
-    int rc = BASE_OK;
-    if (l->row_count || l->range_count || p->static_row.len ||
-        !base_deletion_is_none(p->deletion)) {
-        rc = base_mutation_put(&batch->mutations, l->load->to->id, p->pkey, p->deletion,
-                               p->static_row, l->ranges, l->range_count, l->rows, l->row_count);
-        if (rc != BASE_OK)
-            return describe_failure(l, rc);
-        struct base_reader in = {batch->mutations.data + at,
-                                 batch->mutations.data + batch->mutations.len};
-        struct base_mutation m;
-        if (!base_mutation_decode(&in, &m) || !base_mutation_check(&m))
-            return describe_failure(l, BASE_E_CORRUPT);
-        batch->count++;
-    }
-    *p = (struct base_partition){.pkey = p->pkey, .deletion = BASE_DELETION_NONE};
-    l->total_rows += l->row_count;
-    l->total_bytes += batch->mutations.len - at;
-    l->row_count = l->range_count = l->size = 0;
-    base_arena_reset(&l->arena);
+    int rc = base_buf_put_slice(&batch->mutations, mutation);
+    if (rc != BASE_OK)
+        return describe_failure(l, rc);
+    batch->count++;
+    l->total_bytes += mutation.len;
     if (batch->mutations.len >= l->batch_size ||
         (l->load->to->options.transactional && batch->count >= TRANSACTION_MUTATIONS_MAX))
         rc = send_batch(l);
     return rc == BASE_OK && l->total_bytes - l->reported_bytes >= PROGRESS_BYTES
                ? report_progress(l)
                : rc;
+}
+
+/* Moves the collected parts to the batches as one mutation, or as several if a row is large. */
+static int end_mutation(struct loader *l)
+{
+    struct base_partition *p = &l->partition;
+    struct base_mutation m;
+    base_buf_reset(&l->mutation);
+    int rc = base_mutation_put(&l->mutation, l->load->to->id, p->pkey, p->deletion, p->static_row,
+                               l->ranges, l->range_count, l->rows, l->row_count);
+    struct base_reader in = base_reader(base_buf_view(&l->mutation));
+    if (rc == BASE_OK && (!base_mutation_decode(&in, &m) || !base_mutation_check(&m)))
+        rc = BASE_E_CORRUPT;
+    *p = (struct base_partition){.pkey = p->pkey, .deletion = BASE_DELETION_NONE};
+    l->total_rows += l->row_count;
+    l->row_count = l->range_count = l->size = 0;
+    base_arena_reset(&l->arena);
+    if (rc != BASE_OK || base_mutation_is_empty(&m))
+        return describe_failure(l, rc);
+    return l->mutation.len > BASE_SPLIT_BYTES
+               ? base_mutation_split(&m, BASE_SPLIT_BYTES, add_mutation, l, l->err)
+               : add_mutation(l, base_buf_view(&l->mutation));
 }
 
 static int add_row(struct loader *l, const struct base_item *item)
@@ -582,6 +591,7 @@ static void init_loader(struct loader *l)
                                                                   : INT64_MAX;
     base_arena_init(&l->arena);
     base_buf_init(&l->converted, SIZE_MAX / 2);
+    base_buf_init(&l->mutation, SIZE_MAX / 2);
     base_buf_init(&l->open_bound, SIZE_MAX / 2);
     for (size_t i = 0; i < BATCH_COUNT; i++) {
         base_buf_init(&l->batches[i].mutations, SIZE_MAX / 2);
@@ -597,6 +607,7 @@ static void fini_loader(struct loader *l)
         base_buf_fini(&l->batches[i].mutations);
     }
     node_txn_end(l->session);
+    base_buf_fini(&l->mutation);
     base_buf_fini(&l->open_bound);
     base_buf_fini(&l->converted);
     base_arena_fini(&l->arena);

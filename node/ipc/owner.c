@@ -280,7 +280,7 @@ static void serve_requests(struct client_conn *conn)
     struct base_buf request, response;
     struct base_err err = {0};
     base_buf_init(&request, (size_t)1 << 30);
-    base_buf_init(&response, (size_t)1 << 30);
+    base_buf_init(&response, (size_t)2047 << 20); /* has room for the largest row */
     int rc = nodei_handler_init(&handler, conn->sharing->node, &err);
     handler.socket = conn->channel.socket;
     handler.closing = &conn->sharing->closing;

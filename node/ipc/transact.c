@@ -30,7 +30,7 @@
 
 #include <unistd.h>
 
-/* Limit for each read of a transaction, whose rows must fit in a single page. */
+/* Limit for each scan of a transaction, whose rows must fit in a single page. */
 #define PAGES_BYTES_MAX ((uint64_t)16 << 20)
 
 enum { HAS_DIGEST = 0x01, LEVEL_SHIFT = 4 };
@@ -54,7 +54,7 @@ static int put_page(struct txn_request *txn_request, const struct base_transacti
     struct base_page_limits limits = BASE_CONTAINER(cmd, const struct base_command, cmd)->limits;
     struct base_page_end end = {0};
     struct base_buf page;
-    limits.bytes_max = PAGES_BYTES_MAX;
+    limits.bytes_max = base_command_names_rows(cmd) ? UINT64_MAX : PAGES_BYTES_MAX;
     base_buf_init(&page, SIZE_MAX / 2);
     int rc = base_page_write(read->rows, cmd->reversed, cmd->now_s, INT64_MIN, &limits, &page, err);
     if (rc == BASE_OK && (!base_page_check(base_buf_view(&page), cmd->reversed, &end) ||

@@ -456,7 +456,8 @@ static void init_execution(struct node_query *query, const struct cql_value *val
         .ignores_tombstones = query->ignores_tombstones,
         .keyspace = base_slice_str(has_default ? get_keyspace(session) : session->keyspace),
     };
-    cql_result_init(&exec->result, RESULT_BYTES_MAX);
+    cql_result_init(&exec->result,
+                    options->result_bytes_max ? options->result_bytes_max : RESULT_BYTES_MAX);
     query->executed = true;
 }
 

@@ -30,7 +30,8 @@
 #include "node/session/session.h"
 
 #define READS_MAX 1024u
-#define PAGE_MAX ((size_t)64 << 20)
+#define SCAN_PAGE_MAX ((size_t)64 << 20)
+#define PARTITION_PAGE_MAX ((size_t)2047 << 20) /* has room for the largest row */
 
 struct checked { /* a recorded read and the digest of its result */
     struct base_uuid table_id;
@@ -357,7 +358,7 @@ static int read_scan(struct node_session *session, const struct base_table *tabl
                : base_err_set(err, rc,
                               "a statement that writes can scan at most %zu MiB of a transactional "
                               "table: SELECT the keys first, then write by key",
-                              PAGE_MAX >> 20);
+                              SCAN_PAGE_MAX >> 20);
 }
 
 /* Reads the committed rows into `page` and records the read. */
@@ -427,7 +428,7 @@ int nodei_open_validated_read(struct node_session *session, const struct base_ta
         rc = ensure_read_record(session, err);
     if (rc != BASE_OK)
         return rc;
-    base_buf_init(page, PAGE_MAX);
+    base_buf_init(page, cmd->pkey.len ? PARTITION_PAGE_MAX : SCAN_PAGE_MAX);
     rc = handle_read_result(session, read_and_record(session, table, cmd, page, err), err);
     if (rc == BASE_OK)
         rc = nodei_txn_open_source_above(session, cmd, base_buf_view(page), &sources[1], err);
@@ -532,7 +533,7 @@ static int validate_reads(struct node_session *session, const struct base_write 
     struct base_buf page;
     if (session->checked->conflict)
         return conflict(err);
-    base_buf_init(&page, PAGE_MAX);
+    base_buf_init(&page, PARTITION_PAGE_MAX);
     int rc = session->checked->scans.count ? validate_scans(session, write, &page, err) : BASE_OK;
     if (rc == BASE_OK && session->checked->partitions.count)
         rc = run_round(session, NULL, (struct base_slice){0}, applies ? write : NULL, &page, err);

@@ -14,7 +14,8 @@
 #include "node/session/session.h"
 #include "replication/replication.h"
 
-#define UPDATES_MAX (256u << 20) /* limit on a write together with its view updates, in bytes */
+#define UPDATES_MAX (256u << 20) /* base_view_writer.size_max of a write with its view updates */
+#define GROUP_MAX ((size_t)2047 << 20) /* has room for the largest row */
 #define PAGE_BYTES (1u << 20)
 
 /* Opens a source over the stored rows, including tombstones. */
@@ -58,9 +59,10 @@ int nodei_write_with_views(struct node_session *session, const struct base_write
     struct base_arena arena;
     struct base_buf group;
     struct base_view_partition *partition;
-    struct base_view_writer w = {.now_s = base_clock_wall_s(node->clock), .out = &group};
+    struct base_view_writer w = {
+        .now_s = base_clock_wall_s(node->clock), .out = &group, .size_max = UPDATES_MAX};
     base_arena_init(&arena);
-    base_buf_init(&group, UPDATES_MAX);
+    base_buf_init(&group, GROUP_MAX);
     pthread_mutex_lock(&node->views_mutex);
     struct base_schema *schema = node_schema(node);
     int rc = base_buf_put_slice(&group, spec->mutations);
@@ -128,7 +130,7 @@ static int build_page(struct node_session *session, const struct base_schema *sc
     struct base_source *source;
     struct base_read cmd = BASE_READ_INIT;
     bool end = false;
-    base_buf_init(&group, UPDATES_MAX);
+    base_buf_init(&group, GROUP_MAX);
     cmd.table_id = view->view->table_id;
     struct base_view_writer w = {.table = base_schema_table_by_id(schema, cmd.table_id),
                                  .only = view,
@@ -159,7 +161,7 @@ static int mark_view_built(struct node_session *session, const struct base_table
                            struct progress *p, struct base_err *err)
 {
     struct base_buf group;
-    base_buf_init(&group, UPDATES_MAX);
+    base_buf_init(&group, GROUP_MAX);
     p->found.done = true;
     int rc = repl_view_progress_add(&p->found, full_token_range[0], full_token_range[1]);
     if (rc == BASE_OK)

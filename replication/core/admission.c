@@ -5,17 +5,24 @@
 #include "replication/replication.h"
 #include "ring/members.h"
 
+#define COST_MAX ((size_t)32 << 20)
+
+static size_t get_cost(size_t bytes)
+{
+    return bytes < COST_MAX ? bytes : COST_MAX;
+}
+
 void repli_admit_unconditionally(struct repl *repl, size_t bytes)
 {
     repl->stats.requests_in_flight++;
-    repl->stats.requests_in_flight_bytes += bytes;
+    repl->stats.requests_in_flight_bytes += get_cost(bytes);
 }
 
 bool repli_admit(struct repl *repl, size_t bytes)
 {
     REPLI_EACH_SUBSYSTEM (repl, subsystem, on_request)
         subsystem->on_request(repl);
-    if (repl->stats.requests_in_flight_bytes + bytes > repl->config.requests_max_bytes &&
+    if (repl->stats.requests_in_flight_bytes + get_cost(bytes) > repl->config.requests_max_bytes &&
         repl->stats.requests_in_flight > 0) {
         repl->stats.overloaded++;
         return false;
@@ -27,9 +34,9 @@ bool repli_admit(struct repl *repl, size_t bytes)
 void repli_release_admission(struct repl *repl, size_t bytes)
 {
     BASE_ASSERT(repl->stats.requests_in_flight > 0 &&
-                repl->stats.requests_in_flight_bytes >= bytes);
+                repl->stats.requests_in_flight_bytes >= get_cost(bytes));
     repl->stats.requests_in_flight--;
-    repl->stats.requests_in_flight_bytes -= bytes;
+    repl->stats.requests_in_flight_bytes -= get_cost(bytes);
 }
 
 static const char *get_trace_name(const struct repl_store_op *op)

@@ -20,6 +20,7 @@
 
 struct repl;
 struct repli_batchlog;
+struct repli_call_pieces;
 struct repli_cdc;
 struct repli_counter_leader;
 struct repli_counters;
@@ -41,6 +42,7 @@ struct repli_repairs;
 struct repli_route;
 struct repli_snitch;
 struct repli_streaming;
+struct repli_transfer;
 struct repli_view_build;
 struct repli_view_writes;
 struct repli_writes;
@@ -91,15 +93,20 @@ static inline bool repli_timer_is_armed(const struct repli_timer *timer)
 struct repli_call {
     void (*done)(struct repl *repl, struct repli_call *call, int rc,
                  const struct base_message *reply);
+    /* Optional. A large request or reply travels in pieces (pieces.h), and the timeout starts again
+     * with each. This reports the new monotonic deadline. It must not start or cancel a call. */
+    void (*extended)(struct repl *repl, struct repli_call *call, uint64_t deadline_ns);
     /* The shared buffer that holds the body (base/bytes.h). If NULL, the transport copies the
      * body. */
     struct base_shared *bytes;
     struct base_uuid to; /* the peer's host ID; zero for a seed whose ID is not known yet */
-    uint64_t id, sent_ns;
-    struct repli_timer timer;     /* the timeout; fires at once if sending failed */
-    struct base_hash_entry by_id; /* in repl->calls */
-    uint64_t observer;            /* trace observer id, or 0 */
-    int send_rc;                  /* the error from sending, which `timer` reports; else 0 */
+    uint64_t id, sent_ns, timeout_ns;
+    enum repl_lane lane;
+    struct repli_call_pieces *pieces; /* the body that is travelling in pieces, or NULL */
+    struct repli_timer timer;         /* the timeout; fires at once if sending failed */
+    struct base_hash_entry by_id;     /* in repl->calls */
+    uint64_t observer;                /* trace observer id, or 0 */
+    int send_rc;                      /* the error from sending, which `timer` reports; else 0 */
     uint8_t verb;
     /* `pending` is set from the start of the call until it ends or is cancelled. `unanswered` is
      * set if the transport reported that no reply will come. */
@@ -109,6 +116,10 @@ struct repli_peer {
     struct base_uuid host_id; /* zero accepts any node at the address */
     struct base_slice address;
 };
+/* The limit on a body that travels in pieces. It has room for the largest row. */
+#define REPLI_BODY_SIZE_MAX ((size_t)2047 << 20)
+/* Returns the limit on the body of a request or reply that all members accept. */
+size_t repli_get_body_size_max(const struct repl *repl);
 /* Returns the host ID and address of the member at index `member` of repl_ring(). */
 struct repli_peer repli_member_peer(const struct repl *repl, size_t member);
 /* Sends a request. Must be called inside an event, with `call->done` set and the call not pending.
@@ -120,6 +131,9 @@ void repli_call_start(struct repl *repl, struct repli_call *call, struct repli_p
 void repli_call_cancel(struct repl *repl, struct repli_call *call);
 /* Returns the pending call with this id, or NULL. */
 struct repli_call *repli_call_find(const struct repl *repl, uint64_t id);
+/* Passes a reply to its pending call, which it completes unless further pieces are needed. */
+void repli_call_on_reply(struct repl *repl, struct repli_call *call,
+                         const struct base_message *reply);
 /* Completes a pending call and invokes its `done`. `reply` is NULL if there is no reply. */
 void repli_call_end(struct repl *repl, struct repli_call *call, int rc,
                     const struct base_message *reply);
@@ -131,6 +145,9 @@ void repli_send_one_way(struct repl *repl, struct repli_peer to, enum repl_lane 
 
 /* Sends a successful reply and releases `in`. */
 void repli_reply(struct repl *repl, struct repl_inbound *in, struct base_slice body);
+/* Sends a reply of one message, with this verb and these further flags, and releases `in`. */
+void repli_reply_as(struct repl *repl, struct repl_inbound *in, enum repl_verb verb, unsigned flags,
+                    struct base_slice body);
 /* Sends a FAILED reply and releases `in`. The verb defines the contents of `detail`, which may be
  * empty. */
 void repli_reply_failure(struct repl *repl, struct repl_inbound *in, int code,
@@ -159,7 +176,8 @@ const char *repli_verb_name(unsigned verb);
 
 /* Admits a request of `bytes` bytes. Returns false and counts the rejection if other requests are
  * in flight and the total would exceed `requests_max_bytes`. The caller must then fail the request
- * with OVERLOADED. */
+ * with OVERLOADED. A request counts for at most 32 MiB, so that one with a large row neither
+ * starves nor shuts out all others. */
 bool repli_admit(struct repl *repl, size_t bytes);
 /* Accounts for a request that can no longer be rejected, regardless of the limit. */
 void repli_admit_unconditionally(struct repl *repl, size_t bytes);
@@ -273,9 +291,10 @@ struct repl {
     size_t resolved_seed_count;
     /* Timers, RPCs and dispatch. */
     struct base_timer_heap timers;
-    uint64_t alarm_ns;            /* the time last passed to the alarm port */
-    struct base_hash_table calls; /* pending calls; the hash is the id */
-    uint64_t next_id;             /* id of the next outgoing message */
+    uint64_t alarm_ns;                /* the time last passed to the alarm port */
+    struct base_hash_table calls;     /* pending calls; the hash is the id */
+    uint64_t next_id;                 /* id of the next outgoing message */
+    struct repli_transfer *transfers; /* peers' requests and replies to them, in pieces */
     /* FIFO of peers' requests that wait until this node has caught up, for example with a later
      * epoch */
     struct repl_inbound *deferred, **deferred_tail;

@@ -284,6 +284,7 @@ enum repl_feature {
     REPL_FEATURE_BLOCK_PAGES,     /* pages with columnar blocks */
     REPL_FEATURE_PERMISSIONS,     /* grants, and the keyspace IDs that they refer to */
     REPL_FEATURE_REPLACED_TABLES, /* BASE_CHANGE_TABLES_REPLACE */
+    REPL_FEATURE_PIECES,          /* messages that travel in pieces */
     REPL_FEATURE_TEST_ONLY,       /* for tests */
     REPL_FEATURE_COUNT,
 };
@@ -338,6 +339,7 @@ struct repl_config {
     uint64_t hint_dispatch_bytes_s; /* throttle; default 1 MiB/s, as in Cassandra */
     /* Limit on client and peer requests in flight. Further requests fail with OVERLOADED. */
     uint64_t requests_max_bytes;
+    size_t message_size_max;       /* a larger body is sent in pieces; default 16 MiB */
     size_t batch_size_max;         /* limit on a logged batch */
     uint64_t page_size_bytes;      /* size of a replica's response; default 1 MiB */
     uint64_t stream_bytes_s;       /* outbound streaming; default 24 MiB/s; 0 is unlimited */

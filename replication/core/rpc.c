@@ -1,9 +1,12 @@
 /* Internode RPC: sends requests, tracks them until their reply or timeout, and sends replies.
  *
- * A pending call is in the hash table under its id and has an armed timer. Its `done` runs once. */
+ * A pending call is in the hash table under its id and has an armed timer. Its `done` runs once.
+ * A call that moves a body in pieces (pieces.h) takes a new id for each, so that a late duplicate
+ * of an earlier reply finds no call. */
 #include "base/clock.h"
 #include "replication/core/addresses.h"
 #include "replication/core/core.h"
+#include "replication/core/pieces.h"
 #include "replication/core/subsystem.h"
 #include "replication/replication.h"
 #include "ring/members.h"
@@ -11,6 +14,26 @@
 #include <stdlib.h>
 
 /* Outgoing requests. */
+
+/* A request that is being sent in pieces, or a reply that is being received in pieces. */
+struct repli_call_pieces {
+    bool is_reply;
+    /* The header of the request, whose epoch must stay that of its plan, or of the first reply. */
+    struct base_message header;
+    uint64_t number;
+    struct base_buf body; /* its limit is the total length */
+    size_t sent;          /* bytes of the request that have been sent */
+    size_t address_len;
+    uint8_t address[]; /* of the peer */
+};
+
+static void pieces_free(struct repli_call_pieces *pieces)
+{
+    if (BASE_LIKELY(!pieces))
+        return;
+    base_buf_fini(&pieces->body);
+    free(pieces);
+}
 
 struct repli_call *repli_call_find(const struct repl *repl, uint64_t id)
 {
@@ -24,12 +47,19 @@ static void unlink_call(struct repl *repl, struct repli_call *call)
     BASE_ASSERT(call->pending);
     base_hash_remove(&repl->calls, &call->by_id);
     call->pending = false;
+    pieces_free(call->pieces);
+    call->pieces = NULL;
     repli_timer_disarm(repl, &call->timer);
 }
 
 void repli_call_end(struct repl *repl, struct repli_call *call, int rc,
                     const struct base_message *reply)
 {
+    /* The request has been executed, whatever became of a later request for a piece. */
+    if (BASE_UNLIKELY(call->pieces) && call->pieces->is_reply) {
+        rc = BASE_E_TIMEOUT;
+        reply = NULL;
+    }
     unlink_call(repl, call);
     uint64_t observer = repl_trace_observer_set(repl, call->observer);
     if (BASE_UNLIKELY(call->observer))
@@ -90,6 +120,120 @@ static int send_message(struct repl *repl, struct repli_peer to, enum repl_lane 
                                             message);
 }
 
+/* Sends `message` for the pending call, and starts its timeout. `rc` is the result of building the
+ * message. */
+static void send_for_call(struct repl *repl, struct repli_call *call, struct base_slice address,
+                          struct base_message *message, int rc)
+{
+    message->timeout_ms = timeout_ms(call->timeout_ns);
+    if (rc == BASE_OK)
+        rc = send_message(repl, (struct repli_peer){call->to, address}, call->lane, message);
+    repl->stats.messages_sent++;
+    call->timer.fired = call_timer_fired;
+    call->send_rc = rc;
+    repli_timer_arm_after(repl, &call->timer, rc ? 0 : call->timeout_ns);
+}
+
+/* Makes call->pieces an empty body of `total` bytes, in place of any earlier one. Returns NOMEM on
+ * failure. */
+static int begin_pieces(struct repli_call *call, struct base_slice address,
+                        const struct base_message *header, uint64_t number, size_t total)
+{
+    struct repli_call_pieces *pieces = malloc(sizeof *pieces + address.len);
+    if (!pieces)
+        return BASE_E_NOMEM;
+    *pieces = (struct repli_call_pieces){.is_reply = header->flags & BASE_MESSAGE_REPLY,
+                                         .header = *header,
+                                         .number = number,
+                                         .address_len = address.len};
+    if (address.len)
+        memcpy(pieces->address, address.data, address.len);
+    base_buf_init(&pieces->body, total);
+    pieces_free(call->pieces);
+    call->pieces = pieces;
+    return BASE_OK;
+}
+
+/* Sends the next piece of the request, or asks for the next piece of the reply. */
+static void send_piece(struct repl *repl, struct repli_call *call)
+{
+    struct repli_call_pieces *pieces = call->pieces;
+    struct repli_piece piece = {
+        .number = pieces->number, .total = pieces->body.len_max, .offset = pieces->body.len};
+    struct base_buf body;
+    if (!pieces->is_reply) {
+        piece.verb = call->verb;
+        piece.offset = pieces->sent;
+        piece.bytes = repli_piece_cut(repl, base_buf_view(&pieces->body), pieces->sent);
+        pieces->sent += piece.bytes.len;
+    }
+    base_hash_remove(&repl->calls, &call->by_id);
+    call->id = repl->next_id++;
+    base_hash_insert(&repl->calls, &call->by_id, call->id);
+    const int rc = repli_piece_encode(&piece, &body);
+    struct base_message message =
+        new_message(repl, REPL_VERB_PIECE, call->id, base_buf_view(&body));
+    if (!pieces->is_reply) {
+        message.epoch = pieces->header.epoch;
+        message.entry_hash = pieces->header.entry_hash;
+    }
+    send_for_call(repl, call, base_slice(pieces->address, pieces->address_len), &message, rc);
+    base_buf_fini(&body);
+}
+
+/* Appends a piece of the reply to call->pieces. Returns false if it is not the expected one or
+ * memory is exhausted. */
+static bool add_reply_piece(struct repl *repl, struct repli_call *call,
+                            const struct base_message *reply)
+{
+    struct repli_piece piece;
+    if (!repli_piece_decode(reply->body, &piece) || piece.bytes.len == 0)
+        return false;
+    if (!call->pieces || !call->pieces->is_reply) {
+        const int member = ring_member_find(repl->ring, reply->sender);
+        if (member < 0 || begin_pieces(call, repl->ring->members[member].address, reply,
+                                       piece.number, (size_t)piece.total) != BASE_OK)
+            return false;
+    }
+    struct repli_call_pieces *pieces = call->pieces;
+    return reply->generation == pieces->header.generation && piece.number == pieces->number &&
+           piece.offset == pieces->body.len &&
+           base_buf_put_slice(&pieces->body, piece.bytes) == BASE_OK;
+}
+
+/* Completes the call with the reply that call->pieces holds. */
+static void end_with_pieces(struct repl *repl, struct repli_call *call)
+{
+    struct repli_call_pieces *pieces = call->pieces;
+    call->pieces = NULL;
+    pieces->header.verb = call->verb;
+    pieces->header.body = base_buf_view(&pieces->body);
+    pieces->header.shared = NULL;
+    repli_call_end(repl, call, BASE_OK, &pieces->header);
+    pieces_free(pieces);
+}
+
+void repli_call_on_reply(struct repl *repl, struct repli_call *call,
+                         const struct base_message *reply)
+{
+    const struct repli_call_pieces *pieces = call->pieces;
+    const bool is_sending = pieces && !pieces->is_reply && pieces->sent < pieces->body.len;
+    struct base_slice detail, text;
+    if (reply->flags & BASE_MESSAGE_FAILED) {
+        repli_call_end(repl, call, repli_failure_get(reply, &detail, &text), reply);
+    } else if (BASE_LIKELY(reply->verb != REPL_VERB_PIECE && !is_sending)) {
+        repli_call_end(repl, call, BASE_OK, reply);
+    } else if (!is_sending && !add_reply_piece(repl, call, reply)) {
+        repli_call_end(repl, call, BASE_E_TIMEOUT, NULL);
+    } else if (!is_sending && call->pieces->body.len == call->pieces->body.len_max) {
+        end_with_pieces(repl, call);
+    } else {
+        send_piece(repl, call);
+        if (call->extended)
+            call->extended(repl, call, repli_now(repl) + call->timeout_ns);
+    }
+}
+
 void repli_call_start(struct repl *repl, struct repli_call *call, struct repli_peer to,
                       enum repl_lane lane, enum repl_verb verb, struct base_slice body,
                       uint64_t timeout_ns)
@@ -99,7 +243,9 @@ void repli_call_start(struct repl *repl, struct repli_call *call, struct repli_p
     call->to = to.host_id;
     call->id = repl->next_id++;
     call->sent_ns = repl->now_ns;
-    call->send_rc = 0;
+    call->timeout_ns = timeout_ns;
+    call->lane = lane;
+    call->pieces = NULL;
     call->unanswered = false;
     call->pending = true;
     call->verb = (uint8_t)verb;
@@ -110,12 +256,13 @@ void repli_call_start(struct repl *repl, struct repli_call *call, struct repli_p
     base_hash_insert(&repl->calls, &call->by_id, call->id);
     struct base_message message = new_message(repl, verb, call->id, body);
     message.shared = call->bytes;
-    message.timeout_ms = timeout_ms(timeout_ns);
-    int rc = send_message(repl, to, lane, &message);
-    repl->stats.messages_sent++;
-    call->timer.fired = call_timer_fired;
-    call->send_rc = rc;
-    repli_timer_arm_after(repl, &call->timer, rc ? 0 : timeout_ns);
+    if (BASE_LIKELY(!repli_needs_pieces(repl, verb, body)))
+        send_for_call(repl, call, to.address, &message, BASE_OK);
+    else if (begin_pieces(call, to.address, &message, call->id, body.len) != BASE_OK ||
+             base_buf_put_slice(&call->pieces->body, body) != BASE_OK)
+        send_for_call(repl, call, to.address, &message, BASE_E_OVERLOADED);
+    else
+        send_piece(repl, call);
 }
 
 void repli_call_cancel(struct repl *repl, struct repli_call *call)
@@ -146,7 +293,9 @@ struct repli_peer repli_member_peer(const struct repl *repl, size_t member)
 
 void repli_drop(struct repl *repl, struct repl_inbound *in)
 {
+    struct base_buf request = repli_pieces_detach(repl, in);
     repl->ports.transport->ops->drop(repl->ports.transport, in);
+    base_buf_fini(&request);
 }
 
 /* Adds timestamps for clock skew measurement to a reply. GOSSIP and ECHO replies carry the local
@@ -169,26 +318,28 @@ static void add_clock_sample(const struct repl *repl, const struct repl_inbound 
     message->received_us = message->sent_us - (int64_t)(held_ns / 1000);
 }
 
-/* Sends a reply with the additional `flags` and releases `in`. A one-way request is only
- * released. */
-static void reply(struct repl *repl, struct repl_inbound *in, unsigned flags,
-                  struct base_slice body)
+void repli_reply_as(struct repl *repl, struct repl_inbound *in, enum repl_verb verb, unsigned flags,
+                    struct base_slice body)
 {
-    if (in->message.flags & BASE_MESSAGE_ONE_WAY) {
+    if (in->message.flags & BASE_MESSAGE_ONE_WAY) { /* it is only released */
         repli_drop(repl, in);
         return;
     }
-    struct base_message message =
-        new_message(repl, (enum repl_verb)in->message.verb, in->message.id, body);
+    struct base_message message = new_message(repl, verb, in->message.id, body);
     message.flags = (uint8_t)(BASE_MESSAGE_REPLY | flags);
     message.trace_id = in->message.trace_id;
     add_clock_sample(repl, in, &message);
+    struct base_buf request = repli_pieces_detach(repl, in);
     repl->ports.transport->ops->reply(repl->ports.transport, in, &message);
+    base_buf_fini(&request);
 }
 
 void repli_reply(struct repl *repl, struct repl_inbound *in, struct base_slice body)
 {
-    reply(repl, in, 0, body);
+    if (BASE_UNLIKELY(repli_needs_pieces(repl, in->message.verb, body)))
+        repli_pieces_reply(repl, in, body);
+    else
+        repli_reply_as(repl, in, (enum repl_verb)in->message.verb, 0, body);
 }
 
 void repli_reply_failure(struct repl *repl, struct repl_inbound *in, int code,
@@ -203,7 +354,8 @@ void repli_reply_failure(struct repl *repl, struct repl_inbound *in, int code,
     if (rc == BASE_OK)
         rc = base_buf_put_bytes(&body, base_slice_str(text ? text : ""));
     if (rc == BASE_OK)
-        reply(repl, in, BASE_MESSAGE_FAILED, base_buf_view(&body));
+        repli_reply_as(repl, in, (enum repl_verb)in->message.verb, BASE_MESSAGE_FAILED,
+                       base_buf_view(&body));
     else
         repli_drop(repl, in);
     base_buf_fini(&body);

@@ -49,6 +49,8 @@ enum repl_verb {
     REPL_VERB_BLOCKS = 33, /* streams a table's blocks for some tokens: open, read, close */
     /* replication/cdc/server.c */
     REPL_VERB_CHANGES = 34, /* lists, reads, trims or adopts a table's change logs */
+    /* replication/core/pieces.c */
+    REPL_VERB_PIECE = 39, /* carries part of a large request, or asks for part of a large reply */
     /* replication/write/hints.c, replication/write/batchlog.c */
     REPL_VERB_HINT = 40,       /* forwarded hint: a mutation to store for a host → empty */
     REPL_VERB_BATCH = 41,      /* id, mutations → empty, once stored in the batchlog */

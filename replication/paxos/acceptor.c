@@ -168,8 +168,11 @@ static int find_newest_timestamp(struct base_slice page, int64_t *newest, struct
  * response. The store may call it on a worker thread, so it uses only the request's memory. */
 static int consume(struct repl_store_op *op, struct base_source *source, struct base_err *err)
 {
-    const struct base_page_limits limits = {UINT64_MAX, UINT64_MAX, READ_BYTES_MAX, true};
     struct repli_paxos_request *request = BASE_CONTAINER(op, struct repli_paxos_request, store_op);
+    /* Only a scan is limited. Rows that are named by their keys are read whatever their size. */
+    const struct base_page_limits limits = {
+        UINT64_MAX, UINT64_MAX, base_command_names_rows(op->cmd) ? UINT64_MAX : READ_BYTES_MAX,
+        true};
     struct base_page_end end;
     struct base_buf page;
     int64_t newest = BASE_TS_NONE;
@@ -180,7 +183,7 @@ static int consume(struct repl_store_op *op, struct base_source *source, struct 
         return base_overwrite_summarize(request->table, &request->footprint, source,
                                         request->since_us, &request->arena,
                                         &request->promise.summary, err);
-    base_buf_init(&page, SIZE_MAX / 2);
+    base_buf_init(&page, REPLI_BODY_SIZE_MAX);
     int rc = base_page_write(source, false, request->cmd.now_s, request->gc_before_s, &limits,
                              &page, err);
     if (rc == BASE_OK && (!base_page_check(base_buf_view(&page), false, &end) || end.more))

@@ -373,8 +373,8 @@ struct repli_round {
     /* Set by the owner of the round: */
     struct base_uuid table_id;
     struct base_slice pkey;
-    uint64_t deadline_ns;
-    int64_t since_us; /* for REPLI_PREPARE_SUMMARY */
+    uint64_t deadline_ns; /* the round postpones it while the pieces of a large row arrive */
+    int64_t since_us;     /* for REPLI_PREPARE_SUMMARY */
     /* Called after sending the requests and after each response. It may close the round. */
     void (*on_response)(struct repl *repl, struct repli_round *round);
     /* Maintained by the functions below: */

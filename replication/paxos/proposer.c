@@ -163,6 +163,10 @@ static void fail_proposal(struct repl *repl, struct repli_proposal *p, int rc, c
 static void on_deadline(struct repl *repl, struct repli_timer *timer)
 {
     struct repli_proposal *p = BASE_CONTAINER(timer, struct repli_proposal, deadline);
+    if (p->round.deadline_ns > repli_now(repl)) {
+        repli_timer_arm(repl, timer, p->round.deadline_ns);
+        return;
+    }
     if (p->write) {
         p->write->outcome.required = p->round.serial.required;
         p->write->outcome.received = repli_round_count_votes(&p->round, REPLI_VOTE_AGREED);

@@ -316,6 +316,13 @@ static void on_peer_response(struct repl *repl, struct repli_call *call, int rc,
                 rc == BASE_OK ? reply->body : (struct base_slice){0});
 }
 
+static void on_call_extended(struct repl *repl, struct repli_call *call, uint64_t deadline_ns)
+{
+    struct repli_round *r = BASE_CONTAINER(call, struct repli_vote, call)->of;
+    (void)repl;
+    r->deadline_ns = deadline_ns > r->deadline_ns ? deadline_ns : r->deadline_ns;
+}
+
 /* Sends `body` to the live replicas in scope, discarding earlier responses, and then calls
  * `on_response`. */
 static void send_requests(struct repl *repl, struct repli_round *r, enum repl_verb verb,
@@ -335,6 +342,7 @@ static void send_requests(struct repl *repl, struct repli_round *r, enum repl_ve
             /* Use the plan's ring snapshot, because members may have left since. */
             const struct ring_member *m = &r->placement->state->members[vote->member];
             vote->call.done = on_peer_response;
+            vote->call.extended = on_call_extended;
             vote->call.bytes = shared;
             repli_call_start(repl, &vote->call, (struct repli_peer){m->host_id, m->address},
                              REPL_LANE_POINT, verb, body, left);

@@ -198,8 +198,16 @@ static void fail_transaction(struct repl *repl, struct transaction *t, int rc, c
 
 static void on_deadline(struct repl *repl, struct repli_timer *timer)
 {
-    fail_transaction(repl, BASE_CONTAINER(timer, struct transaction, deadline), BASE_E_TIMEOUT,
-                     "timed out waiting for the replicas to agree");
+    struct transaction *t = BASE_CONTAINER(timer, struct transaction, deadline);
+    for (size_t i = 0; i < t->part_count; i++) /* a round may have postponed its own */
+        if (t->parts[i].round.deadline_ns > t->deadline_ns)
+            t->deadline_ns = t->parts[i].round.deadline_ns;
+    for (size_t i = 0; i < t->part_count; i++)
+        t->parts[i].round.deadline_ns = t->deadline_ns;
+    if (t->deadline_ns > repli_now(repl))
+        repli_timer_arm(repl, timer, t->deadline_ns);
+    else
+        fail_transaction(repl, t, BASE_E_TIMEOUT, "timed out waiting for the replicas to agree");
 }
 
 /* Returns the longest remaining wait in the partitions' contention queues, in nanoseconds. */

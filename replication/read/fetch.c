@@ -246,6 +246,14 @@ static void send_request(struct repli_contact *c, bool digest)
     }
 }
 
+/* Postpones the deadline while the pieces of a large page or repair keep arriving. */
+static void on_call_extended(struct repl *repl, struct repli_call *call, uint64_t deadline_ns)
+{
+    struct repli_fetch *f = BASE_CONTAINER(call, struct repli_contact, call)->fetch;
+    if (deadline_ns > f->deadline_ns)
+        repli_timer_arm(repl, &f->timer, f->deadline_ns = deadline_ns);
+}
+
 /* Creates a contact for candidate `at`, which must have none. Returns NULL if memory is
  * exhausted. */
 static struct repli_contact *contact_new(struct repli_fetch *f, size_t at)
@@ -259,6 +267,7 @@ static struct repli_contact *contact_new(struct repli_fetch *f, size_t at)
     }
     const struct ring_member *m = &f->ring->members[f->members[at]];
     c->fetch = f;
+    c->call.extended = on_call_extended;
     c->peer = (struct repli_peer){m->host_id, m->address};
     c->self = repli_is_self(repl, m->host_id);
     c->salvage = at < f->salvage_count;
@@ -619,9 +628,10 @@ static void step_repair(struct repli_fetch *f)
     if (f->failure_rank > 0 && f->failure_rc != BASE_E_STALE && send_repairs_to_substitutes(f))
         return;
     /* The repair may have been written. A retry is safe, but the consistency level was not
-     * reached. */
+     * reached. A repair that exceeds a limit would do so again. */
     if (f->failure_rank > 0) {
-        f->failure_rc = f->failure_rc == BASE_E_STALE ? BASE_E_STALE : BASE_E_TIMEOUT;
+        if (f->failure_rc != BASE_E_STALE && f->failure_rc != BASE_E_LIMIT)
+            f->failure_rc = BASE_E_TIMEOUT;
         f->err.code = f->failure_rc;
         (void)base_err_wrap(&f->err, f->failure_rc, "read repair");
         finish(f, f->failure_rc);

@@ -4,7 +4,6 @@
 #include "ring/members.h"
 
 #define KEEP_BYTES_MAX ((size_t)64 << 10)
-#define MERGED_MAX ((size_t)1 << 30)
 
 /* Empties the buffer, and frees its memory if that is too large to keep in the free list. */
 static void reset_idle_buf(struct base_buf *buf)
@@ -23,8 +22,8 @@ struct repli_contact *repli_contact_acquire(struct repl *repl)
     }
     c = calloc(1, sizeof *c);
     if (c) {
-        base_buf_init(&c->page, MERGED_MAX);
-        base_buf_init(&c->repair, MERGED_MAX);
+        base_buf_init(&c->page, REPLI_BODY_SIZE_MAX);
+        base_buf_init(&c->repair, REPLI_BODY_SIZE_MAX);
     }
     return c;
 }
@@ -69,8 +68,8 @@ struct repli_fetch *repli_fetch_acquire(struct repl *repl)
     if (!f)
         return NULL;
     f->repl = repl;
-    base_buf_init(&f->page, MERGED_MAX);
-    base_buf_init(&f->merged, MERGED_MAX);
+    base_buf_init(&f->page, REPLI_BODY_SIZE_MAX);
+    base_buf_init(&f->merged, REPLI_BODY_SIZE_MAX);
     base_buf_init(&f->body, REPLI_FRAME_SIZE_MAX);
     base_buf_init(&f->row_keys, REPLI_FRAME_SIZE_MAX / 2);
     base_buf_init(&f->row_keys_end, REPLI_FRAME_SIZE_MAX);

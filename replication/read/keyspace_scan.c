@@ -1,7 +1,14 @@
 /* Keyspace scan (keyspace_scan.h). A read that fails is restarted where it stopped, with
  * exponential backoff.
  *
- * Invariant: a scan is waiting for its read, for its timer, or for the caller to process a page. */
+ * Some failures belong to the data and recur: a corrupt partition, or one that exceeds a limit. A
+ * scan that may skip data locates them by halving the tokens that it reads. It skips one token the
+ * first time and twice as many each further time, so it also crosses a wide range in few steps.
+ *
+ * Invariants:
+ *  1. A scan is waiting for its read, for its timer, or for the caller to process a page.
+ *  2. Only a page that advances the point of restart counts as progress. A scan with `tries_max`
+ *     therefore ends, even if each retry reads some pages before it fails again. */
 #include "replication/read/keyspace_scan.h"
 
 #include "base/log.h"
@@ -13,6 +20,7 @@
 
 #define RETRY_NS UINT64_C(200000000)
 #define RETRY_MAX_NS UINT64_C(5000000000)
+#define TIMEOUT_DOUBLINGS_MAX 3u
 #define WARN_AFTER_TRIES 6u /* failures before a warning is logged (a few seconds) */
 
 static void start_next_read(struct repli_keyspace_scan *scan);
@@ -50,19 +58,66 @@ void repli_keyspace_scan_resume(struct repli_keyspace_scan *scan)
     start_next_read(scan);
 }
 
-void repli_keyspace_scan_skip(struct repli_keyspace_scan *scan, int64_t upto)
+/* Records that the current table is finished up to the token `upto`. */
+static void advance(struct repli_keyspace_scan *scan, int64_t upto)
 {
     scan->retry_ns = 0;
     scan->tries = 0;
     scan->table_after = upto;
     scan->in_table = upto < scan->upto;
+}
+
+void repli_keyspace_scan_skip(struct repli_keyspace_scan *scan, int64_t upto)
+{
+    advance(scan, upto);
     start_next_read(scan);
+}
+
+static void on_step_timer(struct repl *repl, struct repli_timer *timer)
+{
+    (void)repl;
+    start_next_read(BASE_CONTAINER(timer, struct repli_keyspace_scan, timer));
+}
+
+/* Starts the next read from a timer, so that reads that complete at once cause no recursion. */
+static void schedule_read(struct repli_keyspace_scan *scan)
+{
+    end_read(scan);
+    scan->timer.fired = on_step_timer;
+    repli_timer_arm_after(scan->repl, &scan->timer, 0);
+}
+
+static void skip_tokens(struct repli_keyspace_scan *scan, int64_t upto, int rc, const char *text)
+{
+    scan->skipped(scan, scan->table, scan->table_after, upto, rc, text);
+    advance(scan, upto);
+}
+
+/* Handles a failure of a scan that may skip data. Returns false if the read is to be retried. */
+static bool evade_failure(struct repli_keyspace_scan *scan, int rc, const char *text)
+{
+    const uint64_t span = (uint64_t)scan->cmd.token_upto - (uint64_t)scan->table_after;
+    if (rc != BASE_E_CORRUPT && rc != BASE_E_LIMIT) {
+        if (rc == BASE_E_BUSY || rc == BASE_E_UNAVAILABLE || scan->tries + 1 < scan->tries_max)
+            return false;
+        skip_tokens(scan, scan->upto, rc, text);
+    } else if (scan->skips < 64 && span > UINT64_C(1) << scan->skips) {
+        scan->span = span / 2;
+    } else {
+        skip_tokens(scan, scan->cmd.token_upto, rc, text);
+        scan->span = span <= UINT64_MAX / 2 ? 2 * span : 0;
+        scan->skips++;
+    }
+    schedule_read(scan);
+    return true;
 }
 
 void repli_keyspace_scan_retry(struct repli_keyspace_scan *scan, int rc, const char *text)
 {
     base_trace(scan->repl->ports.log, "scan of keyspace %.*s: %s: %s",
                BASE_SLICE_ARG(scan->keyspace), base_err_describe(rc), text);
+    if (scan->skipped && evade_failure(scan, rc, text))
+        return;
     end_read(scan);
     scan->failure = rc;
     /* BUSY does not count as an attempt, because a replica that is restoring lost data will
@@ -124,6 +179,7 @@ static void start_next_read(struct repli_keyspace_scan *scan)
     if (!table) {
         table = next_table(scan);
         scan->table_after = scan->after;
+        scan->span = scan->skips = 0;
     }
     scan->in_table = table;
     if (!table) {
@@ -137,10 +193,16 @@ static void start_next_read(struct repli_keyspace_scan *scan)
     scan->cmd.table_id = table->id;
     scan->cmd.token_after = scan->table_after;
     scan->cmd.token_upto = scan->upto;
+    if (scan->span && scan->span < (uint64_t)scan->upto - (uint64_t)scan->table_after)
+        scan->cmd.token_upto = (int64_t)((uint64_t)scan->table_after + scan->span);
     scan->cmd.slices = base_slices_all;
     scan->cmd.now_s = repli_now_s(repl);
     scan->read =
         (struct repl_read){.cmd = &scan->cmd, .table = table, .done = on_page_done, .ctx = scan};
+    if (scan->tries > 1 && scan->failure == BASE_E_TIMEOUT) /* a large row may need longer */
+        scan->read.timeout_ns =
+            repl->config.range_timeout_ns
+            << (scan->tries <= TIMEOUT_DOUBLINGS_MAX ? scan->tries - 1 : TIMEOUT_DOUBLINGS_MAX);
     scan->prepare(scan);
     scan->is_open = true;
     repl_read_start(repl, &scan->read);
@@ -200,15 +262,20 @@ int repli_keyspace_scan_prepare_write(const struct repli_keyspace_scan *scan,
 
 void repli_keyspace_scan_next(struct repli_keyspace_scan *scan)
 {
-    scan->retry_ns = 0;
-    scan->tries = 0;
     if (scan->read.more) {
         /* The page's last partition may continue, so a retry must include its token. */
-        scan->table_after = base_token_get(scan->read.end_pkey.data) - 1;
+        const int64_t upto = base_token_get(scan->read.end_pkey.data) - 1;
+        if (upto > scan->table_after)
+            advance(scan, upto);
         repl_read_next(scan->repl, &scan->read);
+        return;
+    }
+    advance(scan, scan->cmd.token_upto);
+    if (scan->in_table) { /* the unreadable tokens are not among those that were just read */
+        scan->span = scan->span <= UINT64_MAX / 2 ? 2 * scan->span : 0;
+        schedule_read(scan);
     } else {
         end_read(scan);
-        scan->in_table = false;
         start_next_read(scan);
     }
 }

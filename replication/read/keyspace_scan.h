@@ -14,7 +14,7 @@ struct repli_keyspace_scan {
     int64_t after, upto;            /* the token range (after, upto] */
     const struct base_uuid *tables; /* the tables to scan, or NULL for all */
     size_t table_count;
-    /* The number of consecutive failures after which the scan gives up, or 0 for no limit. */
+    /* The number of failures without progress after which the scan gives up, or 0 for no limit. */
     unsigned tries_max;
     /* Called before each read of a table starts. Must set `read.consistency`, any other options of
      * `read`, and `cmd.size_bytes_max`. */
@@ -28,6 +28,10 @@ struct repli_keyspace_scan {
     /* Optional. Called with the error when a retry is due, instead of that retry. The scan then
      * waits for repli_keyspace_scan_resume() or repli_keyspace_scan_skip(). */
     void (*paused)(struct repli_keyspace_scan *scan, int rc);
+    /* Optional. If set, a failure does not end the scan unless it is UNAVAILABLE. The scan reports
+     * the tokens (after, upto] of `table` that it leaves out, with the error, and continues. */
+    void (*skipped)(struct repli_keyspace_scan *scan, const struct base_table *table, int64_t after,
+                    int64_t upto, int rc, const char *text);
     /* Valid between the calls of `prepare` and `ended`. */
     struct base_read cmd;
     struct repl_read read;
@@ -37,10 +41,14 @@ struct repli_keyspace_scan {
     struct base_uuid table_id; /* tables with smaller ids are finished */
     bool in_table;             /* the table `table_id` is not finished */
     int64_t table_after;       /* that table is finished up to this token */
-    bool is_open;              /* `read` is open */
+    /* While unreadable tokens are being located: the number of tokens that the next read covers,
+     * or else 0, and how often tokens of this table have been skipped. */
+    uint64_t span;
+    unsigned skips;
+    bool is_open; /* `read` is open */
     struct repli_timer timer;
     uint64_t retry_ns; /* the next backoff delay, or 0 for the initial one */
-    unsigned tries;    /* consecutive failures */
+    unsigned tries;    /* failures since `table_after` last advanced */
     int failure;       /* the error of the last attempt */
 };
 /* Starts the scan at the first table. Callbacks may run before this returns. */

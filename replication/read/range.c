@@ -23,7 +23,6 @@
 
 #define SUBRANGES_MAX 32
 #define PAGES_MAX 8
-#define PAGE_BYTES_MAX ((size_t)1 << 30)
 
 /* Whether a subrange is yet to be fetched, is being fetched, or has a result to return. */
 enum slot_state { SLOT_IDLE, SLOT_REQUESTED, SLOT_READY };
@@ -95,7 +94,7 @@ struct repli_range *repli_range_new(struct repl *repl, const struct repl_read *r
         .index_choice = SIZE_MAX,
         .rows_min = 1,
     };
-    base_buf_init(&range->out, PAGE_BYTES_MAX);
+    base_buf_init(&range->out, REPLI_BODY_SIZE_MAX);
     base_buf_init(&range->end, BASE_PKEY_LEN_MAX + BASE_CKEY_LEN_MAX);
     return range;
 }

@@ -16,7 +16,6 @@
 #include "base/row/mutation.h"
 #include "replication/read/read_private.h"
 
-#define DIFFERENCE_MAX ((size_t)1 << 30)
 #define GROWN_ROWS_MAX 4096 /* the row limit at which repli_grow_row_limit() stops */
 
 /* Rows. */
@@ -267,7 +266,7 @@ static int diff_partition(struct difference *d, struct base_buf *out, size_t *co
                                                                     ? &d->replica_version.partition
                                                                     : &none;
     struct base_buf static_row;
-    base_buf_init(&static_row, DIFFERENCE_MAX);
+    base_buf_init(&static_row, REPLI_BODY_SIZE_MAX);
     base_arena_reset(&d->arena);
     base_buf_reset(&d->ranges);
     base_buf_reset(&d->missing_rows);
@@ -294,9 +293,9 @@ int repli_repair_compute_difference(struct base_uuid table_id, bool reversed,
                            .replica_version = {.source = replica_version},
                            .err = err};
     base_arena_init(&d.arena);
-    base_buf_init(&d.ranges, DIFFERENCE_MAX);
-    base_buf_init(&d.missing_rows, DIFFERENCE_MAX);
-    base_buf_init(&d.rows, DIFFERENCE_MAX);
+    base_buf_init(&d.ranges, REPLI_BODY_SIZE_MAX);
+    base_buf_init(&d.missing_rows, REPLI_BODY_SIZE_MAX);
+    base_buf_init(&d.rows, REPLI_BODY_SIZE_MAX);
     *count = 0;
     struct side *m = &d.merged, *t = &d.replica_version;
     int rc = t->source->ops->partition(t->source, &t->partition, err);

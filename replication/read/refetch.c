@@ -31,7 +31,6 @@
 #include "ring/members.h"
 
 #define PAGE_BYTES ((uint64_t)256 << 10)
-#define GROUP_MAX ((size_t)64 << 20)
 #define FENCES_REQUEST_LEN (16 + BASE_KEY_BOUND_LEN)
 #define FENCES_REPLY_LEN (1 + 8 + 1 + BASE_KEY_BOUND_LEN)
 #define PURGEABLE_DELETION_S 1 /* the deletion time of a tombstone that may be purged at once */
@@ -201,7 +200,7 @@ static int put_deletions(struct repli_refetch *r, struct base_slice surplus)
     struct base_mutation m;
     struct base_buf row;
     int rc = BASE_OK;
-    base_buf_init(&row, GROUP_MAX);
+    base_buf_init(&row, REPLI_BODY_SIZE_MAX);
     while (rc == BASE_OK && base_reader_left(&in) && base_mutation_decode(&in, &m)) {
         struct base_slice ckey = {0}, encoded = m.static_row;
         do {
@@ -251,7 +250,7 @@ static int compare_pages(struct repli_fetch *f)
     r->lacking_len = r->group.len;
     if (rc != BASE_OK || !r->has_quorum || f->request.gc_before_s <= PURGEABLE_DELETION_S + 1)
         return rc;
-    base_buf_init(&surplus, GROUP_MAX);
+    base_buf_init(&surplus, REPLI_BODY_SIZE_MAX);
     rc = put_difference(f, false, &surplus, &surplus_count);
     if (rc == BASE_OK && (rc = put_deletions(r, base_buf_view(&surplus))) != BASE_OK)
         base_err_set(&f->err, rc, "compare the replicas' rows: %s", base_err_describe(rc));
@@ -579,7 +578,7 @@ repli_refetch_start(struct repl *repl, struct base_uuid table_id, const struct b
     r->after = base_key_bound_get_token(&keys->first) - 1;
     r->upto = base_key_bound_get_token(&keys->last);
     base_buf_init(&r->position, BASE_PKEY_LEN_MAX + BASE_CKEY_LEN_MAX);
-    base_buf_init(&r->group, GROUP_MAX);
+    base_buf_init(&r->group, REPLI_BODY_SIZE_MAX);
     plan_segment(repl, r);
     return r;
 }

@@ -43,7 +43,7 @@ static struct repli_replica_read *read_new(struct repl *repl)
         return NULL;
     r->repl = repl;
     base_arena_init(&r->arena);
-    base_buf_init(&r->page, REPLI_FRAME_SIZE_MAX);
+    base_buf_init(&r->page, REPLI_BODY_SIZE_MAX);
     return r;
 }
 
@@ -433,6 +433,11 @@ static int prepare_read(struct repl *repl, struct repli_replica_read *r, struct 
     if (r->in && r->in->message.verb == REPL_VERB_COPY && repl->config.stream_bytes_s &&
         limits.bytes_max > throttled_max)
         limits.bytes_max = throttled_max;
+    const size_t size_max = repli_get_body_size_max(repl);
+    if (r->page.len_max != size_max) {
+        base_buf_fini(&r->page);
+        base_buf_init(&r->page, size_max);
+    }
     base_page_begin(&r->writer, request->cmd.reversed, request->cmd.now_s, request->gc_before_s,
                     &limits, &r->page);
     if (request->is_projected)

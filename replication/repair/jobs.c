@@ -12,8 +12,13 @@
  * Invariants:
  *  1. A job is in the list from its start until `done` is called.
  *  2. A range fails unless all its replicas respond. The job continues with the other ranges and
- *     ends with the first error. */
+ *     ends with the first error.
+ *  3. A partition that cannot be read or repaired is reported and skipped. Its range then counts as
+ *     failed, although all other data in it has been repaired. */
+#include <inttypes.h>
+
 #include "base/clock.h"
+#include "base/log.h"
 #include "replication/repair/repair_private.h"
 
 #include "base/consistency.h"
@@ -28,6 +33,7 @@
 #define PAGE_BYTES ((uint64_t)256 << 10)
 #define REPAIR_BYTES_MIN 512u
 #define TRIES_MAX 5
+#define LOGGED_SKIPS_MAX 4 /* in one range of one table */
 /* How long data counts as repaired. It is then compared again, because a disk may have lost it
  * unnoticed. This is longer than the auto repair interval, but well short of years. */
 #define REPAIRED_TTL_S ((int64_t)30 * 86400)
@@ -50,6 +56,7 @@ struct job_range {
     const size_t *members;
     size_t member_count;
     bool done, is_reported;
+    bool has_skipped; /* some of its data could not be repaired */
 };
 
 struct repli_repair_job {
@@ -375,7 +382,7 @@ static bool is_marking_due(const struct repli_repair_job *job)
 static void finish_range(void *ctx, int rc, const char *text)
 {
     struct repli_repair_job *job = ctx;
-    if (rc == BASE_OK) {
+    if (rc == BASE_OK && !job->job_ranges[job->at].has_skipped) {
         job->job_ranges[job->at].done = true;
         job->repair->ranges_done++;
         job->repl->stats.repaired_ranges += !job->is_rebuild;
@@ -387,6 +394,21 @@ static void finish_range(void *ctx, int rc, const char *text)
     job->at++;
     schedule_callback(job, 0,
                       start_next_range); /* deferred, because the scan is on the call stack */
+}
+
+/* Reports data that the scan leaves out. */
+static void on_tokens_skipped(struct repli_keyspace_scan *scan, const struct base_table *table,
+                              int64_t after, int64_t upto, int rc, const char *text)
+{
+    struct repli_repair_job *job = BASE_CONTAINER(scan, struct repli_repair_job, scan);
+    struct base_err err = {0};
+    base_err_set(&err, rc,
+                 "table %.*s.%.*s: tokens (%" PRId64 ", %" PRId64 "] are not repaired: %s",
+                 BASE_SLICE_ARG(table->keyspace), BASE_SLICE_ARG(table->name), after, upto, text);
+    if (scan->skips < LOGGED_SKIPS_MAX)
+        base_logf(job->repl->ports.log, BASE_LOG_WARN, "repair: %s", err.text);
+    job->job_ranges[job->at].has_skipped = true;
+    note_failure(job->repair, rc, err.text);
 }
 
 static void next_page(struct repl *repl, struct repli_timer *timer)
@@ -530,6 +552,7 @@ static void start_next_range(struct repl *repl, struct repli_timer *timer)
         .prepare = prepare,
         .page = on_page_compared,
         .ended = on_scan_ended,
+        .skipped = on_tokens_skipped,
     };
     repli_keyspace_scan_start(&job->scan);
 }

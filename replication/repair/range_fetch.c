@@ -11,7 +11,6 @@
 #include "ring/members.h"
 
 #define PAGE_BYTES ((uint64_t)256 << 10)
-#define GROUP_MAX ((size_t)64 << 20)
 enum { SOURCES_MAX = 5 }; /* also the number of attempts for each page */
 
 struct repli_range_fetch {
@@ -206,7 +205,7 @@ struct repli_range_fetch *repli_range_fetch_start(struct repl *repl,
         .page = write_page,
         .ended = on_scan_ended,
     };
-    base_buf_init(&fetch->group, GROUP_MAX);
+    base_buf_init(&fetch->group, REPLI_BODY_SIZE_MAX);
     fetch->timer.fired = start_scan;
     repli_timer_arm_after(repl, &fetch->timer, 0);
     return fetch;

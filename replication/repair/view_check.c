@@ -22,7 +22,6 @@
 
 #define BATCH_ROWS 64
 #define PAGE_BYTES ((uint64_t)256 << 10)
-#define DELETIONS_MAX ((size_t)64 << 20)
 
 /* The read of one base row. */
 struct lookup {
@@ -376,7 +375,7 @@ struct repli_view_check *repli_view_check_start(struct repl *repl,
                                            .page = start_page,
                                            .ended = on_scan_ended};
     base_arena_init(&c->arena);
-    base_buf_init(&c->deletions, DELETIONS_MAX);
+    base_buf_init(&c->deletions, REPLI_BODY_SIZE_MAX);
     schedule(c, 0, start_scan);
     return c;
 }

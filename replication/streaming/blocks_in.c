@@ -27,7 +27,6 @@
 #include "ring/members.h"
 
 #define PIECE_SIZE ((size_t)2 << 20) /* larger pieces would block an event loop for longer */
-#define PIECE_MAX ((size_t)16 << 20)
 #define TRIES_MAX 4u
 #define RETRY_NS UINT64_C(100000000)
 #define BACKOFF_DOUBLINGS_MAX 8u /* maximum doublings of RETRY_NS, giving 26 s */
@@ -425,7 +424,7 @@ struct repli_stream_session *repli_stream_session_start(
     memcpy(d->keyspace, keyspace.data, keyspace.len);
     struct base_buf *bufs[] = {&d->place, &d->piece, &d->arrived, &d->body, &d->skipped};
     for (size_t i = 0; i < BASE_COUNT(bufs); i++)
-        base_buf_init(bufs[i], PIECE_MAX + 4096);
+        base_buf_init(bufs[i], REPLI_BODY_SIZE_MAX);
     d->next = repl->streaming->sessions;
     repl->streaming->sessions = d;
     d->timer.fired = timer_fired;

@@ -19,7 +19,7 @@
 #define EXPORTS_MAX 128u
 #define IDLE_NS UINT64_C(120000000000)
 #define POLL_NS UINT64_C(1000000)
-#define PIECE_MAX ((size_t)15 << 20) /* a message is limited to 16 MiB */
+#define PIECE_MAX ((size_t)15 << 20) /* only a block with a large row makes a piece longer */
 #define PIECE_MIN ((size_t)64 << 10)
 #define PIECES_PER_S 256u /* approximate pieces per second at the rate limit */
 
@@ -60,7 +60,7 @@ static struct task *task_new(struct repl *repl, struct repl_inbound *in)
         return NULL;
     task->repl = repl;
     task->in = in;
-    base_buf_init(&task->body, PIECE_MAX + (1 << 20));
+    base_buf_init(&task->body, repli_get_body_size_max(repl));
     base_buf_init(&task->next, 1 << 20);
     task->blocks =
         (struct repl_blocks){.spans = task->spans, .piece = &task->body, .next = &task->next};

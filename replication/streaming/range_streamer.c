@@ -38,7 +38,6 @@
 
 #define ACTIVE_MAX 8u
 #define PAGE_BYTES ((uint64_t)256 << 10)
-#define GROUP_MAX ((size_t)64 << 20)
 /* How long a finished range waits to be announced together with others. Every READY entry forces
  * the requests in flight to be planned again. */
 #define ANNOUNCE_DELAY_NS UINT64_C(5000000000)
@@ -689,8 +688,8 @@ static struct repli_copy *copy_new(struct repl *repl, struct base_slice keyspace
         .ended = on_scan_ended,
         .paused = handle_failure,
     };
-    base_buf_init(&copy->group, GROUP_MAX);
-    base_buf_init(&copy->records.finished, GROUP_MAX);
+    base_buf_init(&copy->group, REPLI_BODY_SIZE_MAX);
+    base_buf_init(&copy->records.finished, REPLI_BODY_SIZE_MAX);
     copy->records.call.done = handle_records_reply;
     copy->records.next.fired = request_records;
     return copy;

@@ -34,7 +34,7 @@
 #include "ring/members.h"
 
 #define SLOTS BASE_VIEW_SLOTS
-#define UPDATES_MAX ((size_t)32 << 20) /* maximum bytes of view updates for one write */
+#define UPDATES_MAX ((size_t)32 << 20) /* see base_view_writer.size_max */
 #define SHORT_READ_ROWS 16u            /* maximum rows in a read that counts as short */
 
 /* A write's entry in the FIFO queue of one partition hash slot. Only the first may run. */
@@ -444,9 +444,11 @@ static struct view_write *view_write_new(struct repl *repl, struct repl_store_op
     w->original = original;
     w->schema = base_schema_acquire(repl->schema);
     base_arena_init(&w->arena);
-    base_buf_init(&w->updates_bytes, UPDATES_MAX);
+    base_buf_init(&w->updates_bytes, REPLI_BODY_SIZE_MAX);
     base_buf_init(&w->group, SIZE_MAX);
     w->updates.out = &w->updates_bytes;
+    /* A copy of stored rows must not be refused, and the size of its page bounds it. */
+    w->updates.size_max = original->is_repair || original->is_streamed ? 0 : UPDATES_MAX;
     return w;
 }
 

@@ -20,6 +20,7 @@
 #include "node/query/query.h"
 #include "server/http/http_private.h"
 
+enum { JSON_EXPANSION_MAX = 8 }; /* how much longer than its rows a response may be */
 enum { VALUES_MAX = 4096, PAGE_ROWS = 5000, PAGE_ROWS_MAX = 100000, ON_LOOP_SIZE_MAX = 65536 };
 
 struct request {
@@ -349,7 +350,8 @@ int serveri_http_cql(struct serveri_call *call)
     struct request r = {.client = {.principal = call->sender.principal},
                         .options = {.consistency = BASE_CL_LOCAL_QUORUM,
                                     .serial_consistency = BASE_CL_SERIAL,
-                                    .page_size = PAGE_ROWS}};
+                                    .page_size = PAGE_ROWS,
+                                    .result_bytes_max = json->len_max}};
     const struct cql_result *result;
     base_arena_init(&r.arena);
     base_buf_init(&r.text, CQL_TEXT_LEN_MAX);
@@ -368,6 +370,8 @@ int serveri_http_cql(struct serveri_call *call)
     if (rc == BASE_OK)
         rc = run_statement(&r, &result, err);
     audit_statement(call, &r, rc);
+    /* The limit has been applied to the rows, where the error can name one. */
+    json->len_max *= JSON_EXPANSION_MAX;
     if (rc == BASE_OK)
         rc = put_result(&r, result, json, err);
     node_query_free(r.query);

@@ -208,6 +208,9 @@ static void draw_operators(struct run *r, const struct settings *s, uint64_t see
     if (s->canary || is_regression(seed) || r->prompt)
         return;
     r->world.upgrades = rng_one_in(&rng, 4);
+    /* Some runs with small pages also send messages in pieces, which older versions cannot. */
+    if (r->world.config.page_size_bytes % 4 == 1 && !r->world.upgrades)
+        r->world.config.message_size_max = 1024;
     if (rng_one_in(&rng, 4))
         r->world.config.clock_fail_ns = (200 + rng_below(&rng, 15000)) * CLUSTER_MS;
 }

@@ -14,6 +14,7 @@
 #include "base/row/mutation.h"
 #include "base/schema/schema.h"
 #include "base/type/key.h"
+#include "replication/core/verbs.h"
 #include "replication/replication.h"
 #include "replication/write/write_private.h"
 #include "ring/members.h"
@@ -203,8 +204,8 @@ static void barks(struct cluster_world *w, struct cluster_event *event)
 {
     struct cl_client *c = BASE_CONTAINER(event, struct cl_client, watchdog);
     static const char *const names[] = {"", "write", "read", "change"};
-    if (c->node->resumed_ns >
-        c->began_ns) { /* The node was paused meanwhile, so the timeout starts again. */
+    /* The timeout starts again after a pause of the node, and with each piece of a message. */
+    if (c->node->resumed_ns > c->began_ns || c->pieces != w->net.by_verb[REPL_VERB_PIECE]) {
         cl_request_begins(c, c->request, c->timeout_ns);
         return;
     }
@@ -222,6 +223,7 @@ void cl_request_begins(struct cl_client *c, enum cl_request request, uint64_t ti
     struct cluster_world *w = c->load->w;
     c->request = request;
     c->watched = 0;
+    c->pieces = w->net.by_verb[REPL_VERB_PIECE];
     c->began_ns = w->now_ns;
     c->timeout_ns = timeout_ns;
     cluster_cancel(w, &c->watchdog);

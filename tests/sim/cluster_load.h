@@ -84,6 +84,7 @@ struct cl_client {
     struct wl_client *workload_client; /* NULL for a client of the plain model */
     uint64_t think_max_ns;
     struct cluster_event event, watchdog;
+    uint64_t pieces;  /* PIECE messages in the world when the request began */
     unsigned watched; /* number of times the watchdog has fired */
     uint64_t began_ns, timeout_ns;
     enum cl_request request; /* in flight */

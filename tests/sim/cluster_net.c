@@ -315,6 +315,9 @@ static void carry(struct cluster_world *w, struct cluster_message *m)
         (message->verb == REPL_VERB_WRITE || message->verb == REPL_VERB_WRITE_BATCH);
     const unsigned loss_permille = o->loss_permille + (is_write ? o->write_loss_permille : 0);
     bool lost = !w->quiet_net && m->from != m->to && rng_below(&w->rng, 1000) < loss_permille;
+    lost |= o->lost_verb && message->verb == o->lost_verb;
+    if (message->verb >= REPL_VERB_WRITE && message->body.len > w->net.data_len_max)
+        w->net.data_len_max = message->body.len;
     w->net.messages++;
     w->net.bytes += message->body.len;
     w->net.by_verb[message->verb]++;

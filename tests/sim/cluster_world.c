@@ -616,7 +616,7 @@ static void machine_init(struct cluster_world *w, size_t index)
     const struct cluster_options *o = &w->options;
     node->world = w;
     node->index = index;
-    node->versions = BASE_VERSIONS;
+    node->versions = o->config.versions;
     node->coordinator_only = index >= o->nodes;
     snprintf(node->address, sizeof node->address, "10.0.%zu.%zu:7000", index / 250,
              index % 250 + 1);

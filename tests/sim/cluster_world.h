@@ -117,6 +117,7 @@ struct cluster_options {
     uint64_t delay_min_ns, delay_max_ns;
     unsigned loss_permille, repeat_permille, late_permille;
     unsigned write_loss_permille; /* additional loss of the writes that are sent to replicas */
+    uint8_t lost_verb;            /* all messages with this verb are lost; 0: none */
     uint64_t late_max_ns;
     /* Percentage of requests whose sender is notified when a dead process does not receive them or
      * does not respond. */
@@ -210,6 +211,7 @@ struct cluster_link {
 struct cluster_net_stats {
     uint64_t messages, bytes, lost, late, repeated, refused, unanswered;
     uint64_t by_verb[256], bytes_by_verb[256];
+    size_t data_len_max; /* the longest body, excluding gossip and the metadata log */
     uint64_t in_transit; /* requests in transit, excluding gossip */
 };
 

@@ -170,6 +170,13 @@ tests_unit_replication_repair_repair_test_SOURCES = tests/unit/replication/write
 tests_unit_replication_repair_repair_test_CFLAGS = $(AM_CFLAGS) $(CHECK_CFLAGS)
 tests_unit_replication_repair_repair_test_LDADD = $(CLUSTER_LIBS) $(CHECK_LIBS)
 
+check_PROGRAMS += tests/unit/replication/repair/large_rows_test
+TESTS += tests/unit/replication/repair/large_rows_test
+tests_unit_replication_repair_large_rows_test_SOURCES = tests/unit/replication/write/write_lib.c tests/unit/replication/write/write_lib.h \
+	tests/unit/replication/repair/large_rows_test.c
+tests_unit_replication_repair_large_rows_test_CFLAGS = $(AM_CFLAGS) $(CHECK_CFLAGS)
+tests_unit_replication_repair_large_rows_test_LDADD = $(CLUSTER_LIBS) $(CHECK_LIBS)
+
 check_PROGRAMS += tests/unit/replication/streaming/joins_test
 TESTS += tests/unit/replication/streaming/joins_test
 tests_unit_replication_streaming_joins_test_SOURCES = tests/unit/replication/write/write_lib.c tests/unit/replication/write/write_lib.h \

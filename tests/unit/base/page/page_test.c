@@ -424,7 +424,7 @@ START_TEST(a_row_may_be_too_large)
         base_page_write(source, false, 0, INT64_MIN, &BASE_PAGE_LIMITS_NONE, &page, &err),
         BASE_E_LIMIT);
     ck_assert_uint_eq(page.len, before);
-    ck_assert_msg(strstr(err.text, "2000") && strstr(err.text, "does not fit"), "%s", err.text);
+    ck_assert_msg(strstr(err.text, "2000") && strstr(err.text, "token"), "%s", err.text);
     source->ops->close(source);
     base_arena_fini(&arena);
     lib_store_fini(&store);

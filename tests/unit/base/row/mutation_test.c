@@ -239,6 +239,62 @@ START_TEST(damage_is_survived)
 }
 END_TEST
 
+static int append_part(void *ctx, struct base_slice mutation)
+{
+    return base_buf_put_slice(ctx, mutation);
+}
+
+/* Appends the canonical merge of `mutations`, and returns their number. */
+static size_t put_canonical(struct base_slice mutations, struct base_arena *arena,
+                            struct base_buf *out)
+{
+    struct base_mutation all[200];
+    size_t count = 0;
+    for (struct base_reader in = base_reader(mutations); base_reader_left(&in); count += 2) {
+        ck_assert_uint_lt(count, BASE_COUNT(all));
+        ck_assert(base_mutation_decode(&in, &all[count]) && base_mutation_check(&all[count]));
+        all[count + 1] = all[count]; /* a single version of a row would not be normalized */
+        all[count + 1].range_count = 0;
+    }
+    ck_assert_int_eq(base_mutation_put_merged(out, all, count, arena), BASE_OK);
+    return count / 2;
+}
+
+START_TEST(parts_merge_into_the_whole)
+{
+    struct rng rng = rng_seeded(1);
+    size_t part_count = 0;
+    for (int round = 0; round < 500; round++) {
+        struct base_arena arena;
+        struct base_buf random, row, whole, parts, expected, merged;
+        struct base_buf *bufs[] = {&random, &row, &whole, &parts, &expected, &merged};
+        struct base_mutation m;
+        struct base_err err;
+        base_arena_init(&arena);
+        for (size_t i = 0; i < BASE_COUNT(bufs); i++)
+            base_buf_init_in_arena(bufs[i], &arena, 100000);
+        row_random(&rng, &random);
+        const struct base_slice version = base_buf_view(&random);
+        if (version.len)
+            ck_assert_int_eq(base_row_merge(&version, 1, BASE_DELETION_NONE, &row), BASE_OK);
+        if (round && row.len)
+            ck_assert_int_eq(
+                base_mutation_put_row(&whole, table_id, PKEY, CKEY("\x30"), base_buf_view(&row)),
+                BASE_OK);
+        else
+            put_example(&whole);
+        struct base_reader in = base_reader(base_buf_view(&whole));
+        ck_assert(base_mutation_decode(&in, &m));
+        ck_ok(base_mutation_split(&m, below(&rng, 12), append_part, &parts, &err), err);
+        put_canonical(base_buf_view(&whole), &arena, &expected);
+        part_count += put_canonical(base_buf_view(&parts), &arena, &merged);
+        ck_assert(base_slice_equal(base_buf_view(&merged), base_buf_view(&expected)));
+        base_arena_fini(&arena);
+    }
+    ck_assert_uint_gt(part_count, 700);
+}
+END_TEST
+
 int main(void)
 {
     Suite *suite = suite_create("base/mutation");
@@ -247,6 +303,7 @@ int main(void)
     tcase_add_test(tc, round_trip);
     tcase_add_test(tc, mutations_merge_into_one);
     tcase_add_test(tc, one_row_is_the_same_bytes);
+    tcase_add_test(tc, parts_merge_into_the_whole);
     tcase_add_test(tc, check_refuses);
     tcase_add_test(tc, damage_is_survived);
     suite_add_tcase(suite, tc);

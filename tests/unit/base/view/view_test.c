@@ -323,6 +323,54 @@ START_TEST(views_equal_their_table)
 }
 END_TEST
 
+/* Rewriting the whole collection would make its growth quadratic. */
+START_TEST(an_element_updates_only_itself)
+{
+    lab();
+    must("CREATE TABLE lab.t (k int, c int, m map<int, text>, PRIMARY KEY (k, c))");
+    must("CREATE MATERIALIZED VIEW lab.by_c AS SELECT * FROM lab.t WHERE k IS NOT NULL AND c IS "
+         "NOT NULL PRIMARY KEY (c, k)");
+    const struct base_table *base = table("t");
+    struct lsm_overlay *store = lsm_overlay_new();
+    struct base_buf pkey, ckey, row, mutation;
+    struct base_buf *bufs[] = {&pkey, &ckey, &row, &mutation};
+    struct base_row_builder b;
+    bool exact = true;
+    for (size_t i = 0; i < BASE_COUNT(bufs); i++)
+        base_buf_init_in_arena(bufs[i], &arena, 1000);
+    begin(1);
+    vl_put_pkey(1, &pkey);
+    ck_ok(base_ckey_put(base->columns[1].type, false, BASE_SLICE_LIT("four"), &ckey, &exact, &err),
+          err);
+    ck_assert_int_eq(base_ckey_end(BASE_KEY_AT, &ckey), BASE_OK);
+    for (uint8_t i = 0; i < 5; i++) {
+        const uint8_t path = (uint8_t)(3 * i % 5);
+        const struct base_cell cell = {.column = base->columns[2].id,
+                                       .ts = 1,
+                                       .path = {&path, 1},
+                                       .value = BASE_SLICE_LIT("v")};
+        struct base_mutation update;
+        struct base_slice view_ckey, view_row;
+        base_buf_reset(&row);
+        base_buf_reset(&mutation);
+        ck_assert(base_row_begin(&b, &row, 1) == BASE_OK &&
+                  base_row_put_cell(&b, &cell) == BASE_OK);
+        base_row_end(&b);
+        ck_assert_int_eq(base_mutation_put_row(&mutation, base->id, base_buf_view(&pkey),
+                                               base_buf_view(&ckey), base_buf_view(&row)),
+                         BASE_OK);
+        write_to(store, base_buf_view(&mutation));
+        ck_assert_uint_eq(update_count, i + 1u);
+        struct base_reader in = base_reader(base_slice(updates[i].data, updates[i].len));
+        ck_assert(base_mutation_decode(&in, &update) &&
+                  base_mutation_next_row(&update.rows, &view_ckey, &view_row));
+        ck_assert(base_slice_equal(view_row, base_buf_view(&row)));
+        free(updates[i].data);
+    }
+    lsm_overlay_release(store);
+}
+END_TEST
+
 int main(void)
 {
     Suite *suite = suite_create("view");
@@ -330,6 +378,7 @@ int main(void)
     tcase_add_checked_fixture(tcase, setup, teardown);
     tcase_set_timeout(tcase, 300);
     tcase_add_test(tcase, views_equal_their_table);
+    tcase_add_test(tcase, an_element_updates_only_itself);
     suite_add_tcase(suite, tcase);
     return ck_main(suite);
 }

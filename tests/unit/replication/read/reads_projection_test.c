@@ -210,7 +210,7 @@ END_TEST
 
 START_TEST(omitted_bytes_end_a_page)
 {
-    const size_t size = BASE_PAGE_OMITTED_BYTES_MAX / 3 + 1;
+    const size_t size = BASE_PAGE_OMITTED_BYTES_MAX / 8; /* a row counts for half of this */
     uint8_t *value = calloc(1, size);
     struct base_buf full, page, row;
     struct base_row_builder b;
@@ -224,7 +224,7 @@ START_TEST(omitted_bytes_end_a_page)
     ck_assert_int_eq(base_row_put_value(&b, 5, base_slice(value, size)), BASE_OK);
     base_row_end(&b);
     ck_assert_int_eq(base_page_put_partition(&full, lib_pkey(0), (struct base_slice){0}), BASE_OK);
-    for (uint32_t k = 0; k < 3; k++)
+    for (uint32_t k = 0; k < 17; k++)
         ck_assert_int_eq(base_page_put_row(&full, lib_ckey(k), base_buf_view(&row)), BASE_OK);
     ck_assert_int_eq(base_page_put_end(&full, &end), BASE_OK);
     ck_assert_int_eq(base_page_open_source(base_buf_view(&full), false, NULL, &source, NULL),
@@ -235,8 +235,8 @@ START_TEST(omitted_bytes_end_a_page)
     ck_assert_int_eq(base_page_finish(&w, NULL, NULL), BASE_OK);
     ck_assert(base_page_check(base_buf_view(&page), false, &end));
     ck_assert(end.more);
-    ck_assert_uint_eq(end.rows, 2);
-    ck_assert_uint_lt(page.len, 200);
+    ck_assert_uint_eq(end.rows, 15);
+    ck_assert_uint_lt(page.len, 1000);
     source->ops->close(source);
     base_buf_fini(&full);
     base_buf_fini(&page);
