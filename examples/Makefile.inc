@@ -3,6 +3,9 @@ EXTRA_DIST += \
 	examples/README.md \
 	examples/chat/README.md \
 	examples/chat/chat.js \
+	examples/mirror/README.md \
+	examples/mirror/feed_mirror.py \
+	examples/mirror/mirror.py \
 	examples/namesakes/README.md \
 	examples/namesakes/namesakes.py \
 	examples/payments/README.md \

@@ -18,6 +18,8 @@ liblsm_la_SOURCES = \
 	lsm/cdc/capture.c \
 	lsm/cdc/capture.h \
 	lsm/cdc/changes.h \
+	lsm/cdc/effect.c \
+	lsm/cdc/effect.h \
 	lsm/cdc/format.c \
 	lsm/cdc/format.h \
 	lsm/cdc/load.c \

@@ -551,6 +551,7 @@ static int start_capture(struct lsm_table *table, struct base_err *err)
     base_buf_init(&c->pending, SIZE_MAX / 2);
     base_buf_init(&c->sealed, SIZE_MAX / 2);
     atomic_store(&c->may_block, changes->blocks_writes && !log->state.is_optional);
+    atomic_store(&c->bounds.is_known, false);
     atomic_store(&c->is_on, true);
     lsmi_unlock_exclusive(store);
     if (store->replayed)

@@ -300,7 +300,7 @@ void lsmi_imports_close(struct lsm_store *store)
 
 /* Loads. */
 
-enum { GUARDS_PER_POLL = 1024 }; /* guards checked between checks for an interrupt */
+enum { ROWS_PER_POLL = 1024 }; /* rows that are read between checks for an interrupt */
 
 struct load_table {
     struct lsm_table *table;      /* holds a reference */
@@ -452,6 +452,54 @@ int lsm_load_write(struct lsm_load *load, const struct lsm_wait *wait, struct ba
     return rc;
 }
 
+/* Writes the changes of a table again, as the effects that its SSTable has on the stored data. */
+static int capture_effects(struct load_table *t, const struct lsm_wait *wait, struct base_err *err)
+{
+    struct base_read all = BASE_READ_INIT;
+    struct lsmi_sst_source scan = {0};
+    struct base_source *rows = &scan.source;
+    struct base_partition partition;
+    struct base_item item;
+    uint64_t count = 0;
+    all.slices = base_slices_all;
+    lsmi_load_changes_free(t->changes);
+    int rc = lsmi_changes_open_load(t->table, lsmi_sst_info(t->sstable)->id, &t->changes, err);
+    if (rc != BASE_OK || !t->changes)
+        return rc;
+    t->changes->rewrite = lsmi_changes_put_effect;
+    t->changes->table = t->table;
+    rc = lsmi_sst_source_init_scan(&scan, t->sstable, &all, err);
+    const bool is_open = rc == BASE_OK;
+    while (rc == BASE_OK && (rc = rows->ops->partition(rows, &partition, err)) == BASE_OK &&
+           partition.pkey.len) {
+        rc = lsmi_load_changes_add_partition(t->changes, &partition, err);
+        do {
+            if (rc == BASE_OK && count++ % ROWS_PER_POLL == 0)
+                rc = lsmi_spill_check_interrupt(wait, err);
+            if (rc == BASE_OK)
+                rc = rows->ops->next(rows, &item, err);
+        } while (rc == BASE_OK && item.kind != BASE_ITEM_END &&
+                 (rc = lsmi_load_changes_add_item(t->changes, &item, err)) == BASE_OK);
+    }
+    if (is_open)
+        rows->ops->close(rows);
+    lsmi_sst_source_fini(&scan);
+    return rc == BASE_OK ? lsmi_load_changes_finish(t->changes, err) : rc;
+}
+
+int lsm_changes_order_load(struct lsm_load *load, int64_t now_us, const struct lsm_wait *wait,
+                           struct base_err *err)
+{
+    int rc = BASE_OK;
+    for (size_t i = 0; rc == BASE_OK && i < load->table_count; i++) {
+        struct load_table *t = &load->tables[i];
+        if (t->changes && t->sstable &&
+            lsmi_changes_note_load(t->table, lsmi_sst_info(t->sstable), now_us))
+            rc = capture_effects(t, wait, err);
+    }
+    return rc;
+}
+
 /* The state of lsm_load_check_guards. */
 struct guard_check {
     struct lsm_table *table;
@@ -503,7 +551,7 @@ static int check_guard(struct guard_check *c, struct base_slice ckey, struct bas
     struct base_row_stats own = BASE_ROW_STATS_INIT;
     int64_t newest = BASE_TS_NONE, newest_live = BASE_TS_NONE;
     c->cmd.slices = (struct base_slices){&range, ckey.len ? 1 : 0};
-    int rc = c->count++ % GUARDS_PER_POLL ? BASE_OK : lsmi_spill_check_interrupt(c->wait, err);
+    int rc = c->count++ % ROWS_PER_POLL ? BASE_OK : lsmi_spill_check_interrupt(c->wait, err);
     if (rc == BASE_OK)
         rc = find_newest_stored(c, true, &newest, err);
     if (rc == BASE_OK && newest != BASE_TS_NONE)

@@ -630,6 +630,15 @@ BASE_MUST int lsmi_changes_prepare_load(struct lsm_table *table, struct lsmi_loa
 void lsmi_changes_end_load(struct lsm_table *table, struct lsmi_load_changes *load,
                            enum lsmi_load_outcome outcome);
 
+/* write.c: the order of changes (lsm/cdc/effect.h). */
+
+/* Records the timestamps of a load's SSTable. Returns whether the table may have newer data. */
+bool lsmi_changes_note_load(struct lsm_table *table, const struct lsm_sstable_info *info,
+                            int64_t now_us);
+/* Appends the effect that one encoded mutation has on the table, or nothing if it has none. */
+BASE_MUST int lsmi_changes_put_effect(struct lsm_table *table, struct base_slice mutation,
+                                      struct base_buf *out, struct base_err *err);
+
 /* flush.c. */
 
 /* The merge of a single memtable, which drops only the data that its own tombstones shadow. */

@@ -7,6 +7,8 @@
  * LSM_DURABLE_SYNCED syncs it after the gate is released. */
 #include "base/log.h"
 #include "base/row/mutation.h"
+#include "base/row/overwrite/overwrite.h"
+#include "base/row/read.h"
 #include "lsm/commitlog/commitlog.h"
 #include "lsm/core/record.h"
 #include "lsm/dead_ranges/cache.h"
@@ -716,4 +718,133 @@ int lsm_sync(struct lsm_store *store, struct base_err *err)
     if (!store->replayed)
         return BASE_OK;
     return lsmi_log_sync(store->log, UINT64_MAX, err);
+}
+
+/* Ordering the changes of a standalone store (lsm/cdc/effect.h). */
+
+/* Makes the bounds cover the data that the table had before its first ordered write. A memtable
+ * does not know its greatest timestamp, so `now_us` stands for it. */
+static void init_bounds(struct lsm_table *table, int64_t now_us)
+{
+    if (BASE_LIKELY(atomic_load(&table->capture.bounds.is_known)))
+        return;
+    struct lsmi_version *version = lsmi_version_acquire(table);
+    for (size_t i = 0; i < version->memtable_count; i++)
+        if (atomic_load(&version->memtables[i]->ts_min) != INT64_MAX)
+            lsmi_bounds_add_range(&table->capture.bounds, INT64_MAX, now_us);
+    for (size_t i = 0; i < version->sstable_count; i++)
+        lsmi_bounds_add_range(&table->capture.bounds, INT64_MAX,
+                              lsmi_sst_info(version->sstables[i])->ts_max);
+    lsmi_version_release(version);
+    atomic_store(&table->capture.bounds.is_known, true);
+}
+
+/* Appends the effect of the encoded mutation `m`, or nothing if it has none. `overlay` holds it
+ * together with the earlier mutations that are not yet in the table. */
+static int put_effect(struct lsm_table *table, struct lsm_overlay *overlay,
+                      const struct base_mutation *m, struct base_slice encoded,
+                      struct base_buf *out, struct base_err *err)
+{
+    struct base_read cmd = BASE_READ_INIT;
+    struct base_source *own, *merged;
+    struct base_arena arena;
+    base_arena_init(&arena);
+    cmd.table_id = m->table_id;
+    cmd.pkey = m->pkey;
+    cmd.now_s = 0; /* so that nothing expires and no tombstone is purged */
+    int rc = base_overwrite_find_slices(m, 1, &arena, &cmd.slices);
+    rc = rc == BASE_OK ? lsm_overlay_read(overlay, &cmd, &own, err)
+                       : base_err_set(err, rc, "capture changes: %s", base_err_describe(rc));
+    if (rc == BASE_OK)
+        rc = lsm_read(table, &cmd, true, &own, own ? 1 : 0, NULL, &merged, err);
+    if (rc == BASE_OK) {
+        rc = lsmi_put_effect(m, encoded, merged, out, err);
+        merged->ops->close(merged);
+    }
+    base_arena_fini(&arena);
+    return rc;
+}
+
+/* Creates an overlay with the mutations of `earlier`. */
+static int open_overlay(struct base_slice earlier, struct lsm_overlay **out, struct base_err *err)
+{
+    struct base_reader in = base_reader(earlier);
+    struct base_mutation m;
+    int rc = (*out = lsm_overlay_new()) ? BASE_OK : base_err_no_memory(err, "capture changes");
+    for (const uint8_t *at = in.p;
+         rc == BASE_OK && base_reader_left(&in) && base_mutation_decode(&in, &m); at = in.p)
+        rc = lsm_overlay_apply(*out, base_slice(at, (size_t)(in.p - at)), err);
+    return rc;
+}
+
+int lsm_changes_order_group(struct lsm_store *store, int64_t now_us, struct base_slice *group,
+                            size_t *mutation_count, struct base_buf *storage, struct base_err *err)
+{
+    struct base_reader in = base_reader(*group);
+    struct lsm_table *table = NULL;
+    struct lsm_overlay *overlay = NULL; /* exists from the first late mutation on */
+    int rc = BASE_OK;
+    while (rc == BASE_OK && base_reader_left(&in)) {
+        const struct base_slice earlier = base_slice(group->data, (size_t)(in.p - group->data));
+        struct base_mutation m;
+        if (!base_mutation_decode(&in, &m) || m.pkey.len <= 8) {
+            rc = base_err_set(err, BASE_E_CORRUPT, "write: a mutation is malformed");
+            break;
+        }
+        const struct base_slice encoded =
+            base_slice(earlier.data + earlier.len, (size_t)(in.p - earlier.data) - earlier.len);
+        if (table && !base_uuid_equal(table->id, m.table_id)) {
+            lsmi_table_release(table);
+            table = NULL;
+        }
+        table = table ? table : lsmi_table_acquire(store, m.table_id);
+        const bool is_captured = table && atomic_load(&table->capture.is_on);
+        if (is_captured)
+            init_bounds(table, now_us);
+        const bool is_late = is_captured && lsmi_bounds_add_mutation(&table->capture.bounds, m);
+        if (is_late && !overlay)
+            rc = base_buf_put_slice(storage, earlier) == BASE_OK
+                     ? open_overlay(earlier, &overlay, err)
+                     : base_err_no_memory(err, "capture changes");
+        if (rc != BASE_OK || !overlay)
+            continue;
+        const size_t len = storage->len;
+        if (is_captured)
+            rc = lsm_overlay_apply(overlay, encoded, err);
+        if (rc == BASE_OK && is_late)
+            rc = put_effect(table, overlay, &m, encoded, storage, err);
+        else if (rc == BASE_OK && base_buf_put_slice(storage, encoded) != BASE_OK)
+            rc = base_err_no_memory(err, "capture changes");
+        *mutation_count -= storage->len == len;
+    }
+    if (table)
+        lsmi_table_release(table);
+    if (overlay) {
+        lsm_overlay_release(overlay);
+        *group = base_buf_view(storage);
+    }
+    return rc;
+}
+
+bool lsmi_changes_note_load(struct lsm_table *table, const struct lsm_sstable_info *info,
+                            int64_t now_us)
+{
+    init_bounds(table, now_us);
+    return lsmi_bounds_add_range(&table->capture.bounds, info->ts_min, info->ts_max);
+}
+
+int lsmi_changes_put_effect(struct lsm_table *table, struct base_slice mutation,
+                            struct base_buf *out, struct base_err *err)
+{
+    struct base_reader in = base_reader(mutation);
+    struct base_mutation m;
+    struct lsm_overlay *overlay;
+    const bool is_decoded = base_mutation_decode(&in, &m);
+    BASE_ASSERT(is_decoded); /* the load has just encoded it */
+    int rc = open_overlay(mutation, &overlay, err);
+    if (rc == BASE_OK)
+        rc = put_effect(table, overlay, &m, mutation, out, err);
+    if (overlay)
+        lsm_overlay_release(overlay);
+    return rc;
 }

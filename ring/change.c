@@ -726,19 +726,20 @@ static int fill_snapshot(struct ringi_transition *step, const struct ring_member
     return update_member_states(next);
 }
 
-/* Returns whether the change, which may be NULL, removes a member that has not handed over its
- * change logs. One that is still joining for the first time does not count, because the previous
- * owners of its ranges have captured its writes. Earlier versions count nothing. */
+/* Returns whether the change, which may be NULL, removes a member whose change logs a feed needs.
+ * One that is still joining for the first time counts only if it has handed them over, because the
+ * previous owners of its ranges have captured its writes. */
 static bool loses_member(const struct ring_state *state, const struct ring_change *c)
 {
-    enum { COUNTING_VERSION = 4 };
+    enum { COUNTS_LOSSES_VERSION = 4, COUNTS_HANDOVERS_VERSION = 5 };
     if (!c || (c->kind != RING_CHANGE_REMOVE && c->kind != RING_CHANGE_REPLACE))
         return false;
     const struct ring_member *m = &state->members[ring_member_find(
         state, c->kind == RING_CHANGE_REPLACE ? c->other : c->host_id)];
-    const bool has_handed_over = c->kind == RING_CHANGE_REMOVE && c->since;
-    return !has_handed_over && !m->gone && (m->state != RING_MEMBER_JOINING || m->excluded) &&
-           ring_cluster_version(state) >= COUNTING_VERSION;
+    if (c->kind == RING_CHANGE_REMOVE && c->since)
+        return ring_cluster_version(state) >= COUNTS_HANDOVERS_VERSION;
+    return !m->gone && (m->state != RING_MEMBER_JOINING || m->excluded) &&
+           ring_cluster_version(state) >= COUNTS_LOSSES_VERSION;
 }
 
 /* Sets *out to the snapshot at `epoch` that results from `step`, with one reference. */
@@ -753,7 +754,8 @@ static int make_snapshot(struct ringi_transition *step, const struct ring_member
         next->epoch = epoch;
         next->cluster_id =
             c && c->kind == RING_CHANGE_FORM ? c->cluster_id : step->before->cluster_id;
-        next->lost_member_count = step->before->lost_member_count + loses_member(step->before, c);
+        next->former_member_count =
+            step->before->former_member_count + loses_member(step->before, c);
         step->next = next;
         step->map = map;
         rc = fill_snapshot(step, new_member, map);

@@ -79,9 +79,10 @@ struct ring_state {
     /* The last epoch at which any read set, write set or target of a move changed. Replicas reject
      * requests planned at an earlier epoch, and the coordinator plans them again. */
     uint64_t fence;
-    /* The number of members that were removed or replaced before they had handed over their
-     * change logs (docs/decisions/0066). It counts from cluster version 4 on. */
-    uint64_t lost_member_count;
+    /* The number of members that have left change logs behind (docs/decisions/0077). It counts
+     * those that were removed or replaced from cluster version 4 on, and those that have handed
+     * over their logs from version 5 on. */
+    uint64_t former_member_count;
     /* The hashes of the last log entries, oldest first; the last one is of entry `epoch`. Nodes
      * compare them to detect logs that have diverged. There are at most RING_HISTORY_MAX, none of
      * them 0. */

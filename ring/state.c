@@ -467,9 +467,9 @@ static int put_history(struct base_buf *out, const struct ring_state *state)
 int ring_state_encode(const struct ring_state *state, struct base_buf *out)
 {
     size_t before = out->len;
-    const uint8_t version = !state->history_is_shared  ? VERSION_WITHOUT_HISTORY
-                            : state->lost_member_count ? VERSION
-                                                       : VERSION_WITHOUT_LOSSES;
+    const uint8_t version = !state->history_is_shared    ? VERSION_WITHOUT_HISTORY
+                            : state->former_member_count ? VERSION
+                                                         : VERSION_WITHOUT_LOSSES;
     int rc = base_buf_put_u8(out, version);
     if (rc == BASE_OK)
         rc = base_buf_put_varint(out, state->epoch);
@@ -490,7 +490,7 @@ int ring_state_encode(const struct ring_state *state, struct base_buf *out)
     if (rc == BASE_OK && state->history_is_shared)
         rc = put_history(out, state);
     if (rc == BASE_OK && version > VERSION_WITHOUT_LOSSES)
-        rc = base_buf_put_varint(out, state->lost_member_count);
+        rc = base_buf_put_varint(out, state->former_member_count);
     if (rc != BASE_OK)
         out->len = before;
     return rc;
@@ -724,8 +724,8 @@ int ring_state_decode(struct base_slice bytes, struct ring_state **out, struct b
     if (rc == BASE_OK && version > VERSION_WITHOUT_HISTORY)
         rc = get_history(&in, state, err);
     if (rc == BASE_OK && version > VERSION_WITHOUT_LOSSES &&
-        (!base_get_varint(&in, &state->lost_member_count) || !state->lost_member_count))
-        rc = base_err_set(err, BASE_E_CORRUPT, "ring: the number of lost members is malformed");
+        (!base_get_varint(&in, &state->former_member_count) || !state->former_member_count))
+        rc = base_err_set(err, BASE_E_CORRUPT, "ring: the number of former members is malformed");
     if (rc != BASE_OK)
         goto out;
     rc = name.len ? base_arena_copy(&state->arena, name, &state->cluster_name) : BASE_OK;

@@ -34,6 +34,7 @@ int base_events_begin(struct base_events *events, struct base_slice mutation, st
         *events = (struct base_events){0};
         return report_corrupt(err);
     }
+    events->ranges = events->rest.ranges;
     events->has_deletion = !base_deletion_is_none(events->rest.deletion);
     return BASE_OK;
 }
@@ -51,11 +52,25 @@ static struct base_event make_deletion(enum base_event_op op, struct base_slice 
     return (struct base_event){.op = op, .ckey = ckey, .end_ckey = end_ckey, .writetime_us = ts};
 }
 
+/* Returns the timestamp of the newest partition or range deletion of the change over a row. */
+static int64_t find_covering_ts(const struct base_events *events, struct base_slice ckey)
+{
+    struct base_reader ranges = events->ranges;
+    struct base_range_deletion range;
+    int64_t ts = events->rest.deletion.ts;
+    while (ckey.data != static_ckey && base_reader_left(&ranges) &&
+           base_mutation_next_range(&ranges, &range))
+        if (range.deletion.ts > ts && base_slice_compare(range.lo, ckey) < 0 &&
+            base_slice_compare(ckey, range.hi) < 0)
+            ts = range.deletion.ts;
+    return ts;
+}
+
 /* Sets *event to the contents of a row, and *deleted_ts to the timestamp of its deletion. Where one
  * of them is absent, its timestamp is BASE_TS_NONE. In a materialized view, the view liveness cell
  * stands for the row marker or, if it is dead, for a deletion. */
-static bool decode_row(struct base_slice ckey, struct base_slice encoded, struct base_event *event,
-                       int64_t *deleted_ts)
+static bool decode_row(struct base_slice ckey, struct base_slice encoded, int64_t covering_ts,
+                       struct base_event *event, int64_t *deleted_ts)
 {
     struct base_row row;
     struct base_cell cell;
@@ -66,8 +81,15 @@ static bool decode_row(struct base_slice ckey, struct base_slice encoded, struct
     if (row.flags & BASE_ROW_LIVENESS_TTL)
         marker = (struct base_cell){
             .flags = BASE_CELL_EXPIRING, .ts = marker.ts, .ttl = row.ttl, .local_s = row.expires_s};
-    *event = (struct base_event){
-        .ckey = ckey, .end_ckey = ckey, .row = row, .writetime_us = marker.ts, .ttl_s = marker.ttl};
+    *event = (struct base_event){.ckey = ckey,
+                                 .end_ckey = ckey,
+                                 .row = row,
+                                 .writetime_us = marker.ts,
+                                 .deleted_ts =
+                                     covering_ts > row.deletion.ts ? covering_ts : row.deletion.ts};
+    if (marker.ts <= event->deleted_ts)
+        marker = (struct base_cell){.ts = BASE_TS_NONE};
+    event->ttl_s = marker.ttl;
     *deleted_ts = row.deletion.ts;
     struct base_cells cells = base_cells_begin(&row);
     while ((more = base_cells_next(&cells, &cell)) > 0) {
@@ -80,7 +102,8 @@ static bool decode_row(struct base_slice ckey, struct base_slice encoded, struct
             marker = cell;
         if (cell.ts > event->writetime_us)
             event->writetime_us = cell.ts;
-        if ((cell.flags & BASE_CELL_EXPIRING) && cell.ttl > event->ttl_s)
+        if ((cell.flags & BASE_CELL_EXPIRING) && cell.ts > event->deleted_ts &&
+            cell.ttl > event->ttl_s)
             event->ttl_s = cell.ttl;
     }
     event->marker = marker;
@@ -93,7 +116,7 @@ static bool split_row(struct base_events *events, struct base_slice ckey, struct
                       struct base_event *event)
 {
     int64_t deleted_ts;
-    if (!decode_row(ckey, row, event, &deleted_ts))
+    if (!decode_row(ckey, row, find_covering_ts(events, ckey), event, &deleted_ts))
         return false;
     if (deleted_ts != BASE_TS_NONE) {
         events->write = *event;

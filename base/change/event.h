@@ -47,6 +47,9 @@ struct base_event {
     struct base_cell marker; /* INSERT: `ts`, and with the flag EXPIRING `ttl` and `local_s` */
     int64_t writetime_us;    /* the greatest timestamp in the event */
     int32_t ttl_s;           /* the greatest TTL in the event, or 0 if nothing expires */
+    /* INSERT and UPDATE: the change deletes the row up to this timestamp, or BASE_TS_NONE. The
+     * cells of `row` that are not newer are no part of the event. */
+    int64_t deleted_ts;
 };
 /* Returns whether the event comes from a mutation, and so has a key and a write time. */
 static inline bool base_event_has_key(const struct base_event *event)
@@ -58,11 +61,19 @@ static inline bool base_event_has_cells(const struct base_event *event)
     return event->op == BASE_EVENT_INSERT || event->op == BASE_EVENT_UPDATE;
 }
 
+/* Returns whether a deletion in the same change hides all that the event writes. Such an event has
+ * a number, but must not be shown. */
+static inline bool base_event_is_hidden(const struct base_event *event)
+{
+    return base_event_has_cells(event) && event->writetime_us <= event->deleted_ts;
+}
+
 /* An iterator over the events of a mutation. Their order is the partition deletion, the range
  * deletions, the static row, and then for each row its deletion and its contents. A zeroed iterator
  * has no events. */
 struct base_events {
     struct base_mutation rest; /* the parts that have not been returned */
+    struct base_reader ranges; /* all range deletions */
     struct base_event write;   /* the contents of the row whose deletion was returned last */
     bool has_deletion, has_write;
     uint64_t count; /* the number of events returned so far */

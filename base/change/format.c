@@ -190,19 +190,23 @@ static void put_bound(struct formatter *f, struct base_slice bound, bool is_star
 
 /* Cells. */
 
-/* The cells that an event has for one column, without those that a DROP of the column hides. */
+/* The cells that an event has for one column, without those that a DROP of the column or a
+ * deletion in the same change hides. */
 struct column_cells {
     const struct base_column *column;
     struct base_cells rest; /* the iterator's position in the row */
-    int64_t dropped_ts;     /* cells up to this timestamp are hidden */
+    int64_t hidden_ts;      /* cells up to this timestamp are hidden */
 };
 
 /* Advances to the column's next cell, and returns false if there is none. */
 static bool next_cell(struct column_cells *cells, struct base_cell *cell)
 {
     while (base_cells_next(&cells->rest, cell) > 0 && cell->column == cells->column->id)
-        if (cell->ts > cells->dropped_ts)
+        if (cell->ts > cells->hidden_ts) {
+            if (cell->flags & BASE_CELL_COMPLEX_DELETION)
+                cells->hidden_ts = cell->ts;
             return true;
+        }
     return false;
 }
 
@@ -219,6 +223,17 @@ static void put_lifetime(struct formatter *f, const struct base_cell *cell)
         put_integer_member(f, "ttl", cell->ttl);
         put_integer_member(f, "expires", cell->local_s);
     }
+}
+
+/* Writes the serialization of a live value, by which a tie is decided, unless the JSON shows it. */
+static void put_bytes(struct formatter *f, const struct base_type *type, struct base_slice value)
+{
+    static const bool is_evident[BASE_TYPE_KINDS] = {
+        [BASE_TYPE_ASCII] = true,   [BASE_TYPE_TEXT] = true,     [BASE_TYPE_BLOB] = true,
+        [BASE_TYPE_TINYINT] = true, [BASE_TYPE_SMALLINT] = true, [BASE_TYPE_INT] = true,
+        [BASE_TYPE_BIGINT] = true,  [BASE_TYPE_COUNTER] = true};
+    if (!is_evident[type->kind])
+        put_hex_member(f, "bytes", value, (struct base_slice){0});
 }
 
 static void put_deletion_ts(struct formatter *f, int64_t ts)
@@ -290,6 +305,8 @@ static void put_element(struct formatter *f, const struct base_type *type,
     put_deletion_ts(f, is_live(cell) ? BASE_TS_NONE : cell->ts);
     if (is_live(cell))
         put_lifetime(f, cell);
+    if (is_live(cell) && type->kind != BASE_TYPE_SET)
+        put_bytes(f, value_type, cell->value);
     put_hex_member(f, "position", cell->path, (struct base_slice){0});
     base_json_close_object(&f->json);
 }
@@ -305,8 +322,8 @@ static void put_elements(struct formatter *f, struct column_cells cells)
     base_json_close_array(&f->json);
 }
 
-/* Writes the value that consists of the live elements later than `deletion_ts`, or null. */
-static void put_collection(struct formatter *f, struct column_cells cells, int64_t deletion_ts)
+/* Writes the value that consists of the live elements, or null. */
+static void put_collection(struct formatter *f, struct column_cells cells)
 {
     struct base_cell_assembler assembler;
     struct base_cell cell;
@@ -314,7 +331,7 @@ static void put_collection(struct formatter *f, struct column_cells cells, int64
     base_buf_reset(&f->value);
     check(f, base_cell_assembler_begin(&assembler, cells.column->type, &f->value, NULL));
     while (f->rc == BASE_OK && next_cell(&cells, &cell))
-        if (cell.ts > deletion_ts)
+        if (!(cell.flags & BASE_CELL_COMPLEX_DELETION))
             check(f, base_cell_assembler_add(&assembler, &cell, NULL));
     if (f->rc == BASE_OK && check(f, base_cell_assembler_end(&assembler, &is_null, NULL)) &&
         !is_null)
@@ -335,7 +352,7 @@ static void put_written_value(struct formatter *f, struct column_cells cells,
 {
     int64_t total;
     if (base_type_is_multicell(cells.column->type)) {
-        put_collection(f, cells, get_column_deletion_ts(first));
+        put_collection(f, cells);
     } else if (!is_live(first)) {
         base_json_null(&f->json);
     } else if (first->flags & BASE_CELL_COUNTER) {
@@ -379,8 +396,10 @@ static void put_detailed_column(struct formatter *f, struct column_cells cells,
     base_json_key(&f->json, "value");
     put_written_value(f, cells, first);
     put_column_state(f, get_column_deletion_ts(first));
-    if (is_live(first) && !first->path.len)
+    if (is_live(first) && !first->path.len) {
         put_lifetime(f, first);
+        put_bytes(f, cells.column->type, first->value);
+    }
     put_parts(f, cells, first);
     base_json_close_object(&f->json);
 }
@@ -403,8 +422,10 @@ static void put_columns(struct formatter *f, put_column_fn *put)
         if (cell.column == previous)
             continue;
         previous = cell.column;
+        const int64_t dropped_ts = get_dropped_ts(f->table, cell.column),
+                      deleted_ts = f->event->deleted_ts;
         const struct column_cells cells = {base_table_column_by_id(f->table, cell.column), before,
-                                           get_dropped_ts(f->table, cell.column)};
+                                           dropped_ts > deleted_ts ? dropped_ts : deleted_ts};
         struct column_cells probe = cells;
         if (cells.column && next_cell(&probe, &first)) {
             base_json_key_slice(&f->json, cells.column->name);

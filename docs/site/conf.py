@@ -23,6 +23,7 @@ PARTS = {
         "examples/reading/README",
         "examples/recommendations/README",
         "examples/search/README",
+        "examples/mirror/README",
         "examples/namesakes/README",
     ],
     "How-to guides": [

@@ -9,6 +9,7 @@
 #include <stdatomic.h>
 
 #include "base/executor.h"
+#include "lsm/cdc/effect.h"
 #include "lsm/cdc/log.h"
 
 enum { LSMI_CHANGE_BUFFER_MAX = 8 << 20 }; /* the greatest buffer_size_max */
@@ -24,8 +25,9 @@ struct lsmi_capture_mark {
 struct lsmi_capture {
     /* The table's own log, or NULL. It changes under io_lock and the exclusive write_gate. */
     struct lsmi_change_log *log;
-    atomic_bool is_on;     /* `log` is set */
-    atomic_bool may_block; /* writes are refused when the space is full */
+    atomic_bool is_on;         /* `log` is set */
+    atomic_bool may_block;     /* writes are refused when the space is full */
+    struct lsmi_bounds bounds; /* only a standalone store maintains them */
     /* Protected by capture_lock: */
     struct base_buf pending; /* encoded changes */
     size_t reserved;         /* bytes of `pending` that the current group needs */

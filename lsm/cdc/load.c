@@ -2,6 +2,7 @@
 #include "lsm/cdc/load.h"
 
 #include "base/row/mutation.h"
+#include "base/type/key.h"
 
 enum { MUTATION_SIZE = 64 << 10, WRITE_SIZE = 1 << 20 };
 
@@ -22,10 +23,11 @@ struct lsmi_load_changes *lsmi_load_changes_new(const struct lsmi_change_log *lo
                                        .truncated_epoch = truncated_epoch,
                                        .size_max = size_max,
                                        .may_discard = may_discard,
-                                       .deletion = BASE_DELETION_NONE};
-    struct base_buf *const buffers[] = {&load->pkey,   &load->static_row,  &load->ranges,
-                                        &load->rows,   &load->range_start, &load->mutation,
-                                        &load->changes};
+                                       .deletion = BASE_DELETION_NONE,
+                                       .open_deletion = BASE_DELETION_NONE};
+    struct base_buf *const buffers[] = {&load->pkey,      &load->static_row,  &load->ranges,
+                                        &load->rows,      &load->range_start, &load->mutation,
+                                        &load->rewritten, &load->changes};
     for (size_t i = 0; i < BASE_COUNT(buffers); i++)
         base_buf_init(buffers[i], UINT32_MAX);
     return load;
@@ -43,6 +45,7 @@ void lsmi_load_changes_free(struct lsmi_load_changes *load)
     base_buf_fini(&load->rows);
     base_buf_fini(&load->range_start);
     base_buf_fini(&load->mutation);
+    base_buf_fini(&load->rewritten);
     base_buf_fini(&load->changes);
     lsmi_change_log_free(load->files);
     free(load);
@@ -75,6 +78,26 @@ static uint8_t *put_list(uint8_t *p, uint64_t count, const struct base_buf *item
     return p + items->len;
 }
 
+static int add_change(struct lsmi_load_changes *load, struct base_slice mutation,
+                      struct base_err *err)
+{
+    if (load->rewrite) {
+        base_buf_reset(&load->rewritten);
+        const int rc = load->rewrite(load->table, mutation, &load->rewritten, err);
+        mutation = base_buf_view(&load->rewritten);
+        if (rc != BASE_OK || !mutation.len)
+            return rc;
+    }
+    const struct lsm_change change = {.kind = LSM_CHANGE_MUTATION,
+                                      .position = 1,
+                                      .truncated_epoch = load->truncated_epoch,
+                                      .bytes = mutation};
+    if (base_buf_reserve(&load->changes, LSMI_CHANGE_OVERHEAD_MAX + mutation.len) != BASE_OK)
+        return base_err_no_memory(err, "capture changes");
+    lsmi_change_put(&load->changes, 0, &change);
+    return load->changes.len < WRITE_SIZE ? BASE_OK : write_changes(load, err);
+}
+
 /* Encodes the collected parts of the partition, if there are any, as one change. */
 static int end_mutation(struct lsmi_load_changes *load, struct base_err *err)
 {
@@ -88,8 +111,7 @@ static int end_mutation(struct lsmi_load_changes *load, struct base_err *err)
                             load->rows.len;
     if (!flags)
         return BASE_OK;
-    if (base_buf_reserve(&load->mutation, size_max) != BASE_OK ||
-        base_buf_reserve(&load->changes, LSMI_CHANGE_OVERHEAD_MAX + size_max) != BASE_OK)
+    if (base_buf_reserve(&load->mutation, size_max) != BASE_OK)
         return base_err_no_memory(err, "capture changes");
     uint8_t *p = load->mutation.data;
     memcpy(p, load->files->table_id.b, sizeof(struct base_uuid));
@@ -101,16 +123,11 @@ static int end_mutation(struct lsmi_load_changes *load, struct base_err *err)
         p = base_put_bytes(p, base_buf_view(&load->static_row));
     p = put_list(p, load->range_count, &load->ranges);
     p = put_list(p, load->row_count, &load->rows);
-    const struct lsm_change change = {
-        .kind = LSM_CHANGE_MUTATION,
-        .position = 1,
-        .truncated_epoch = load->truncated_epoch,
-        .bytes = base_slice(load->mutation.data, (size_t)(p - load->mutation.data))};
-    lsmi_change_put(&load->changes, 0, &change);
     load->deletion = BASE_DELETION_NONE;
     load->static_row.len = load->ranges.len = load->rows.len = 0;
     load->range_count = load->row_count = 0;
-    return load->changes.len < WRITE_SIZE ? BASE_OK : write_changes(load, err);
+    return add_change(load, base_slice(load->mutation.data, (size_t)(p - load->mutation.data)),
+                      err);
 }
 
 int lsmi_load_changes_add_partition(struct lsmi_load_changes *load,
@@ -140,17 +157,29 @@ static bool put_pair(struct base_buf *out, struct base_slice first, struct base_
     return true;
 }
 
-/* Adds the range tombstone that the marker closes, and remembers where the next one starts. */
-static bool add_marker(struct lsmi_load_changes *load, const struct base_item *marker)
+/* Adds the open range tombstone, if there is one, up to `bound`, where its next part starts. */
+static bool add_range(struct lsmi_load_changes *load, struct base_slice bound)
 {
-    if (!base_deletion_is_none(marker->before)) {
-        if (!put_pair(&load->ranges, base_buf_view(&load->range_start), marker->ckey,
-                      marker->before))
+    const struct base_slice start = base_buf_view(&load->range_start);
+    if (!base_deletion_is_none(load->open_deletion) && base_slice_compare(start, bound) < 0) {
+        if (!put_pair(&load->ranges, start, bound, load->open_deletion))
             return false;
         load->range_count++;
     }
     base_buf_reset(&load->range_start);
-    return base_buf_put_slice(&load->range_start, marker->ckey) == BASE_OK;
+    return base_buf_put_slice(&load->range_start, bound) == BASE_OK;
+}
+
+/* Adds the open range tombstone up to and including a row, so that no later change deletes it. */
+static bool add_range_through(struct lsmi_load_changes *load, struct base_slice ckey)
+{
+    struct base_buf *bound = &load->mutation;
+    base_buf_reset(bound);
+    const bool ok = base_buf_put(bound, ckey.data, ckey.len - 1) == BASE_OK &&
+                    base_buf_put_u8(bound, BASE_KEY_AFTER) == BASE_OK &&
+                    add_range(load, base_buf_view(bound));
+    base_buf_reset(bound);
+    return ok;
 }
 
 int lsmi_load_changes_add_item(struct lsmi_load_changes *load, const struct base_item *item,
@@ -160,10 +189,16 @@ int lsmi_load_changes_add_item(struct lsmi_load_changes *load, const struct base
         return BASE_OK;
     const bool is_row = item->kind == BASE_ITEM_ROW;
     if (is_row ? !put_pair(&load->rows, item->ckey, item->row, BASE_DELETION_NONE)
-               : !add_marker(load, item))
+               : !add_range(load, item->ckey))
         return base_err_no_memory(err, "capture changes");
     load->row_count += is_row;
-    return load->ranges.len + load->rows.len < MUTATION_SIZE ? BASE_OK : end_mutation(load, err);
+    if (!is_row)
+        load->open_deletion = item->after;
+    if (load->ranges.len + load->rows.len < MUTATION_SIZE)
+        return BASE_OK;
+    return is_row && !add_range_through(load, item->ckey)
+               ? base_err_no_memory(err, "capture changes")
+               : end_mutation(load, err);
 }
 
 int lsmi_load_changes_finish(struct lsmi_load_changes *load, struct base_err *err)

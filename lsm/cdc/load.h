@@ -16,13 +16,18 @@ struct lsmi_load_changes {
     bool is_orphaned;         /* the log was removed, together with the files */
     uint64_t discarded_bytes; /* of the changes, if is_oversized */
     bool is_recorded;         /* the log's state file may name the files, so they must stay */
+    /* If not NULL, it appends the change that stands for a mutation, or nothing. */
+    int (*rewrite)(struct lsm_table *table, struct base_slice mutation, struct base_buf *out,
+                   struct base_err *err);
+    struct lsm_table *table; /* passed to `rewrite` */
     /* The partition being written, and its parts that are not yet in a mutation: */
     struct base_buf pkey, static_row, ranges, rows;
     struct base_deletion deletion;
     uint64_t range_count, row_count;
-    struct base_buf range_start; /* of the open range tombstone */
-    struct base_buf mutation;    /* scratch space */
-    struct base_buf changes;     /* encoded, but not yet written */
+    struct base_deletion open_deletion;  /* of the open range tombstone, or none */
+    struct base_buf range_start;         /* of its part that is in no mutation yet */
+    struct base_buf mutation, rewritten; /* scratch space */
+    struct base_buf changes;             /* encoded, but not yet written */
 };
 
 /* Starts the changes that the load of the SSTable adds to `log`, whose directory must exist. The
@@ -31,7 +36,8 @@ struct lsmi_load_changes *lsmi_load_changes_new(const struct lsmi_change_log *lo
                                                 uint64_t sstable_id, uint64_t truncated_epoch,
                                                 uint64_t size_max, bool may_discard);
 /* These functions take the SSTable's contents in order. They divide a partition into mutations of
- * about 64 KiB. After lsmi_load_changes_finish, the files are durable. */
+ * about 64 KiB, each of which has the part of a range tombstone that covers its rows. After
+ * lsmi_load_changes_finish, the files are durable. */
 BASE_MUST int lsmi_load_changes_add_partition(struct lsmi_load_changes *load,
                                               const struct base_partition *partition,
                                               struct base_err *err);

@@ -4,8 +4,10 @@
 #include "base/checksum.h"
 
 enum {
-    VERSION = 1,
+    VERSION_WITHOUT_PLACEMENT = 1,
+    VERSION = 2,
     FLAG_HAS_DELIVERED = 1,
+    FLAG_HAS_MOVED = 2,
     CHECKSUM_LEN = 4,
     BYTES_MAX = 256 + 32 * NODEI_CURSOR_LOGS_MAX,
 };
@@ -79,11 +81,12 @@ static uint32_t hash_table_id(struct base_uuid table_id)
 
 static int put_fields(const struct nodei_cursor *c, struct base_uuid table_id, struct base_buf *out)
 {
-    const uint8_t head[] = {VERSION, c->has_delivered ? FLAG_HAS_DELIVERED : 0};
+    const uint8_t head[] = {VERSION, (uint8_t)((c->has_delivered ? FLAG_HAS_DELIVERED : 0) |
+                                               (c->has_moved ? FLAG_HAS_MOVED : 0))};
     const uint64_t numbers[] = {
-        c->first_read_ns,   c->truncated_epoch,   c->schema_epoch,      c->quorum,
-        c->lost_log_count,  c->recovery_position, c->lost_member_count, c->partial_events,
-        c->definition_hash, c->skipped_position,  c->raised_epoch,
+        c->first_read_ns,   c->truncated_epoch,   c->schema_epoch,   c->quorum,
+        c->lost_log_count,  c->recovery_position, c->unlisted_count, c->partial_events,
+        c->definition_hash, c->skipped_position,  c->raised_epoch,   c->placement_hash,
     };
     int rc = base_buf_put(out, head, sizeof head);
     if (rc == BASE_OK)
@@ -151,15 +154,15 @@ static int get_base64(struct base_slice text, struct base_buf *out)
     return count < 6 && !(bits & ((1u << count) - 1)) ? BASE_OK : BASE_E_INVALID;
 }
 
-static int get_fields(struct base_reader *in, struct nodei_cursor *c)
+static int get_fields(struct base_reader *in, uint8_t version, struct nodei_cursor *c)
 {
     uint64_t *const numbers[] = {
-        &c->first_read_ns,   &c->truncated_epoch,   &c->schema_epoch,      &c->quorum,
-        &c->lost_log_count,  &c->recovery_position, &c->lost_member_count, &c->partial_events,
-        &c->definition_hash, &c->skipped_position,  &c->raised_epoch,
+        &c->first_read_ns,   &c->truncated_epoch,   &c->schema_epoch,   &c->quorum,
+        &c->lost_log_count,  &c->recovery_position, &c->unlisted_count, &c->partial_events,
+        &c->definition_hash, &c->skipped_position,  &c->raised_epoch,   &c->placement_hash,
     };
     struct base_slice id = {0};
-    for (size_t i = 0; i < BASE_COUNT(numbers); i++)
+    for (size_t i = 0; i < BASE_COUNT(numbers) - (version == VERSION_WITHOUT_PLACEMENT); i++)
         if (!base_get_varint(in, numbers[i]))
             return BASE_E_INVALID;
     if (c->lost_log_count > UINT32_MAX || (c->first_read_ns && !c->quorum) ||
@@ -192,11 +195,11 @@ static int get_cursor(struct base_slice bytes, struct base_uuid table_id, struct
     if (base_get_le32(bytes.data + bytes.len) != (uint32_t)base_checksum(bytes.data, bytes.len) ||
         !base_get_u8(&in, &version))
         return BASE_E_INVALID;
-    if (version != VERSION) {
+    if (version != VERSION && version != VERSION_WITHOUT_PLACEMENT) {
         *problem = "is from a later release; upgrade this program";
         return BASE_E_INVALID;
     }
-    if (!base_get_u8(&in, &flags) || flags > FLAG_HAS_DELIVERED ||
+    if (!base_get_u8(&in, &flags) || flags > (FLAG_HAS_DELIVERED | FLAG_HAS_MOVED) ||
         !base_get_u32le(&in, &table_hash))
         return BASE_E_INVALID;
     if (table_hash != hash_table_id(table_id)) {
@@ -205,7 +208,8 @@ static int get_cursor(struct base_slice bytes, struct base_uuid table_id, struct
         return BASE_E_INVALID;
     }
     c->has_delivered = flags & FLAG_HAS_DELIVERED;
-    return get_fields(&in, c);
+    c->has_moved = flags & FLAG_HAS_MOVED;
+    return get_fields(&in, version, c);
 }
 
 int nodei_cursor_decode(struct base_slice text, struct base_uuid table_id, struct nodei_cursor *out,

@@ -26,10 +26,16 @@ struct nodei_cursor {
      * which up to `lost_log_count` no longer exist. */
     uint64_t quorum, lost_log_count;
     /* If not 0: once all logs have been read up to here, or to their ends, no unread write is from
-     * before the last loss or the last rise of the quorum, and both fields above are reset. */
+     * before the last loss, move or rise of the quorum, and both fields above are reset. */
     uint64_t recovery_position;
-    uint64_t lost_member_count; /* the cluster's count when losses were last added */
-    uint64_t raised_epoch;      /* the greatest of any log that `quorum` has accounted for */
+    /* The cluster's count of former members minus the adopted logs, modulo 2^64, when losses were
+     * last added. */
+    uint64_t unlisted_count;
+    uint64_t raised_epoch; /* the greatest of any log that `quorum` has accounted for */
+    /* A 32-bit hash of the members and their ranges at the last pass. With `has_moved`, an unread
+     * write may be from before they last changed. It is reset together with `quorum`. */
+    uint64_t placement_hash;
+    bool has_moved;
     /* The change of which only `partial_events` events have been delivered, unless that is 0. */
     struct base_uuid partial_id;
     uint64_t partial_events;

@@ -163,7 +163,7 @@ int node_events_next(struct node_events *feed, const struct base_event **event,
         }
         if (rc != BASE_OK)
             return rc;
-        if (feed->event.number >= feed->skip_count) {
+        if (feed->event.number >= feed->skip_count && !base_event_is_hidden(&feed->event)) {
             *event = &feed->event;
             return BASE_OK;
         }

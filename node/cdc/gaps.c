@@ -3,9 +3,12 @@
  * A write that was acknowledged at QUORUM is in at least cursor->quorum logs. It is lost to the
  * consumer only if all of them have disappeared before the consumer has read it. A disappearance
  * shows in four ways: a log of the cursor is not listed, a log ends before the cursor's position,
- * the cluster's count of lost members has grown, or a new log begins after the consumer's first
- * pass. The last two also cover logs that the cursor has never seen. */
+ * the cluster's count of former members has grown by more than the adopted logs, or a new log
+ * begins after the consumer's first pass. The last two also cover logs that the cursor has never
+ * seen. */
 #include "node/cdc/gaps.h"
+
+#include "base/checksum.h"
 
 static uint64_t get_greater(uint64_t a, uint64_t b)
 {
@@ -36,22 +39,48 @@ static bool is_rewound(const struct nodei_cursor_log *entry, const struct repl_l
     return !log->is_adopted && log->end < entry->position;
 }
 
+/* Returns how many former members have no log that the pass can read, modulo 2^64. A log counts
+ * as adopted once its first owner has left, and need not be readable if `cursor` has finished it. */
+static uint64_t count_unlisted(const struct nodei_cursor *cursor, const struct nodei_survey *survey)
+{
+    uint64_t count = survey->cluster.former_member_count;
+    for (size_t i = 0, end; i < survey->log_count; i = end) {
+        const struct nodei_survey_log *log = &survey->logs[i];
+        const struct nodei_cursor_log *entry =
+            nodei_cursor_find(cursor, nodei_cursor_get_key(log->info.id));
+        bool is_adopted = log->info.is_adopted;
+        for (end = i + 1; end < survey->log_count && nodei_survey_is_copy(survey, end); end++)
+            is_adopted &= survey->logs[end].info.is_adopted;
+        count -= is_adopted &&
+                 (survey->members[log->member].rc == BASE_OK || (entry && entry->is_finished));
+    }
+    return count;
+}
+
+/* Converts a difference modulo 2^64 to a count. */
+static uint64_t clamp_difference(uint64_t difference)
+{
+    return difference > INT64_MAX ? 0 : difference < UINT32_MAX ? difference : UINT32_MAX;
+}
+
 struct losses {
     uint64_t missing_logs; /* unfinished logs of the cursor that were not listed */
     uint64_t rewound_logs;
     uint64_t late_logs; /* unknown to the cursor, and with a floor after its first pass */
-    uint64_t members;   /* lost since the cursor last counted them */
+    uint64_t members;   /* more former members than before have no readable log */
 };
 
 static struct losses count_losses(const struct nodei_cursor *cursor,
                                   const struct nodei_survey *survey)
 {
     struct losses losses = {0};
+    uint64_t unlisted = count_unlisted(cursor, survey);
     size_t at = 0;
     for (size_t i = 0; i < cursor->log_count; i++) {
         const struct nodei_cursor_log *entry = &cursor->logs[i];
         const struct repl_log_info *log = find_listed(survey, &at, entry->key);
         losses.missing_logs += !log && !entry->is_finished;
+        unlisted -= !log && entry->is_finished;
         losses.rewound_logs += log && is_rewound(entry, log);
     }
     for (size_t i = 0; i < survey->log_count; i++) {
@@ -60,9 +89,7 @@ static struct losses count_losses(const struct nodei_cursor *cursor,
                             log->floor > cursor->first_read_ns &&
                             !nodei_cursor_find(cursor, nodei_cursor_get_key(log->id));
     }
-    if (survey->cluster.lost_member_count > cursor->lost_member_count)
-        losses.members = survey->cluster.lost_member_count - cursor->lost_member_count;
-    losses.members = losses.members < UINT32_MAX ? losses.members : UINT32_MAX;
+    losses.members = clamp_difference(unlisted - cursor->unlisted_count);
     return losses;
 }
 
@@ -75,8 +102,11 @@ int nodei_gaps_check_reachable(const struct nodei_cursor *cursor, const struct n
     const struct losses losses = count_losses(cursor, survey);
     const uint64_t unexplained =
         get_greater(losses.missing_logs, survey->unreachable_count) - survey->unreachable_count;
-    const uint64_t unreadable = cursor->lost_log_count + get_greater(unexplained, losses.members) +
-                                nodei_survey_count_unreachable_replicas(survey);
+    /* Any members may have shared a range before a move. */
+    const uint64_t replicas = cursor->has_moved ? survey->unreachable_count
+                                                : nodei_survey_count_unreachable_replicas(survey);
+    const uint64_t unreadable =
+        cursor->lost_log_count + get_greater(unexplained, losses.members) + replicas;
     return unreadable < cursor->quorum
                ? BASE_OK
                : nodei_survey_report_unreachable(survey, "too many nodes are unreachable", err);
@@ -107,22 +137,24 @@ static int record_losses(struct nodei_cursor *cursor, const struct nodei_survey 
         return nodei_gaps_report(
             "a node has trimmed, discarded or lost them, or ran with cdc_enabled set to false",
             err);
-    const uint64_t gone =
-        get_greater(is_complete ? losses.missing_logs : 0, losses.members + losses.late_logs);
+    const uint64_t gone = is_complete
+                              ? get_greater(losses.missing_logs, losses.members + losses.late_logs)
+                              : losses.late_logs;
     if (cursor->lost_log_count + losses.rewound_logs + gone >= cursor->quorum)
         return nodei_gaps_report(
             losses.rewound_logs ? "a change log was restored from an older copy"
             : losses.members
-                ? "nodes were removed or replaced together with their change logs"
+                ? "nodes were removed or replaced together with their change logs, or the logs of "
+                  "decommissioned nodes were lost"
                 : "change logs are missing, as happens when cdc is turned off, a node loses its "
                   "files, or a data directory that uses cdc_raw_directory is moved",
             err);
-    const uint64_t added = losses.rewound_logs + (is_complete ? gone : losses.late_logs);
+    const uint64_t added = losses.rewound_logs + gone;
     cursor->lost_log_count += added;
     if (added)
         cursor->recovery_position = 0;
     if (is_complete)
-        cursor->lost_member_count = survey->cluster.lost_member_count;
+        cursor->unlisted_count = count_unlisted(cursor, survey);
     size_t at = 0, kept = 0;
     for (size_t i = 0; i < cursor->log_count; i++) {
         struct nodei_cursor_log entry = cursor->logs[i];
@@ -173,15 +205,32 @@ static void lower_quorum(struct nodei_cursor *cursor, const struct nodei_survey 
     }
 }
 
+static void note_placement(struct nodei_cursor *cursor, const struct nodei_survey *survey)
+{
+    const uint64_t hash =
+        (uint32_t)base_checksum(survey->description.data, survey->description.len);
+    if (hash != cursor->placement_hash) {
+        cursor->placement_hash = hash;
+        cursor->has_moved = true;
+        cursor->recovery_position = 0;
+    }
+}
+
 int nodei_gaps_start(struct nodei_cursor *cursor, const struct nodei_survey *survey,
                      bool skips_history, uint64_t now_ns, struct base_err *err)
 {
     nodei_cursor_fini(cursor);
     cursor->quorum = survey->quorum;
-    cursor->lost_member_count = survey->cluster.lost_member_count;
-    if (skips_history)
+    cursor->unlisted_count = count_unlisted(cursor, survey);
+    note_placement(cursor, survey);
+    if (skips_history) {
         cursor->raised_epoch = get_raised_epoch(survey);
+        cursor->has_moved = false;
+    }
     lower_quorum(cursor, survey);
+    /* Earlier losses are no gap, but the writes that they affect are in fewer logs. */
+    const uint64_t lost = skips_history ? 0 : clamp_difference(cursor->unlisted_count);
+    cursor->lost_log_count = lost < cursor->quorum ? lost : cursor->quorum - 1;
     int rc = nodei_gaps_check_reachable(cursor, survey, err);
     if (rc == BASE_OK)
         rc = add_new_logs(cursor, survey, err);
@@ -195,6 +244,7 @@ int nodei_gaps_reconcile(struct nodei_cursor *cursor, const struct nodei_survey 
 {
     if (!cursor->first_read_ns)
         return nodei_gaps_start(cursor, survey, false, now_ns, err);
+    note_placement(cursor, survey);
     lower_quorum(cursor, survey);
     int rc = check_floors(cursor, survey, err);
     if (rc == BASE_OK)
@@ -206,7 +256,8 @@ int nodei_gaps_reconcile(struct nodei_cursor *cursor, const struct nodei_survey 
 
 void nodei_gaps_note_progress(struct nodei_cursor *cursor, const struct nodei_survey *survey)
 {
-    if (survey->unreachable_count || (!cursor->lost_log_count && cursor->quorum == survey->quorum))
+    if (survey->unreachable_count ||
+        (!cursor->lost_log_count && !cursor->has_moved && cursor->quorum == survey->quorum))
         return;
     if (!cursor->recovery_position)
         for (size_t i = 0; i < survey->log_count; i++)
@@ -220,5 +271,6 @@ void nodei_gaps_note_progress(struct nodei_cursor *cursor, const struct nodei_su
             return;
     }
     cursor->quorum = survey->quorum;
+    cursor->has_moved = false;
     cursor->lost_log_count = cursor->recovery_position = 0;
 }

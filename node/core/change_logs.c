@@ -1,4 +1,4 @@
-/* Connects the node's options and schema to the store's change logs (node/core/change_logs.h). */
+/* Connects the node's options to the store's change logs (node/core/change_logs.h). */
 #include "node/core/change_logs.h"
 
 #include <stdio.h>
@@ -7,8 +7,6 @@
 
 #include "base/checksum.h"
 #include "base/fs.h"
-#include "base/type/type.h"
-#include "cql/cql.h"
 #include "lsm/cdc/changes.h"
 #include "node/core/core.h"
 #include "node/os/os.h"
@@ -90,75 +88,4 @@ int nodei_change_logs_configure(struct node *node, struct base_err *err)
     choose_directory(node, path, sizeof path);
     const int rc = node->backups ? check_marker(node, err) : BASE_OK; /* only an owner has them */
     return rc == BASE_OK ? lsm_changes_configure(node->store, &options, err) : rc;
-}
-
-static bool contains_type(const struct base_type *type, struct base_slice name)
-{
-    bool found = type->kind == BASE_TYPE_UDT && base_slice_equal(type->name, name);
-    for (uint32_t i = 0; !found && i < type->param_count; i++)
-        found = contains_type(type->params[i], name);
-    return found;
-}
-
-static bool uses_type(const struct base_table *table, const struct base_user_type *type)
-{
-    for (size_t i = 0; i < table->column_count; i++)
-        if (contains_type(table->columns[i].type, type->name))
-            return true;
-    return false;
-}
-
-/* Appends the statements that create the table's types, the table and its indexes. */
-static int describe_table(const struct base_keyspace *keyspace, const struct base_table *table,
-                          struct base_buf *out)
-{
-    int rc = BASE_OK;
-    for (size_t i = 0; rc == BASE_OK && i < keyspace->type_count; i++)
-        if (uses_type(table, &keyspace->types[i]) &&
-            (rc = cql_describe_type(&keyspace->types[i], out)) == BASE_OK)
-            rc = base_buf_put_str(out, "\n\n");
-    if (rc == BASE_OK)
-        rc = cql_describe_table(table, out);
-    for (size_t i = 0; rc == BASE_OK && i < table->index_count; i++)
-        if ((rc = base_buf_put_str(out, "\n\n")) == BASE_OK)
-            rc = cql_describe_index(table, &table->indexes[i], out);
-    return rc;
-}
-
-/* Returns a majority of the sum of the keyspace's replication factors, which CQL has validated. */
-static uint64_t compute_quorum(const struct base_keyspace *keyspace)
-{
-    uint64_t total = 0;
-    for (size_t i = 0; i < keyspace->replication.count; i++) {
-        const struct base_slice text = keyspace->replication.items[i].value;
-        uint64_t factor = 0;
-        for (size_t k = 0; k < text.len && text.data[k] >= '0' && text.data[k] <= '9'; k++)
-            factor = factor * 10 + (uint64_t)(text.data[k] - '0');
-        total += factor;
-    }
-    return total / 2 + 1;
-}
-
-int nodei_change_logs_note_schema(struct node *node, const struct base_schema *schema,
-                                  struct base_err *err)
-{
-    struct base_buf text;
-    int rc = BASE_OK;
-    base_buf_init(&text, SIZE_MAX / 2);
-    for (size_t i = 0; rc == BASE_OK && i < schema->table_count; i++) {
-        const struct base_table *table = schema->tables_by_id[i];
-        struct lsm_table *stored =
-            table->options.cdc ? lsm_table_find(node->store, table->id) : NULL;
-        if (!stored)
-            continue;
-        base_buf_reset(&text);
-        const struct base_keyspace *keyspace = base_schema_keyspace(schema, table->keyspace);
-        rc = describe_table(keyspace, table, &text);
-        const struct lsm_changes_schema state = {schema->epoch, table->truncated_epoch,
-                                                 base_buf_view(&text), compute_quorum(keyspace)};
-        rc = rc == BASE_OK ? lsm_changes_note_schema(stored, &state, err)
-                           : base_err_no_memory(err, "capture a schema change");
-    }
-    base_buf_fini(&text);
-    return rc;
 }

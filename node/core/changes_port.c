@@ -1,6 +1,9 @@
-/* Maps the requests for change logs to the functions of lsm/cdc/changes.h. */
+/* Maps the requests for change logs, and schema changes, to the functions of lsm/cdc/changes.h. */
 #include "node/core/changes_port.h"
 
+#include "base/schema/schema.h"
+#include "base/type/type.h"
+#include "cql/cql.h"
 #include "lsm/cdc/changes.h"
 #include "replication/cdc/messages.h"
 
@@ -130,4 +133,76 @@ int nodei_changes_execute(struct lsm_store *store, struct base_slice request, st
         return base_err_set(err, BASE_E_CORRUPT, "the change log request is malformed");
     const int rc = execute(store, &decoded, out, &cause);
     return rc == BASE_OK ? rc : base_err_set(err, rc, "%s", base_err_message(&cause, rc));
+}
+
+/* Schema changes. */
+
+static bool contains_type(const struct base_type *type, struct base_slice name)
+{
+    bool found = type->kind == BASE_TYPE_UDT && base_slice_equal(type->name, name);
+    for (uint32_t i = 0; !found && i < type->param_count; i++)
+        found = contains_type(type->params[i], name);
+    return found;
+}
+
+static bool uses_type(const struct base_table *table, const struct base_user_type *type)
+{
+    for (size_t i = 0; i < table->column_count; i++)
+        if (contains_type(table->columns[i].type, type->name))
+            return true;
+    return false;
+}
+
+/* Appends the statements that create the table's types, the table and its indexes. */
+static int describe_table(const struct base_keyspace *keyspace, const struct base_table *table,
+                          struct base_buf *out)
+{
+    int rc = BASE_OK;
+    for (size_t i = 0; rc == BASE_OK && i < keyspace->type_count; i++)
+        if (uses_type(table, &keyspace->types[i]) &&
+            (rc = cql_describe_type(&keyspace->types[i], out)) == BASE_OK)
+            rc = base_buf_put_str(out, "\n\n");
+    if (rc == BASE_OK)
+        rc = cql_describe_table(table, out);
+    for (size_t i = 0; rc == BASE_OK && i < table->index_count; i++)
+        if ((rc = base_buf_put_str(out, "\n\n")) == BASE_OK)
+            rc = cql_describe_index(table, &table->indexes[i], out);
+    return rc;
+}
+
+/* Returns a majority of the sum of the keyspace's replication factors, which CQL has validated. */
+static uint64_t compute_quorum(const struct base_keyspace *keyspace)
+{
+    uint64_t total = 0;
+    for (size_t i = 0; i < keyspace->replication.count; i++) {
+        const struct base_slice text = keyspace->replication.items[i].value;
+        uint64_t factor = 0;
+        for (size_t k = 0; k < text.len && text.data[k] >= '0' && text.data[k] <= '9'; k++)
+            factor = factor * 10 + (uint64_t)(text.data[k] - '0');
+        total += factor;
+    }
+    return total / 2 + 1;
+}
+
+int nodei_changes_note_schema(struct lsm_store *store, const struct base_schema *schema,
+                              struct base_err *err)
+{
+    struct base_buf text;
+    int rc = BASE_OK;
+    base_buf_init(&text, SIZE_MAX / 2);
+    for (size_t i = 0; rc == BASE_OK && i < schema->table_count; i++) {
+        const struct base_table *table = schema->tables_by_id[i];
+        struct lsm_table *stored = table->options.cdc ? lsm_table_find(store, table->id) : NULL;
+        if (!stored)
+            continue;
+        base_buf_reset(&text);
+        const struct base_keyspace *keyspace = base_schema_keyspace(schema, table->keyspace);
+        rc = describe_table(keyspace, table, &text);
+        const struct lsm_changes_schema state = {schema->epoch, table->truncated_epoch,
+                                                 base_buf_view(&text), compute_quorum(keyspace)};
+        rc = rc == BASE_OK ? lsm_changes_note_schema(stored, &state, err)
+                           : base_err_no_memory(err, "capture a schema change");
+    }
+    base_buf_fini(&text);
+    return rc;
 }

@@ -5,6 +5,7 @@
 
 #include "base/bytes.h"
 
+struct base_schema;
 struct lsm_store;
 
 /* Validates and executes a request, and appends its response to `out`. A MEMBERS request describes
@@ -12,5 +13,9 @@ struct lsm_store;
  * malformed request. Thread-safe, and may block on the disk. */
 BASE_MUST int nodei_changes_execute(struct lsm_store *store, struct base_slice request,
                                     struct base_buf *out, struct base_err *err);
+/* Captures the truncations and the new definitions of the tables in `schema`. Call it when the
+ * store has applied the schema, before it is published. Fails only with NOMEM. */
+BASE_MUST int nodei_changes_note_schema(struct lsm_store *store, const struct base_schema *schema,
+                                        struct base_err *err);
 
 #endif

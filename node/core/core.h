@@ -194,6 +194,7 @@ struct node {
     int shared_state_fd;
     /* `schema` has a transactional table; if not, lookups are skipped */
     _Atomic bool transactional;
+    _Atomic bool has_feeds; /* likewise for a table with cdc = true */
     struct node_session *sessions;
     struct nodei_guardrails guardrails;
 

@@ -53,6 +53,7 @@
 #include "node/client.h"
 #include "node/core/backups.h"
 #include "node/core/change_logs.h"
+#include "node/core/changes_port.h"
 #include "node/core/core.h"
 #include "node/core/progress.h"
 #include "replication/replication.h"
@@ -95,9 +96,12 @@ static struct base_schema *swap_schema(struct node *node, struct base_schema *sc
     struct base_schema *before = node->schema;
     node->schema = schema;
     atomic_store(&node->view_count, schema->view_count); /* set first: visible with the new epoch */
-    bool transactional = false;
-    for (size_t i = 0; i < schema->table_count; i++)
+    bool transactional = false, has_feeds = false;
+    for (size_t i = 0; i < schema->table_count; i++) {
         transactional = transactional || schema->tables_by_id[i]->options.transactional;
+        has_feeds = has_feeds || schema->tables_by_id[i]->options.cdc;
+    }
+    atomic_store(&node->has_feeds, has_feeds);
     atomic_store(&node->transactional, transactional);
     atomic_store(&node->schema_epoch, schema->epoch);
     return before;
@@ -449,7 +453,7 @@ int nodei_schema_recover(struct node *node, struct base_err *err)
     if (rc != BASE_OK && !node->has_stale_rows)
         return rc;
     base_err_clear(err);
-    rc = nodei_change_logs_note_schema(node, node->schema, err);
+    rc = nodei_changes_note_schema(node->store, node->schema, err);
     if (rc == BASE_OK)
         rc = recover_truncations(node, err);
     if (rc == BASE_OK && !node->is_secondary)
@@ -627,7 +631,7 @@ static int record_and_apply(struct node *node, const struct base_change *change,
     }
     rc = apply_to_store(node, change, before, after, err);
     if (rc == BASE_OK)
-        rc = nodei_change_logs_note_schema(node, after, err);
+        rc = nodei_changes_note_schema(node->store, after, err);
     /* Only a cluster member passes a ring. It retries the change, so nothing is published yet. */
     if (rc != BASE_OK && ring.len) {
         base_schema_release(before);
@@ -714,7 +718,7 @@ static int apply_checkpoint_to_store(struct node *node, const struct base_schema
     for (size_t i = 0; rc == BASE_OK && i < after->table_count; i++)
         if (!is_missing_from(before, after->tables_by_id[i]))
             rc = alter_in_store(node, after->tables_by_id[i], err);
-    return rc == BASE_OK ? nodei_change_logs_note_schema(node, after, err) : rc;
+    return rc == BASE_OK ? nodei_changes_note_schema(node->store, after, err) : rc;
 }
 
 /* Installs a checkpoint: replaces the catalog's log with `after` and `ring`, updates the store's

@@ -16,7 +16,9 @@
  *     atomically. Counter updates also lock their partitions. Multiple locks are taken in ascending
  *     order, and their holder takes no further ones.
  *  4. Timestamps of conditional writes and transactions are assigned under those locks.
- *  5. Schema changes are serialized. After an error from the metadata log, nothing has changed. */
+ *  5. Every write to a table with a change feed holds the locks of its partitions, so that it is
+ *     compared with all writes that precede it in the feed (lsm_changes_order_group).
+ *  6. Schema changes are serialized. After an error from the metadata log, nothing has changed. */
 #include "base/checksum.h"
 
 #include <unistd.h>
@@ -28,6 +30,7 @@
 #include "base/row/transaction.h"
 #include "base/schema/guardrails.h"
 #include "base/schema/schema.h"
+#include "lsm/cdc/changes.h"
 #include "lsm/lsm.h"
 #include "node/client.h"
 #include "node/core/changes_port.h"
@@ -87,19 +90,25 @@ static void unlock_partitions(struct node_session *session, uint64_t locks)
         session->has_locks = false;
 }
 
-/* Returns the locks of the partitions of transactional tables that `spec` writes. */
-static uint64_t get_transactional_locks(const struct node_session *session,
-                                        const struct base_write *spec)
+/* Returns the locks of the partitions that `spec` writes in transactional tables and in tables with
+ * a change feed. Sets *is_transactional to whether it writes one of the former. */
+static uint64_t get_write_locks(const struct node_session *session, const struct base_write *spec,
+                                bool *is_transactional)
 {
     struct base_reader in = base_reader(spec->mutations);
     struct base_mutation m;
     uint64_t locks = 0;
-    if (BASE_LIKELY(!atomic_load_explicit(&session->node->transactional, memory_order_relaxed)))
+    *is_transactional = false;
+    if (BASE_LIKELY(!atomic_load_explicit(&session->node->transactional, memory_order_relaxed) &&
+                    !atomic_load_explicit(&session->node->has_feeds, memory_order_relaxed)))
         return 0;
     struct base_schema *schema = node_schema(session->node);
     for (size_t i = 0; i < spec->mutation_count && base_mutation_decode(&in, &m); i++) {
         const struct base_table *table = base_schema_table_by_id(schema, m.table_id);
-        locks |= table && table->options.transactional ? get_lock_mask(m.pkey) : 0;
+        if (table && (table->options.transactional || table->options.cdc)) {
+            locks |= get_lock_mask(m.pkey);
+            *is_transactional |= table->options.transactional;
+        }
     }
     base_schema_release(schema);
     return locks;
@@ -108,6 +117,7 @@ static uint64_t get_transactional_locks(const struct node_session *session,
 /* Writes. Each layer calls the next:
  *  - write_with_retry() repeats an attempt that a concurrent TRUNCATE has invalidated.
  *  - write_once() makes one attempt as a counter, conditional or plain write.
+ *  - write_in_order() adapts the mutations of tables with a change feed.
  *  - write_group() passes the resulting mutations to the store. */
 
 /* Implements nodei_backend.check_table. Returns NOTFOUND if `table` no longer exists, and sets
@@ -169,6 +179,28 @@ int nodei_store_write(struct node_session *session, struct base_slice mutations,
     return write_group(session, &spec, durable, true, err);
 }
 
+/* Writes a group under the locks of its partitions (invariant 5). */
+static int write_in_order(struct node_session *session, struct base_write spec, bool durable,
+                          struct base_err *err)
+{
+    struct node *node = session->node;
+    struct base_buf ordered;
+    if (!atomic_load_explicit(&node->has_feeds, memory_order_relaxed))
+        return write_group(session, &spec, durable, false, err);
+    const int64_t now_us = node_timestamp(node);
+    int rc = nodei_store_enter(session, err);
+    if (rc != BASE_OK)
+        return rc;
+    base_buf_init(&ordered, SIZE_MAX / 2);
+    rc = lsm_changes_order_group(node->store, now_us, &spec.mutations, &spec.mutation_count,
+                                 &ordered, err);
+    nodei_leave_store(session);
+    if (rc == BASE_OK && spec.mutation_count)
+        rc = write_group(session, &spec, durable, false, err);
+    base_buf_fini(&ordered);
+    return rc;
+}
+
 /* Writes t->mutations with the timestamps of their commit (invariant 4). */
 static int commit(struct node_session *session, const struct base_transaction *t, bool durable,
                   struct base_err *err)
@@ -179,7 +211,7 @@ static int commit(struct node_session *session, const struct base_transaction *t
     int rc = nodei_stamp_commit(session, t, &stamped, &spec.mutation_count, err);
     spec.mutations = base_buf_view(&stamped);
     if (rc == BASE_OK)
-        rc = write_group(session, &spec, durable, false, err);
+        rc = write_in_order(session, spec, durable, err);
     base_buf_fini(&stamped);
     return rc;
 }
@@ -387,7 +419,7 @@ static int write_counters(struct node_session *session, const struct base_write 
     const struct base_write results = {.mutations = base_buf_view(&c.group),
                                        .mutation_count = spec->mutation_count};
     if (rc == BASE_OK)
-        rc = write_group(session, &results, durable, false, err);
+        rc = write_in_order(session, results, durable, err);
     unlock_partitions(session, locks);
     if (c.results)
         lsm_overlay_release(c.results);
@@ -422,14 +454,16 @@ static int write_once(struct node_session *session, const struct base_table *tab
         return write_counters(session, spec, durable, err);
     if (spec->condition.len)
         return write_conditionally(session, table, spec, current, err);
-    uint64_t locks = get_transactional_locks(session, spec);
+    bool is_transactional;
+    uint64_t locks = get_write_locks(session, spec, &is_transactional);
     if (BASE_LIKELY(!locks))
         return write_group(session, spec, durable, false, err);
     const struct base_transaction t = {.mutations = spec->mutations,
                                        .mutation_count = spec->mutation_count};
     locks = lock_partitions(session, locks);
-    const int rc = spec->keeps_timestamps ? write_group(session, spec, durable, false, err)
-                                          : commit(session, &t, durable, err);
+    const int rc = is_transactional && !spec->keeps_timestamps
+                       ? commit(session, &t, durable, err)
+                       : write_in_order(session, *spec, durable, err);
     unlock_partitions(session, locks);
     return rc;
 }
@@ -491,7 +525,7 @@ static int commit_load(struct node *node, struct lsm_load *load, const struct ls
 }
 
 /* Implements nodei_backend.commit_spill. Other writers wait only for the manifest edit, except that
- * conditional writes also wait while guards are checked. */
+ * those that lock partitions also wait while guards are checked and changes are ordered. */
 static int commit_spill(struct node_session *session, struct lsm_spill *spill, struct base_err *err)
 {
     struct node *node = session->node;
@@ -507,9 +541,11 @@ static int commit_spill(struct node_session *session, struct lsm_spill *spill, s
     if (rc == BASE_OK)
         rc = lsm_load_write(load, &wait, err);
     if (rc == BASE_OK) {
-        const uint64_t locks =
-            lock_partitions(session, nodei_spill_has_guards(spill) ? UINT64_MAX : 0);
+        const bool needs_locks = nodei_spill_has_guards(spill) || atomic_load(&node->has_feeds);
+        const uint64_t locks = lock_partitions(session, needs_locks ? UINT64_MAX : 0);
         rc = lsm_load_check_guards(load, node_now_s(node), &wait, err);
+        if (rc == BASE_OK)
+            rc = lsm_changes_order_load(load, node_timestamp(node), &wait, err);
         if (rc == BASE_OK)
             rc = commit_load(node, load, spill, err);
         unlock_partitions(session, locks);

@@ -139,7 +139,7 @@ static int send_call(struct repl *repl, struct repl_log_call *call,
 
 static int put_members(const struct ring_state *ring, struct base_buf *out)
 {
-    const struct repl_log_cluster cluster = {.lost_member_count = ring->lost_member_count,
+    const struct repl_log_cluster cluster = {.former_member_count = ring->former_member_count,
                                              .member_count = ring->member_count};
     int rc = repl_log_cluster_put(out, &cluster);
     for (size_t i = 0; rc == BASE_OK && i < ring->member_count; i++) {

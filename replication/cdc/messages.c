@@ -56,13 +56,13 @@ bool repl_log_request_get(struct base_slice bytes, struct repl_log_request *requ
 
 int repl_log_cluster_put(struct base_buf *out, const struct repl_log_cluster *cluster)
 {
-    const int rc = base_buf_put_varint(out, cluster->lost_member_count);
+    const int rc = base_buf_put_varint(out, cluster->former_member_count);
     return rc == BASE_OK ? base_buf_put_varint(out, cluster->member_count) : rc;
 }
 
 bool repl_log_cluster_get(struct base_reader *in, struct repl_log_cluster *cluster)
 {
-    return base_get_varint(in, &cluster->lost_member_count) &&
+    return base_get_varint(in, &cluster->former_member_count) &&
            base_get_varint(in, &cluster->member_count) && cluster->member_count > 0 &&
            cluster->member_count <= RING_MEMBERS_MAX;
 }

@@ -42,7 +42,7 @@ BASE_MUST bool repl_log_request_get(struct base_slice bytes, struct repl_log_req
 /* The head of a MEMBERS response. `member_count` members follow it, and then the replica set of
  * each token range as a varint count and that many varint indexes of members. */
 struct repl_log_cluster {
-    uint64_t lost_member_count; /* as in struct ring_state */
+    uint64_t former_member_count; /* as in struct ring_state */
     uint64_t member_count;
 };
 BASE_MUST int repl_log_cluster_put(struct base_buf *out, const struct repl_log_cluster *cluster);

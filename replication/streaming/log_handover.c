@@ -1,13 +1,14 @@
 /* Handover of change logs (docs/decisions/0066). A decommissioning node sends each of its logs, own
- * or adopted, to a member that stays.
+ * or adopted, to a quorum of the members that stay. A log is thus unreadable only while a quorum
+ * is, which every reader notices.
  *
  * Invariants:
- *  1. A round visits every table that captures changes, and sends the logs that the chosen receiver
- *     does not have. The node may leave only in the epoch in which a round that succeeded began.
+ *  1. A round visits every table that captures changes, and sends the logs that the chosen receivers
+ *     do not have. The node may leave only in the epoch in which a round that succeeded began.
  *  2. The handover has no durable state. A restarted node begins a new round, which skips the logs
  *     that have arrived, because it chooses the same receivers unless they have failed.
- *  3. After any failure a new round begins, with the next receiver if the failure was remote. A log
- *     may thus end up on several members, which readers tolerate.
+ *  3. After any failure a new round begins, with the next receivers if the failure was remote. A log
+ *     may thus end up on further members, which readers tolerate.
  *  4. A node that has no log of such a table, as without cdc_enabled, may still leave. The cluster
  *     then counts it as a lost member. */
 #include "base/log.h"
@@ -21,7 +22,7 @@
 #define RETRY_NS UINT64_C(500000000)
 #define WARNING_INTERVAL_NS UINT64_C(30000000000)
 
-enum step { NEXT_TABLE, LIST_OWN, LIST_RECEIVER, NEXT_LOG, EXPORT, ADOPT };
+enum step { NEXT_TABLE, LIST_OWN, NEXT_RECEIVER, LIST_RECEIVER, NEXT_LOG, EXPORT, ADOPT };
 
 struct repli_log_handover {
     struct repl *repl;
@@ -30,6 +31,8 @@ struct repli_log_handover {
     bool lacks_log;             /* the running or last round found a table without a log */
     size_t next_table;          /* index into schema->tables_by_id */
     size_t failure_count;       /* of receivers; selects the next one */
+    size_t visited_count;       /* members that were considered as receivers of the current table */
+    size_t missing_count;       /* receivers that the current table still needs */
     uint64_t next_warning_ns;
     enum step step; /* what `timer` does next, or what `call` is doing */
     struct repli_timer timer;
@@ -62,29 +65,54 @@ static void retry_round(struct repli_log_handover *h, const char *cause)
     continue_with(h, NEXT_TABLE, RETRY_NS);
 }
 
-/* Chooses among the live members that stay. A replica of the table is preferred, because the others
- * may belong to a data centre that is being removed. Returns false if there is no such member. */
-static bool choose_receiver(struct repli_log_handover *h, const struct base_table *table)
+static const struct ring_placement *get_placement(const struct repli_log_handover *h)
+{
+    const struct base_table *table = h->schema->tables_by_id[h->next_table - 1];
+    const struct base_keyspace *keyspace = base_schema_keyspace(h->repl->schema, table->keyspace);
+    return keyspace ? repl_placement(h->repl, keyspace) : NULL;
+}
+
+/* Returns the greatest quorum of any range of the current table, or the number of members that stay
+ * if that is less. The result is at least 1. */
+static size_t count_receivers(const struct repli_log_handover *h)
+{
+    const struct ring_state *ring = h->repl->ring;
+    const struct ring_placement *placement = get_placement(h);
+    size_t replicas = 0, staying = 0;
+    for (size_t i = 0; placement && i < placement->range_count; i++)
+        if (placement->ranges[i].read.count > replicas)
+            replicas = placement->ranges[i].read.count;
+    for (size_t i = 0; i < ring->member_count; i++)
+        staying += ring->members[i].state == RING_MEMBER_NORMAL;
+    return staying && staying <= replicas / 2 ? staying : replicas / 2 + 1;
+}
+
+/* Chooses among the live members that stay, in two sweeps. The first takes the replicas of the
+ * table, because the others may belong to a data centre that is being removed. */
+static void start_next_receiver(struct repli_log_handover *h)
 {
     struct repl *repl = h->repl;
     const struct ring_state *ring = repl->ring;
-    const struct base_keyspace *keyspace = base_schema_keyspace(repl->schema, table->keyspace);
-    const struct ring_placement *placement = keyspace ? repl_placement(repl, keyspace) : NULL;
+    const struct ring_placement *placement = get_placement(h);
     const size_t first = (size_t)repli_self_index(repl) + 1 + h->failure_count;
-    bool is_found = false;
-    for (size_t i = 0; i < ring->member_count; i++) {
-        const struct ring_member *m = &ring->members[(first + i) % ring->member_count];
-        if (m->state != RING_MEMBER_NORMAL || !repl_is_alive(repl, m->host_id))
-            continue;
-        const bool is_replica =
-            placement && ring_placement_get_ownership(placement, m->host_id) > 0;
-        if (is_replica || !is_found)
-            h->receiver = m->host_id;
-        is_found = true;
-        if (is_replica)
-            break;
+    if (!h->missing_count) {
+        continue_with(h, NEXT_TABLE, 0);
+        return;
     }
-    return is_found;
+    while (h->visited_count < 2 * ring->member_count) {
+        const bool wants_replica = h->visited_count < ring->member_count;
+        const struct ring_member *m =
+            &ring->members[(first + h->visited_count++) % ring->member_count];
+        if (m->state != RING_MEMBER_NORMAL || !repl_is_alive(repl, m->host_id) ||
+            wants_replica != (placement && ring_placement_get_ownership(placement, m->host_id) > 0))
+            continue;
+        h->receiver = m->host_id;
+        h->missing_count--;
+        h->unsent = base_reader(base_buf_view(&h->own_logs));
+        continue_with(h, LIST_RECEIVER, 0);
+        return;
+    }
+    retry_round(h, "too few other members are up");
 }
 
 static void start_next_table(struct repli_log_handover *h)
@@ -99,10 +127,9 @@ static void start_next_table(struct repli_log_handover *h)
         if (!table->options.cdc || table->view)
             continue;
         h->target.table_id = table->id;
-        if (choose_receiver(h, table))
-            continue_with(h, LIST_OWN, 0);
-        else
-            retry_round(h, "no other member is up");
+        h->visited_count = 0;
+        h->missing_count = count_receivers(h);
+        continue_with(h, LIST_OWN, 0);
         return;
     }
     h->completed_epoch = h->schema->epoch;
@@ -131,7 +158,7 @@ static void start_next_log(struct repli_log_handover *h)
         continue_with(h, EXPORT, 0);
         return;
     }
-    continue_with(h, NEXT_TABLE, 0);
+    continue_with(h, NEXT_RECEIVER, 0);
 }
 
 static void on_call_done(struct repl_log_call *call)
@@ -149,8 +176,7 @@ static void on_call_done(struct repl_log_call *call)
                       BASE_SLICE_ARG(repli_member_address(h->repl, call->host_id)));
         retry_round(h, call->err.text);
     } else if (h->step == LIST_OWN) {
-        h->unsent = base_reader(base_buf_view(&h->own_logs));
-        continue_with(h, LIST_RECEIVER, 0);
+        continue_with(h, NEXT_RECEIVER, 0);
     } else if (h->step == LIST_RECEIVER) {
         continue_with(h, NEXT_LOG, 0);
     } else if (h->step == EXPORT) {
@@ -192,6 +218,9 @@ static void run_step(struct repl *repl, struct repli_timer *timer)
         break;
     case LIST_OWN:
         start_call(h, repl->config.host_id, REPL_LOG_LIST, &h->own_logs);
+        break;
+    case NEXT_RECEIVER:
+        start_next_receiver(h);
         break;
     case LIST_RECEIVER:
         start_call(h, h->receiver, REPL_LOG_LIST, &h->receiver_logs);

@@ -68,6 +68,11 @@ threaded_tests_more += tests/sim/threads_test
 # Whole clusters: the simulated world, and the program that injects faults into it.
 check_LTLIBRARIES += tests/sim/libcluster.la
 tests_sim_libcluster_la_SOURCES = \
+	node/cdc/cursor.c \
+	node/cdc/gaps.c \
+	node/cdc/id_window.c \
+	node/cdc/merge.c \
+	node/cdc/survey.c \
 	node/cluster/blocks_port.c \
 	node/core/changes_port.c \
 	node/cluster/fence_port.c \
@@ -103,6 +108,7 @@ tests_sim_libcluster_la_SOURCES = \
 	tests/sim/cluster_world.c \
 	tests/sim/cluster_world.h \
 	tests/sim/workload/counters.c \
+	tests/sim/workload/feed.c \
 	tests/sim/workload/indexes.c \
 	tests/sim/workload/ordering.c \
 	tests/sim/workload/registers.c \

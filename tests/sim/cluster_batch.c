@@ -11,7 +11,7 @@ enum { FEATURES_MAX = 64, FAILURES_LISTED_MAX = 100 };
 
 struct feature {
     char name[32];
-    uint64_t runs, with_workload[WL_KINDS], with_all_workloads;
+    uint64_t runs, with_workload[WL_FEED], with_all_workloads;
 };
 
 struct coverage {
@@ -33,6 +33,7 @@ static struct feature *find_or_add_feature(const char *name)
     return feature;
 }
 
+/* The workloads from WL_FEED on run only in scenarios, so they cannot meet every feature. */
 void cb_record_feature(const struct wl_mix *workloads, const char *name, bool occurred)
 {
     struct feature *feature = coverage ? find_or_add_feature(name) : NULL;
@@ -40,7 +41,7 @@ void cb_record_feature(const struct wl_mix *workloads, const char *name, bool oc
     if (!feature || !occurred)
         return;
     feature->runs++;
-    for (enum wl_kind kind = 0; kind < WL_KINDS; kind++) {
+    for (enum wl_kind kind = 0; kind < WL_FEED; kind++) {
         const bool was_active = workloads->runs[kind].outcomes[CM_ACKED] > 0;
         feature->with_workload[kind] += was_active;
         all &= was_active;
@@ -59,14 +60,14 @@ static size_t print_coverage(void)
 {
     size_t gaps = 0;
     printf("%-24s %6s", "coverage", "runs");
-    for (enum wl_kind kind = 0; kind < WL_KINDS; kind++)
+    for (enum wl_kind kind = 0; kind < WL_FEED; kind++)
         printf(" %12s", wl_workloads[kind]->name);
     printf(" %12s\n", "all of them");
     for (size_t i = 0; i < coverage->count; i++) {
         const struct feature *feature = &coverage->features[i];
         bool has_gap = false;
         printf("  %-22s %6" PRIu64, feature->name, feature->runs);
-        for (enum wl_kind kind = 0; kind < WL_KINDS; kind++) {
+        for (enum wl_kind kind = 0; kind < WL_FEED; kind++) {
             printf(" %12" PRIu64, feature->with_workload[kind]);
             has_gap |= feature->with_workload[kind] == 0 && may_occur_with(feature, kind);
         }

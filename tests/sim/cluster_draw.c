@@ -305,6 +305,22 @@ static void draw_index_scene(struct run *r, struct rng *rng)
     r->world.config.hinted_handoff_enabled &= rng_one_in(rng, 4);
 }
 
+/* Configures frequent decommissions. Lost writes, without hints, are in a bare quorum of logs. */
+static void draw_feed_scene(struct run *r, struct rng *rng)
+{
+    draw_single_workload(r, rng, WL_FEED);
+    r->world.nodes += 2;
+    r->world.late += 2;
+    r->world.seeds = 1;
+    r->members = (struct cmb_options){.every_max_ns = (200 + rng_below(rng, 1000)) * CLUSTER_MS,
+                                      .leaves = true};
+    r->workloads.clients = WL_CLIENTS_MAX;
+    r->load.clients = 1;
+    r->world.write_loss_permille = 100 + (unsigned)rng_below(rng, 200);
+    r->world.config.write_timeout_ns = 300 * CLUSTER_MS;
+    r->world.config.hinted_handoff_enabled = false;
+}
+
 /* Gives a few runs a scenario. */
 static void draw_scene(struct run *r, const struct settings *s, uint64_t seed)
 {
@@ -333,6 +349,8 @@ static void draw_scene(struct run *r, const struct settings *s, uint64_t seed)
         draw_outdated(r, &rng);
     else if (r->scene == SCENE_INDEXES)
         draw_index_scene(r, &rng);
+    else if (r->scene == SCENE_FEED)
+        draw_feed_scene(r, &rng);
     else
         draw_single_workload(r, &rng, WL_REGISTERS);
     unsigned there = (r->world.nodes - r->world.late) / r->world.dcs;
@@ -380,7 +398,7 @@ static void draw_workloads(struct run *r, const struct settings *s, uint64_t see
     if (!wanted || r->scene != SCENE_NONE)
         return;
     const bool all = !s->canary && rng_one_in(&rng, 2);
-    const enum wl_kind kinds = is_storage_regression(seed) ? WL_INDEXES : WL_KINDS;
+    const enum wl_kind kinds = is_storage_regression(seed) ? WL_INDEXES : WL_FEED;
     const enum wl_kind first = s->canary ? canary_workload : (enum wl_kind)rng_below(&rng, kinds);
     for (enum wl_kind kind = 0; kind < kinds; kind++)
         o->enabled[kind] = all || kind == first || (!s->canary && rng_one_in(&rng, 4));
@@ -469,6 +487,21 @@ static bool is_scene_regression(uint64_t seed, enum scene scene)
     return false;
 }
 
+/* Adds a change feed to the scenarios that change the topology, except for the seeds that failed
+ * without one. */
+static void draw_feed(struct run *r, const struct settings *s, uint64_t seed)
+{
+    struct wl_options *o = &r->workloads;
+    const bool changes_topology = r->scene == SCENE_FEED || r->scene == SCENE_RECOVER ||
+                                  r->scene == SCENE_REGISTERS || r->scene == SCENE_REGAIN ||
+                                  r->scene == SCENE_DROP_DC;
+    if (!changes_topology || s->canary || is_scene_regression(seed, s->scene))
+        return;
+    r->world.captures_changes = o->enabled[WL_FEED] = true;
+    o->clients += !o->clients;
+    o->may_lose_logs = r->scene == SCENE_RECOVER || cf_harms_disks(&r->faults);
+}
+
 /* Varies compaction, the caches and the blocks, except for the seeds that failed without them. */
 static void draw_storage(struct run *r, const struct settings *s, uint64_t seed)
 {
@@ -522,6 +555,7 @@ void cd_draw_run(struct run *r, const struct settings *s, uint64_t seed)
     draw_clocks(r, s, seed);
     draw_corruption(r, s, seed);
     draw_storage(r, s, seed);
+    draw_feed(r, s, seed);
     r->load.clients += r->workloads.clients;
 }
 

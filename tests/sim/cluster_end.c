@@ -88,6 +88,9 @@ static const char *unrest(struct cluster_world *w, struct cl_load *load, size_t 
             return "requests are in flight";
         if (node->coordinator_only)
             continue;
+        const int member = ring_member_find(load->log.ring, node->host_id);
+        if (member < 0 || load->log.ring->members[member].state == RING_MEMBER_LEAVING)
+            return "it is leaving";
         if (!is_empty(node, repl_hints_table_id))
             return "it keeps hints";
         if (!is_empty(node, repl_batches_table_id))

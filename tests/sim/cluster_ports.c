@@ -64,6 +64,7 @@ static int table_open(struct cluster_node *node, struct base_uuid id, const char
         desc.drop_filters = table->drop_filters;
         desc.drop_filter_count = table->dropped_count;
         desc.keep_deletions = true;
+        desc.captures_changes = table->options.cdc;
         desc.keep_expired_cells = table->view || table->view_count;
         int rc = base_indexer_new(table, &desc.indexer, err);
         if (rc != BASE_OK)
@@ -136,7 +137,10 @@ int cluster_store_open(struct cluster_node *node, const struct base_schema *sche
     o.random = &node->random.base;
     o.executor = &node->executor.base;
     o.host_id = node->host_id;
+    const struct lsm_changes_options changes = {.dir = STORE_DIR "/cdc_raw", .size_max = 64 << 20};
     int rc = lsm_open(&o, &node->store, err);
+    if (rc == BASE_OK && node->world->options.captures_changes)
+        rc = lsm_changes_configure(node->store, &changes, err);
     if (rc == BASE_OK)
         rc = table_open(node, repl_hints_table_id, "system.hints", 0, NULL, err);
     if (rc == BASE_OK)
@@ -187,6 +191,8 @@ int cluster_follow_ring(struct cluster_node *node, const struct base_schema *sch
         return BASE_OK;
     if (node->world->options.canary != CLUSTER_CANARY_VOID)
         rc = nodei_discard_after_change(&change, err);
+    if (rc == BASE_OK)
+        rc = nodei_changes_note_schema(node->store, schema, err);
     if (rc != BASE_OK)
         return rc;
     nodei_update_owned_ranges(node->store, &node->host_id, schema, after, NULL);

@@ -102,11 +102,14 @@ static void start_all(struct cluster_world *w)
     }
 }
 
-static void safety_phase(struct cluster_world *w, const struct run *r, const struct settings *s)
+static void safety_phase(struct cluster_world *w, const struct run *r, const struct settings *s,
+                         struct cl_load *load)
 {
     uint64_t until = w->now_ns + r->safety_ns, steps = s->steps ? s->steps : STEPS_MAX;
-    for (uint64_t i = 0; i < steps && (s->steps || w->now_ns < until); i++)
+    for (uint64_t i = 0; i < steps && (s->steps || w->now_ns < until); i++) {
         cluster_step(w);
+        wl_poll_feed(load->workloads);
+    }
 }
 
 /* Runs the quorum recovery scenario. The lost members reconnect before or after the last safety
@@ -115,13 +118,13 @@ static void recover(struct cluster_world *w, const struct run *r, const struct s
                     struct cl_load *load, struct cf_faults *faults)
 {
     struct cg_quorum_recovery g;
-    safety_phase(w, r, s);
+    safety_phase(w, r, s, load);
     cg_lose(&g, w, load, faults);
     cluster_run(w, cluster_draw_ns(w, 10 * CLUSTER_S));
     cg_recover(&g);
     if (rng_chance(&w->rng, 50))
         cg_open(&g);
-    safety_phase(w, r, s);
+    safety_phase(w, r, s, load);
     cl_stop(load);
     cf_heal(faults);
     cg_shut_out(&g);
@@ -132,13 +135,13 @@ static void recover(struct cluster_world *w, const struct run *r, const struct s
 static void leave_and_return(struct cluster_world *w, const struct run *r, const struct settings *s,
                              struct cl_load *load, struct cf_faults *faults)
 {
-    safety_phase(w, r, s);
+    safety_phase(w, r, s, load);
     if (r->scene == SCENE_LEFT_OUT)
         ca_leave_out(w, faults);
     else
         ca_leave(w, faults);
     load->local = true;
-    safety_phase(w, r, s);
+    safety_phase(w, r, s, load);
     load->local = false;
     ca_pass(w, load, r->away_ns);
     ca_return(w);
@@ -150,7 +153,7 @@ static void go_away(struct cluster_world *w, const struct run *r, const struct s
 {
     leave_and_return(w, r, s, load, faults);
     cl_begin(load); /* clients run while the returned nodes are still behind */
-    safety_phase(w, r, s);
+    safety_phase(w, r, s, load);
     cl_stop(load);
     ca_await_repairs(w, load);
 }
@@ -168,18 +171,18 @@ static void drop_dc(struct cluster_world *w, const struct run *r, const struct s
 static void regain_ranges(struct cluster_world *w, const struct run *r, const struct settings *s,
                           struct cl_load *load, struct cf_faults *faults)
 {
-    safety_phase(w, r, s);
+    safety_phase(w, r, s, load);
     ca_cut_off(w, faults);
     load->options.alter_rf = 1;
-    safety_phase(w, r, s);
-    safety_phase(w, r, s);
+    safety_phase(w, r, s, load);
+    safety_phase(w, r, s, load);
     ca_pass(w, load, r->away_ns);
     load->options.alter_rf = 3;
     cl_begin(load);
-    safety_phase(w, r, s);
+    safety_phase(w, r, s, load);
     ca_return(w);
     cf_heal(faults);
-    safety_phase(w, r, s);
+    safety_phase(w, r, s, load);
     cl_stop(load);
     ca_await_repairs(w, load);
 }
@@ -188,14 +191,14 @@ static void regain_ranges(struct cluster_world *w, const struct run *r, const st
 static void restore_old_copy(struct cluster_world *w, const struct run *r, const struct settings *s,
                              struct cl_load *load, struct cf_faults *faults)
 {
-    safety_phase(w, r, s);
+    safety_phase(w, r, s, load);
     struct ca_backup backup = ca_take_backup(w);
-    safety_phase(w, r, s);
+    safety_phase(w, r, s, load);
     cf_heal(faults);
     ca_pass(w, load, r->away_ns);
     ca_restore(load, &backup);
     cl_begin(load);
-    safety_phase(w, r, s);
+    safety_phase(w, r, s, load);
     cl_stop(load);
     ca_await_repairs(w, load);
 }
@@ -247,6 +250,7 @@ static uint64_t run_seed(const struct settings *s, uint64_t seed)
     w->quiet_net = true;
     start_all(w);
     ce_await_service(w, &load);
+    wl_start_feed(workloads);
     w->quiet_net = false;
     cl_begin(&load);
     cf_begin(&faults, w, &load, &r.faults);
@@ -265,7 +269,7 @@ static uint64_t run_seed(const struct settings *s, uint64_t seed)
     else if (r.scene == SCENE_OLD_COPY)
         restore_old_copy(w, &r, s, &load, &faults);
     else
-        safety_phase(w, &r, s);
+        safety_phase(w, &r, s, &load);
     cl_stop(&load);
     cmb_stop(&members);
     cad_stop(&moves);
@@ -342,6 +346,9 @@ static int run_default(struct settings *s)
         run_twice(s, seed);
     s->scene = asked_scene = SCENE_INDEXES;
     if (run_seeds(s, test_seed(1), test_rounds(20)) != 0)
+        return 1;
+    s->scene = asked_scene = SCENE_FEED;
+    if (run_seeds(s, test_seed(1), test_rounds(10)) != 0)
         return 1;
     s->scene = asked_scene = SCENE_DRAWN;
     const uint64_t runs = test_rounds(100);

@@ -128,6 +128,7 @@ struct cluster_options {
      * then. */
     struct lsm_table_caching caching;
     bool varies_compaction; /* tables get random strategies and a flush period */
+    bool captures_changes;  /* the stores have change logs */
     struct lsm_options lsm; /* the simulator sets the ports */
     /* clocks */
     uint64_t skew_max_us; /* maximum wall clock offset in either direction */

@@ -12,8 +12,10 @@
 #define FINAL_ATTEMPTS_MAX 50
 
 const struct wl_workload *const wl_workloads[WL_KINDS] = {
-    [WL_REGISTERS] = &wl_registers,       [WL_COUNTERS] = &wl_counters, [WL_VIEWS] = &wl_views,
-    [WL_TRANSACTIONS] = &wl_transactions, [WL_ORDERING] = &wl_ordering, [WL_INDEXES] = &wl_indexes,
+    [WL_REGISTERS] = &wl_registers, [WL_COUNTERS] = &wl_counters,
+    [WL_VIEWS] = &wl_views,         [WL_TRANSACTIONS] = &wl_transactions,
+    [WL_ORDERING] = &wl_ordering,   [WL_INDEXES] = &wl_indexes,
+    [WL_FEED] = &wl_feed,
 };
 
 /* Lifecycle. */
@@ -178,8 +180,10 @@ bool wl_start_request(struct wl_client *client)
 {
     struct wl_mix *mix = client->mix;
     struct wl_run *run;
-    /* Regression seeds that predate the last workload must keep their random numbers. */
-    const unsigned kinds = mix->options.enabled[WL_INDEXES] ? WL_KINDS : WL_INDEXES;
+    /* Regression seeds that predate the last workloads must keep their random numbers. */
+    const unsigned kinds = mix->options.enabled[WL_FEED]      ? WL_KINDS
+                           : mix->options.enabled[WL_INDEXES] ? WL_FEED
+                                                              : WL_INDEXES;
     do
         run = &mix->runs[rng_below(&mix->load->w->rng, kinds)];
     while (!run->workload);

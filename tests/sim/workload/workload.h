@@ -1,5 +1,6 @@
 /* Workloads of the cluster simulator that have their own tables and their own checker: lightweight
- * transactions, counters, materialized views, multi-table transactions and secondary indexes.
+ * transactions, counters, materialized views, multi-table transactions, secondary indexes and
+ * change feeds.
  *
  * A run enables any subset of them. Their requests come from additional clients (struct cl_client)
  * that run beside those of the plain model, in the same keyspaces and under the same faults. These
@@ -63,10 +64,11 @@ enum wl_kind {
     WL_TRANSACTIONS,
     WL_ORDERING,
     WL_INDEXES,
+    WL_FEED, /* runs only in scenarios */
     WL_KINDS
 };
 extern const struct wl_workload wl_registers, wl_counters, wl_views, wl_transactions, wl_ordering,
-    wl_indexes;
+    wl_indexes, wl_feed;
 extern const struct wl_workload *const wl_workloads[WL_KINDS];
 
 struct wl_options {
@@ -74,6 +76,7 @@ struct wl_options {
     unsigned clients;     /* 0 if no workload is enabled; else 1 to WL_CLIENTS_MAX */
     unsigned ddl_percent; /* of requests */
     bool truncates;
+    bool may_lose_logs; /* change logs may be lost, so a cursor may be refused */
 };
 
 /* One workload in one run. */
@@ -126,6 +129,11 @@ void wl_print_outcomes(const struct wl_mix *mix, FILE *out);
 void wl_create_tables(struct wl_mix *mix);
 /* Draws the clients' pace and calls the set_up hooks. */
 void wl_set_up(struct wl_mix *mix);
+/* These run the consumers of the workload `feed`, if it is enabled. They run the cluster, so no
+ * event may call them. The first must precede all writes and faults. The second may be called after
+ * every event, and now and then checks a pass. */
+void wl_start_feed(struct wl_mix *mix);
+void wl_poll_feed(struct wl_mix *mix);
 /* Starts a request of some workload, or a schema change. Returns false if it started nothing. */
 bool wl_start_request(struct wl_client *client);
 /* Records a new entry of the metadata log. Returns true if it concerns a workload's table. */

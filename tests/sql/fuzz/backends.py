@@ -137,7 +137,7 @@ class Cassandra(Http):
     """A node of our own, reached through Cassandra's native protocol."""
 
     large_values = False  # They would exceed batch_size_fail_threshold.
-    transactional_tables = change_feeds = False
+    transactional_tables = False
 
     def __init__(self, options, scratch):
         super().__init__(options, scratch)

@@ -1,5 +1,6 @@
 """Runs steps on a database with Ringlet tables and on the reference database, and compares the outcomes."""
 import collections
+import itertools
 import os
 import re
 import shutil
@@ -13,7 +14,7 @@ from script import SESSION, SUBSET, WRITE
 from values import COUNTER, TYPES, empty_as_null
 
 sys.path.append(os.path.dirname(os.path.abspath(__file__)) + "/../../proc")
-from feed_model import FeedModel, normalize, read_table
+from feed_model import Mirror, OrderedMirror, normalize, read_table
 
 # Errors with which Ringlet declines a valid statement, as docs/sql.md describes. The reference then skips it.
 REFUSAL = re.compile("|".join([
@@ -122,6 +123,7 @@ class Harness:
         self.last_step_failed = self.is_disconnected = False
         # An INSERT into a local table sets last_insert_rowid() even if Ringlet then refuses a statement of its trigger.
         self.rowids_after_refusal = {}
+        self.consumers = {}  # Of the change feeds, by table.
         backend.begin_history(self.ringlet.path)
 
     def __enter__(self):
@@ -191,17 +193,23 @@ class Harness:
 
     def compare_feed(self, step):
         table = self.backend.localize(step.ringlet).split("'")[1]
-        connection, model = self.ringlet.connect(step.connection), FeedModel()
+        if self.in_transaction(step.connection):
+            return  # Only a shrunk history reads the feed here, where it lacks the transaction's writes.
+        connection = self.ringlet.connect(step.connection)
+        consumers = self.consumers.setdefault(table, [Mirror()] + [OrderedMirror()] * (not self.backend.is_remote))
         try:
-            self.statistics["events"] += len(model.follow(connection, table))
+            events = consumers[0].follow(connection, table)
             expected = read_table(connection, table)
         except self.driver.error as error:
             raise Difference("success", str(error), "succeeded") from None
-        actual = normalize(model.get_rows())
-        if actual != expected:
-            raise Difference("rows rebuilt from the feed",
-                             "only in the feed, " + describe_rows([repr(row) for row in actual if row not in expected]),
-                             "only in the table, " + describe_rows([repr(row) for row in expected if row not in actual]))
+        self.statistics["events"] += len(events)
+        for consumer, event in itertools.product(consumers[1:], events):
+            consumer.apply(event)
+        for consumer in consumers:
+            if (actual := normalize(consumer.get_rows())) != expected:
+                raise Difference(f"rows that {type(consumer).__name__} rebuilt from the feed",
+                                 "only in the feed, " + describe_rows([repr(r) for r in actual if r not in expected]),
+                                 "only in the table, " + describe_rows([repr(r) for r in expected if r not in actual]))
 
     def define(self, step):
         errors = []

@@ -107,11 +107,11 @@ class Workload:
             if self.count >= next_check:
                 next_check = self.count + CHECK_INTERVAL
                 yield from self.check_tables(self.stored, connection)
+                yield from self.check_feeds(connection)
         yield from self.delete_counters()
         yield from self.check_tables(self.stored, 0)
         yield from self.check_migrations(0)
-        for name in self.captured:
-            yield Step(FEED, ringlet_only(f"SELECT event FROM ringlet_changes('{name}')"))
+        yield from self.check_feeds(0)
         if self.wide:
             yield from self.wide.generate()
 
@@ -225,6 +225,10 @@ class Workload:
         for table in self.counters:
             terms = [f"{column.name} = {literal(self.rng.choice(column.values))}" for column in table.partition]
             yield Step(WRITE, f"DELETE FROM {table.name} WHERE {' AND '.join(terms)}")
+
+    def check_feeds(self, connection):
+        for name in self.captured:
+            yield Step(FEED, ringlet_only(f"SELECT event FROM ringlet_changes('{name}')"), None, connection)
 
     def check_tables(self, tables, connection):
         for table in tables:

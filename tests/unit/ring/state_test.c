@@ -96,23 +96,25 @@ static void apply_encoded(struct ring_change change)
     base_arena_fini(&arena);
 }
 
-START_TEST(members_that_keep_their_change_logs_are_counted)
+START_TEST(former_members_are_counted)
 {
     char text[24];
     for (int64_t n = 1; n <= 4; n++) {
         struct ring_change change = joins(state, (size_t)n, "dc1", "r1", &n, 1, text);
-        change.version = 4;
+        change.version = (uint8_t)_i;
         apply_encoded(change);
     }
+    const unsigned handovers = _i >= 5;
     apply_encoded((struct ring_change){.kind = RING_CHANGE_LEAVE, .host_id = host(2)});
     apply_encoded((struct ring_change){
         .kind = RING_CHANGE_REMOVE, .host_id = host(2), .since = state->epoch});
-    ck_assert_uint_eq(state->lost_member_count, 0);
+    ck_assert_uint_eq(state->former_member_count, handovers);
     apply_encoded((struct ring_change){.kind = RING_CHANGE_LEAVE, .host_id = host(3)});
     apply_encoded((struct ring_change){.kind = RING_CHANGE_REMOVE, .host_id = host(3)});
-    ck_assert_uint_eq(state->lost_member_count, 1); /* it died during its decommission */
+    ck_assert_uint_eq(state->former_member_count,
+                      handovers + 1); /* it died during its decommission */
     apply_encoded((struct ring_change){.kind = RING_CHANGE_REMOVE, .host_id = host(4)});
-    ck_assert_uint_eq(state->lost_member_count, 2);
+    ck_assert_uint_eq(state->former_member_count, handovers + 2);
 }
 END_TEST
 
@@ -565,7 +567,7 @@ int main(void)
     tcase_add_checked_fixture(tc, setup, teardown);
     tcase_add_test(tc, a_cluster_forms_and_grows);
     tcase_add_test(tc, a_member_leaves);
-    tcase_add_test(tc, members_that_keep_their_change_logs_are_counted);
+    tcase_add_loop_test(tc, former_members_are_counted, 4, 6);
     tcase_add_test(tc, voter_can_be_replaced);
     tcase_add_test(tc, at_most_five_vote);
     tcase_add_test(tc, a_member_changes_address);

@@ -199,7 +199,8 @@ START_TEST(envelope_has_each_cells_lifetime)
     ck_assert_str_eq(
         strstr(get_member(5, "after"), "\"v\""),
         "\"v\": {\"value\": \"NaN\", \"deletion_ts\": null, \"set\": true, \"writetime\": 21, "
-        "\"ttl\": 90, \"expires\": 1090}, \"tags\": {\"value\": [7], \"deletion_ts\": 19, \"set\": "
+        "\"ttl\": 90, \"expires\": 1090, \"bytes\": \"7ff8000000000000\"}, \"tags\": {\"value\": "
+        "[7], \"deletion_ts\": 19, \"set\": "
         "true, \"elements\": [{\"key\": 7, \"value\": 7, \"deletion_ts\": null, \"writetime\": 20, "
         "\"position\": \"3080000007\"}]}}");
 }

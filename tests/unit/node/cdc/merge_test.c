@@ -33,7 +33,8 @@ static struct {
     size_t log_count;
     struct log *own[MEMBERS];
     unsigned down, garbling, full; /* sets of members */
-    uint64_t now_ns, lost_member_count, truncated_epoch, raised_epoch, last_number;
+    bool keeps_apart;              /* the first two members share no range */
+    uint64_t now_ns, former_member_count, truncated_epoch, raised_epoch, last_number;
 } world;
 
 static const struct base_uuid table_id = {{7}};
@@ -82,10 +83,17 @@ static struct change write_to(unsigned members)
     return apply(LSM_CHANGE_MUTATION, members);
 }
 
+static void drop_logs(int member)
+{
+    for (size_t i = 0; i < world.log_count; i++)
+        if (world.logs[i].holder == member)
+            world.logs[i].holder = NO_MEMBER;
+}
+
 static void replace_member(int member)
 {
-    world.own[member]->holder = NO_MEMBER;
-    world.lost_member_count++;
+    drop_logs(member);
+    world.former_member_count++;
     start_log(member);
 }
 
@@ -104,6 +112,7 @@ static void hand_over_logs(int member, int receiver)
             world.logs[i].holder = receiver;
             world.logs[i].is_adopted = true;
         }
+    world.former_member_count++;
     start_log(member);
 }
 
@@ -135,7 +144,7 @@ static struct repl_log_change encode_change(const struct change *c)
 static void put_members(struct base_buf *out)
 {
     static const char *const names[MEMBERS] = {"node-a", "node-b", "node-c", "node-d"};
-    const struct repl_log_cluster cluster = {world.lost_member_count, MEMBERS};
+    const struct repl_log_cluster cluster = {world.former_member_count, MEMBERS};
     ck_assert(repl_log_cluster_put(out, &cluster) == BASE_OK);
     for (uint8_t i = 0; i < MEMBERS; i++) {
         const struct repl_log_member member = {{{i}}, .address = base_slice_str(names[i])};
@@ -144,7 +153,8 @@ static void put_members(struct base_buf *out)
     for (uint8_t i = 0; i < MEMBERS; i++) {
         const uint8_t set[] = {FACTOR, i, (uint8_t)((i + 1) % MEMBERS),
                                (uint8_t)((i + 2) % MEMBERS)};
-        ck_assert(base_buf_put(out, set, sizeof set) == BASE_OK);
+        if (!world.keeps_apart || i == 1 || i == 2)
+            ck_assert(base_buf_put(out, set, sizeof set) == BASE_OK);
     }
 }
 
@@ -615,6 +625,74 @@ START_TEST(restart_without_a_log_is_one_loss)
 }
 END_TEST
 
+/* Leaves a write in two logs, both on the second member. The cursor has seen only one of them. */
+static void write_and_hand_over(int handover_count)
+{
+    skip_to_end();
+    hand_over_logs(0, 3);
+    write_to(A | B);
+    if (handover_count > 1)
+        hand_over_logs(0, 2);
+    hand_over_logs(handover_count > 1 ? 2 : 0, 1);
+}
+
+START_TEST(member_counts_with_the_logs_that_it_has_adopted)
+{
+    write_and_hand_over(_i);
+    world.down = B;
+    expect_error(BASE_E_UNAVAILABLE, "node-b");
+    world.down = 0;
+    replace_member(1);
+    expect_error(BASE_E_STALE, "removed or replaced");
+    base_buf_reset(&cursor);
+    world.down = C;
+    expect_error(BASE_E_UNAVAILABLE, "node-c");
+}
+END_TEST
+
+/* A member without flushed rows begins its new log without a floor. */
+START_TEST(adopted_log_that_is_lost_with_a_directory_is_a_loss)
+{
+    skip_to_end();
+    hand_over_logs(0, 3);
+    hand_over_logs(1, 3);
+    write_to(A | B);
+    for (int i = 0; i < 2; i++)
+        hand_over_logs(i, 2);
+    world.logs[MEMBERS].holder = world.logs[MEMBERS + 1].holder = NO_MEMBER;
+    expect_error(BASE_E_STALE, "change logs");
+}
+END_TEST
+
+START_TEST(adopted_logs_that_were_read_are_not_needed)
+{
+    write_and_hand_over(2);
+    expect_changes("1");
+    world.down = B;
+    write_to(A | C);
+    expect_changes("2");
+    world.down = 0;
+    replace_member(1);
+    write_to(A | C);
+    expect_changes("3");
+}
+END_TEST
+
+START_TEST(members_that_shared_a_range_count_together_until_their_logs_are_read)
+{
+    skip_to_end();
+    write_to(A | B);
+    world.keeps_apart = true;
+    world.down = A | B;
+    expect_error(BASE_E_UNAVAILABLE, "node-a");
+    world.down = 0;
+    expect_changes("1");
+    write_to(C | D);
+    world.down = A | B;
+    expect_changes("2");
+}
+END_TEST
+
 START_TEST(consumer_that_keeps_up_survives_every_replacement)
 {
     skip_to_end();
@@ -632,7 +710,7 @@ START_TEST(turning_capture_off_and_on_is_a_gap)
     skip_to_end();
     for (int i = 0; i < MEMBERS; i++)
         replace_member(i);
-    world.lost_member_count = 0;
+    world.former_member_count = 0;
     expect_error(BASE_E_STALE, "cdc is turned off");
 }
 END_TEST
@@ -670,6 +748,18 @@ START_TEST(damaged_cursors_are_refused)
 }
 END_TEST
 
+START_TEST(cursor_of_release_0_3_is_accepted)
+{
+    struct nodei_cursor decoded;
+    ck_ok(nodei_cursor_decode(
+              BASE_SLICE_LIT("AQG-26hYoOK5gtPU1voYAAIBAAAAAAAAAJGk-r3q31EpAAAAAAAAAAAngLy8"),
+              table_id, &decoded, &err),
+          err);
+    ck_assert(decoded.quorum == 1 && decoded.log_count == 1 && decoded.has_delivered);
+    nodei_cursor_fini(&decoded);
+}
+END_TEST
+
 /* The checksum is not a signature, so any value can reach any field. */
 START_TEST(forged_cursors_end_in_an_error_or_a_pass)
 {
@@ -679,9 +769,9 @@ START_TEST(forged_cursors_end_in_an_error_or_a_pass)
     for (int round = 0; round < 3000; round++) {
         const uint64_t values[] = {0, 1, 2, world.now_ns - 5000, INT64_MAX, UINT64_MAX};
         struct nodei_cursor c = {.has_delivered = round % 2};
-        uint64_t *const fields[] = {&c.first_read_ns,     &c.truncated_epoch,   &c.schema_epoch,
-                                    &c.skipped_position,  &c.lost_log_count,    &c.quorum,
-                                    &c.recovery_position, &c.lost_member_count, &c.partial_events};
+        uint64_t *const fields[] = {&c.first_read_ns,     &c.truncated_epoch, &c.schema_epoch,
+                                    &c.skipped_position,  &c.lost_log_count,  &c.quorum,
+                                    &c.recovery_position, &c.unlisted_count,  &c.partial_events};
         struct node_change change;
         for (size_t i = 0; i < BASE_COUNT(fields); i++)
             *fields[i] = rng_one_in(&rng, 2) ? values[rng_below(&rng, BASE_COUNT(values))] : 0;
@@ -726,10 +816,15 @@ int main(void)
     tcase_add_test(tc, losing_a_quorum_of_logs_is_a_gap);
     tcase_add_test(tc, losing_logs_that_the_cursor_has_never_seen_is_a_gap);
     tcase_add_loop_test(tc, restart_without_a_log_is_one_loss, 0, 3);
+    tcase_add_loop_test(tc, member_counts_with_the_logs_that_it_has_adopted, 1, 3);
+    tcase_add_test(tc, adopted_log_that_is_lost_with_a_directory_is_a_loss);
+    tcase_add_test(tc, adopted_logs_that_were_read_are_not_needed);
+    tcase_add_test(tc, members_that_shared_a_range_count_together_until_their_logs_are_read);
     tcase_add_test(tc, consumer_that_keeps_up_survives_every_replacement);
     tcase_add_test(tc, turning_capture_off_and_on_is_a_gap);
     tcase_add_test(tc, logs_restored_from_older_copies_are_a_gap);
     tcase_add_test(tc, damaged_cursors_are_refused);
+    tcase_add_test(tc, cursor_of_release_0_3_is_accepted);
     tcase_add_test(tc, forged_cursors_end_in_an_error_or_a_pass);
     suite_add_tcase(s, tc);
     return ck_main(s);

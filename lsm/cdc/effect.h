@@ -1,0 +1,35 @@
+/* Keeps the order of a standalone store's changes in agreement with their timestamps
+ * (docs/decisions/0077). Private to lsm/.
+ *
+ * A mutation is late if the table may have data in its partition that is at least as new. It is
+ * then replaced by its effect: the cells that win against the stored ones, and its deletions
+ * together with the data that survives them. Both leave the table with the same contents. */
+#ifndef LSM_CDC_EFFECT_H
+#define LSM_CDC_EFFECT_H
+
+#include <stdatomic.h>
+
+#include "base/err.h"
+#include "base/row/mutation.h"
+
+struct base_source;
+
+/* Upper bounds of a table's timestamps, each for the partitions of some tokens. */
+struct lsmi_bounds {
+    _Atomic int64_t newest_us[64];
+    atomic_bool is_known; /* they also cover the data from before the first ordered write */
+};
+/* These record the timestamps of a mutation that is about to be written, or of data in any
+ * partitions, and return whether it is late. They are thread-safe. */
+bool lsmi_bounds_add_mutation(struct lsmi_bounds *bounds, struct base_mutation m);
+bool lsmi_bounds_add_range(struct lsmi_bounds *bounds, int64_t oldest_us, int64_t newest_us);
+
+/* Appends the effect of `m`, whose encoding is `encoded`, or nothing if it has none. `merged`
+ * yields the slices of `m` as they are after the write, with their tombstones; the caller still
+ * owns it. Returns CONFLICT if too much data survives a deletion, CORRUPT, NOMEM, or the error of
+ * the source. */
+BASE_MUST int lsmi_put_effect(const struct base_mutation *m, struct base_slice encoded,
+                              struct base_source *merged, struct base_buf *out,
+                              struct base_err *err);
+
+#endif
