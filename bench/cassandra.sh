@@ -1,5 +1,5 @@
 #!/bin/bash
-# Runs Apache Cassandra 5 on loopback, as a reference for tests and benchmarks. It needs JDK 17 and Maven
+# Runs Apache Cassandra 5 or 6 on loopback, as a reference for tests and benchmarks. It needs JDK 17 and Maven
 # (openjdk-17-jdk-headless, maven), and keeps the jars and data in $RINGLET_CACHE (default ~/.cache/ringlet).
 #   bench/cassandra.sh start        Download the jars if needed, start a node and wait until it accepts clients.
 #   bench/cassandra.sh stop         Stop the node.
@@ -8,7 +8,7 @@
 #   bench/cassandra.sh compare [N]  Run `ringlet stress` with N operations (default 300000) against Cassandra and then
 #                                   Ringlet, each with an empty directory. Print throughput, server CPU time and latency.
 # The node uses a periodic commit log, 16 tokens and no authenticator by default. These environment variables apply:
-#   CASSANDRA_VERSION  The release to run (default 5.0.9).
+#   CASSANDRA_VERSION  The release to run (default 5.0.9). With 6.0-alpha2, transactions are enabled.
 #   ADDRESS, PORT      The CQL address (default 127.0.0.1 and 9042).
 #   HEAP               The JVM's heap (default 1G, or 2G for compare).
 #   LATEST=1           Use the trie memtables and BTI SSTables of cassandra_latest.yaml.
@@ -86,6 +86,7 @@ sstable:
   selected_format: bti
 storage_compatibility_mode: NONE
 YAML
+    [ "${version%%.*}" -lt 6 ] || echo "accord: {enabled: true}" >>"$run/conf/cassandra.yaml"
     [ -z "${PAXOS:-}" ] || echo "paxos_variant: $PAXOS" >>"$run/conf/cassandra.yaml"
     [ -z "${PATIENT:-}" ] || for request in read range write counter_write truncate ''; do
         echo "${request:+${request}_}request_timeout: 60s" >>"$run/conf/cassandra.yaml"

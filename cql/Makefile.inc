@@ -76,6 +76,7 @@ libcql_la_SOURCES = \
 	cql/modify/operation.c \
 	cql/modify/result.c \
 	cql/modify/run.c \
+	cql/modify/sequence.c \
 	cql/parse/feed.c \
 	cql/parse/identifier.c \
 	cql/parse/keyword.c \

@@ -341,6 +341,24 @@ static int eval_target(struct cqli_update *u)
     return rc;
 }
 
+/* Chooses the timestamps that decide between the statement and the others of its execution. These
+ * are invariants 4 and 5 of run.c. */
+static void order_timestamps(struct cqli_update *u)
+{
+    const struct cqli_run *run = u->run;
+    if (run->saved_keys) {
+        /* Each statement takes two timestamps, and the last one ends at run->ts. */
+        u->ts = u->deleted_cell_ts = run->ts - 2 * (int64_t)(run->item_count - 1 - run->next);
+        u->replaced_ts = u->ts - 1;
+        u->deleted_ts = u->deleted_row_ts = run->ts - 2 * (int64_t)run->item_count;
+        return;
+    }
+    u->deleted_ts = run->conditional ? run->before_ts : u->ts;
+    u->replaced_ts = run->conditional ? run->before_ts : u->ts - 1;
+    u->deleted_row_ts = u->deleted_cell_ts =
+        u->m->table->options.transactional ? u->deleted_ts : u->ts;
+}
+
 int cqli_update_begin(struct cqli_run *run, const struct cqli_item *item, int64_t ts,
                       struct cqli_update *u)
 {
@@ -364,8 +382,7 @@ int cqli_update_begin(struct cqli_run *run, const struct cqli_item *item, int64_
     int rc = eval_timestamp(u, ts);
     if (rc != BASE_OK)
         return rc;
-    u->deleted_ts = run->conditional ? run->before_ts : u->ts;
-    u->replaced_ts = run->conditional ? run->before_ts : u->ts - 1;
+    order_timestamps(u);
     rc = eval_ttl(u);
     if (rc == BASE_OK)
         rc = eval_target(u);
@@ -414,7 +431,13 @@ static int build_row(struct cqli_update *u, size_t partition, struct base_slice 
     base_buf_init_in_arena(&bytes, u->eval.arena, CQLI_WRITE_LEN_MAX);
     struct base_slice existing =
         m->reads ? take_existing(u, partition, ckey) : (struct base_slice){0};
-    int rc = base_buf_reserve(&bytes, estimate_row_size(u, originals, from, to));
+    const struct base_slice pkey = u->target.pkeys[partition];
+    const bool is_in_transaction = u->run->saved_keys != NULL;
+    int rc =
+        is_in_transaction && m->reads ? cqli_sequence_apply(u, pkey, ckey, &existing) : BASE_OK;
+    if (rc != BASE_OK)
+        return rc;
+    rc = base_buf_reserve(&bytes, estimate_row_size(u, originals, from, to));
     if (rc == BASE_OK)
         rc = base_row_begin(&row, &bytes, u->ts);
     if (rc == BASE_OK && ckey.len && m->kind == CQL_INSERT &&
@@ -433,7 +456,10 @@ static int build_row(struct cqli_update *u, size_t partition, struct base_slice 
     }
     base_row_end(&row);
     *out = base_buf_view(&bytes);
-    return base_index_check_row(m->table, *out, u->eval.err);
+    rc = base_index_check_row(m->table, *out, u->eval.err);
+    return rc == BASE_OK && is_in_transaction && out->len
+               ? cqli_sequence_record(u, pkey, ckey, *out)
+               : rc;
 }
 
 static int build_row_tombstone(struct cqli_update *u, struct base_slice *out)
@@ -441,9 +467,9 @@ static int build_row_tombstone(struct cqli_update *u, struct base_slice *out)
     struct base_row_builder row;
     struct base_buf bytes;
     base_buf_init_in_arena(&bytes, u->eval.arena, 256);
-    int rc = base_row_begin(&row, &bytes, u->ts);
+    int rc = base_row_begin(&row, &bytes, u->deleted_row_ts);
     if (rc == BASE_OK)
-        rc = base_row_put_deletion(&row, (struct base_deletion){u->ts, u->now_s});
+        rc = base_row_put_deletion(&row, (struct base_deletion){u->deleted_row_ts, u->now_s});
     if (rc != BASE_OK)
         return cqli_alloc_error(u->eval.err, rc);
     base_row_end(&row);

@@ -5,7 +5,7 @@
  *     column are sorted and reconciled.
  *  2. As in Cassandra, assigning to a collection writes a tombstone one microsecond before the
  *     statement's timestamp, so the new elements survive it. DELETE of a collection uses the
- *     timestamp itself.
+ *     timestamp of column tombstones, which is normally the statement's.
  *  3. As in Cassandra, each operation on a list sees the effects of the earlier ones.
  *  4. UNSET changes nothing. NULL writes a tombstone, except that adding or removing NULL elements
  *     does nothing. */
@@ -13,6 +13,7 @@
 
 #include "base/container/arena_array.h"
 #include "base/row/cell_path.h"
+#include "base/row/multicell.h"
 #include "base/schema/schema.h"
 #include "base/type/type.h"
 #include "cql/expr/row.h"
@@ -262,6 +263,36 @@ static int load_existing(struct cell_collector *g, struct base_slice encoded)
                  : apply_new_cells(g);
 }
 
+/* Returns -1 for an element that this execution has prepended, 1 for one that it has appended, and
+ * 0 for a stored one. */
+static int get_list_side(const struct cell_collector *g, const struct base_cell *element)
+{
+    const struct base_uuid own = base_list_position(0, g->u->run->list_path_node);
+    struct base_uuid position;
+    struct base_slice bytes;
+    struct base_buf scratch;
+    base_buf_init(&scratch, 2 * sizeof position.b);
+    const bool is_own =
+        base_path_get(g->column->type, element, &scratch, &bytes, NULL) == BASE_OK &&
+        bytes.len == sizeof position.b && memcmp(bytes.data + 8, own.b + 8, 8) == 0;
+    if (is_own)
+        memcpy(position.b, bytes.data, sizeof position.b);
+    base_buf_fini(&scratch);
+    return !is_own ? 0 : base_list_position_ticks(position) < BASE_LIST_MIDDLE_TICKS ? -1 : 1;
+}
+
+/* Returns the path of the element at a valid `index`. The commit of a transaction moves new
+ * elements to the ends of the list, even if the stored ones come from a clock that was ahead. */
+static struct base_slice find_element_path(const struct cell_collector *g, size_t index)
+{
+    if (!g->u->run->saved_keys || g->u->run->list_path_us == 0)
+        return g->existing[index].path;
+    for (int side = -1;; side++)
+        for (size_t i = 0; i < g->existing_count; i++)
+            if (get_list_side(g, &g->existing[i]) == side && index-- == 0)
+                return g->existing[i].path;
+}
+
 /* Handles list[i] = v and DELETE list[i]. */
 static int set_or_delete_at_index(struct cell_collector *g, const struct cqli_operation *op,
                                   const struct cqli_operands *operands)
@@ -283,7 +314,7 @@ static int set_or_delete_at_index(struct cell_collector *g, const struct cqli_op
         return BASE_OK;
     bool dead = is_delete || operands->value.state == CQL_VALUE_NULL;
     struct base_cell cell = dead ? dead_cell(g->u, g->column->id) : live_cell(g->u, g->column->id);
-    cell.path = g->existing[i].path;
+    cell.path = find_element_path(g, (size_t)i);
     cell.value = dead ? (struct base_slice){0} : operands->value.bytes;
     return add_cell(g, &cell);
 }
@@ -349,7 +380,7 @@ static int collect_operation(struct cell_collector *g, const struct cqli_operati
     case CQLI_REMOVE_VALUES:
         return nothing ? BASE_OK : remove_values(g, op, value->bytes);
     case CQLI_DELETE:
-        g->deletion = (struct base_deletion){g->u->ts, g->u->now_s};
+        g->deletion = (struct base_deletion){g->u->deleted_cell_ts, g->u->now_s};
         g->existing_count = 0;
         g->applied_count = g->count;
         return BASE_OK;
@@ -386,10 +417,13 @@ static int put_collected_cells(struct cell_collector *g, struct base_row_builder
     }
     if (!sorted && g->count)
         qsort(g->items, g->count, sizeof *g->items, by_path);
-    for (size_t i = 0; rc == BASE_OK && i < g->count; i++)
+    for (size_t i = 0; rc == BASE_OK && i < g->count; i++) {
+        if (g->items[i].flags & BASE_CELL_DEAD)
+            g->items[i].ts = g->u->deleted_cell_ts;
         if (i == 0 ||
             !base_slice_equal(g->items[i - 1].path, g->items[i].path)) /* the winner sorts first */
             rc = base_row_put_cell(row, &g->items[i]);
+    }
     return rc == BASE_OK ? rc : cqli_alloc_error(g->u->eval.err, rc);
 }
 
@@ -444,6 +478,7 @@ static int put_simple(struct cqli_update *u, struct base_row_builder *row,
         cell.value = value->bytes;
     } else {
         cell = dead_cell(u, op->column->id);
+        cell.ts = u->deleted_cell_ts;
     }
     rc = base_row_put_cell(row, &cell);
     return rc == BASE_OK ? rc : cqli_alloc_error(u->eval.err, rc);

@@ -9,6 +9,7 @@
  *   guardrails.c checks a statement's target and values against the guardrails
  *   mutations.c  combines rows and deletions into one mutation per partition
  *   run.c        runs the state machine: read before write, write, result
+ *   sequence.c   shows a write of a transaction the earlier writes to its row
  *   result.c     builds the result of a lightweight transaction (LWT)
  *   batch.c      prepares and validates BATCH */
 #ifndef CQL_MODIFY_MODIFY_PRIVATE_H
@@ -212,7 +213,9 @@ struct cqli_update {
     const struct cqli_modify *m;
     struct cqli_eval eval;
     int64_t ts, now_s, expires_s;
-    int64_t deleted_ts;  /* timestamp of partition and range tombstones */
+    /* Timestamps of the tombstones of partitions and ranges, of rows, and of columns and their
+     * elements. Each is at most `ts`, and loses to the execution's writes if it is lower. */
+    int64_t deleted_ts, deleted_row_ts, deleted_cell_ts;
     int64_t replaced_ts; /* timestamp of the tombstone of an assigned collection; below ts */
     int32_t ttl;
     struct cqli_operands *operands; /* one per operation */
@@ -264,6 +267,14 @@ BASE_MUST int cqli_json_eval(struct cqli_update *u, struct cql_value *keys);
  * `existing` is the stored row, or empty. */
 BASE_MUST int cqli_cells_put(struct cqli_update *u, struct base_row_builder *row, size_t first,
                              size_t n, struct base_slice existing);
+/* Records an encoded, non-empty row that a statement of a transaction writes. `ckey` is empty for
+ * the static row. The slices are borrowed. Fails with NOMEM. */
+BASE_MUST int cqli_sequence_record(struct cqli_update *u, struct base_slice pkey,
+                                   struct base_slice ckey, struct base_slice row);
+/* Applies the recorded rows with this key to *row, which is the live stored row or empty. The
+ * result has only live cells, and is in the arena. Fails with CORRUPT, NOMEM or INVALID. */
+BASE_MUST int cqli_sequence_apply(struct cqli_update *u, struct base_slice pkey,
+                                  struct base_slice ckey, struct base_slice *row);
 /* Returns the cell path (a time UUID) for a new list element. It sorts after all earlier paths from
  * this node, or before them if `prepend` is set. */
 struct base_uuid cqli_next_list_path(struct cqli_run *run, bool prepend);
@@ -281,8 +292,9 @@ struct cqli_run {
     enum cql_batch_kind kind;
     /* the default write timestamp in microseconds, and the time of the execution */
     int64_t ts, now_us, now_s;
-    int64_t before_ts;         /* LWT only: timestamp of deletions that must precede its writes */
-    struct cqli_update update; /* state of the current item */
+    int64_t before_ts; /* LWT only: timestamp of deletions that must precede its writes */
+    struct base_hash_table written_rows; /* transactions only; see cqli_sequence_record() */
+    struct cqli_update update;           /* state of the current item */
     struct cqli_mutations mutations;
     /* If set, nothing is written, and this error is returned if the conditions hold. */
     const struct base_err *deferred_err;

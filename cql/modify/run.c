@@ -2,15 +2,19 @@
  * rows that it depends on and adds its changes. A single write then carries all changes.
  *
  * Invariants:
- *  1. Statements read the data as it was before the execution and never see each other's changes
- *     (Cassandra's rule for batches).
+ *  1. The statements of a batch read the data as it was before the batch and never see each other's
+ *     changes, as in Cassandra.
  *  2. Nothing is written unless every statement was evaluated and collected successfully.
  *  3. At most one read or write is in flight. After CQL_PENDING, cqli_exec_finish() is called
  *     exactly once.
  *  4. A lightweight transaction (LWT) takes its timestamp from this node, never from the client,
  *     because the latest decision must win. Its partition and range tombstones get a separate,
  *     earlier timestamp, so rows that the same batch writes there survive. Row and column
- *     tombstones share the timestamp of the writes and therefore win over them. */
+ *     tombstones get it too on a transactional table. Otherwise they share the timestamp of the
+ *     writes and therefore win over them.
+ *  5. The statements of a transaction have ascending timestamps, and each builds on the earlier ones
+ *     (sequence.c). Partition, range and row tombstones precede them all. The commit drops what is
+ *     shadowed, and then assigns the final timestamps. */
 #include "base/consistency.h"
 #include "base/row/multicell.h"
 #include "base/schema/schema.h"
@@ -493,6 +497,7 @@ static enum cql_progress start_in_transaction(struct cql_exec *exec,
         items[i] = (struct cqli_item){changes[i].modify, exec->values, exec->value_count};
     run->is_first_pass = is_first_pass;
     run->saved_keys = saved_keys;
+    run->written_rows.arena = exec->arena;
     return start(run, exec, items, count, false, CQL_BATCH_UNLOGGED, NULL);
 }
 

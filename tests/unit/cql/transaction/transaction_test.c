@@ -260,6 +260,8 @@ START_TEST(invalid_transactions_are_rejected)
         {"UPDATE acc SET name = name - 'a' WHERE id = 1;", "for non-numeric type name"},
         {"UPDATE acc SET balance += 1, balance += 1 WHERE id = 1;",
          "Multiple incompatible setting of column balance"},
+        {"UPDATE acc SET balance += 1, balance = 1 WHERE id = 1;",
+         "Multiple incompatible setting of column balance"},
         {"LET a = (SELECT name FROM acc WHERE id=1); UPDATE acc SET balance = a.name WHERE id = 1;",
          "Cannot assign value a.name to balance of type int"},
     };
@@ -281,9 +283,10 @@ START_TEST(a_transfer)
         "UPDATE acc SET balance = balance - ? WHERE id = ?; UPDATE acc SET balance += ? WHERE id = "
         "?; "
         "END IF";
-    gives(transfer, "1;30;30;1;30;2", "100", "acc[1] (){ balance=70 }\nacc[2] (){ balance=80 }");
+    gives(transfer, "1;30;30;1;30;2", "100", "acc[1] (){ balance=70@998 }\nacc[2] (){ balance=80 }");
     ck_assert_uint_eq(port.partitions, 2);
     ck_assert_uint_eq(port.reads, 3);
+    gives(transfer, "1;30;30;1;30;1", "100", "acc[1] (){ balance=100 }");
     gives(transfer, "1;130;130;1;130;2", "100", "");
     gives(transfer, "7;1;1;7;1;2", "null", "");
 }
@@ -370,12 +373,12 @@ START_TEST(changes)
           "acc[1] (){ balance=101 }\nacc[2] (){ balance=51 }");
     gives("UPDATE t SET s = s + 1, v = v + 1 WHERE k = 1 AND c = 2;", NULL, "",
           "t[1] static{ s=10 } (2){ v=21 }");
-    /* Updates of one partition form one mutation, and each sees the state before the
-     * transaction. */
+    /* Updates of one partition form one mutation. Their timestamps ascend, and the deletion
+     * precedes them. */
     gives("UPDATE t SET v = v + 1 WHERE k = 1 AND c = 1; UPDATE t SET v = v + 1 WHERE k = 1 AND c "
           "= 2; "
           "DELETE FROM t WHERE k = 1 AND c = 5;",
-          NULL, "", "t[1] (1){ v=11 } (2){ v=21 } (5){ del }");
+          NULL, "", "t[1] (1){ v=11@996 } (2){ v=21@998 } (5){ del@994 }");
     ck_assert_uint_eq(port.partitions, 1);
 }
 END_TEST
