@@ -135,6 +135,11 @@ void lsm_table_set_truncated_epoch(struct lsm_table *table, uint64_t epoch);
 /* Returns STALE if the table was truncated after `epoch`, otherwise the code that was set with
  * lsm_table_set_write_error. A Paxos round calls it before it accepts a write. [loop] */
 BASE_MUST int lsm_table_check_epoch(struct lsm_table *table, uint64_t epoch, struct base_err *err);
+/* Set and return the metadata epoch of the last change that truncates the table or drops one of its
+ * columns. It starts at 0 and is not durable. If it is set before the change is applied, a reader
+ * can tell after lsm_read that it may see the change. Any thread may call these. */
+void lsm_table_set_removal_epoch(struct lsm_table *table, uint64_t epoch);
+uint64_t lsm_table_get_removal_epoch(struct lsm_table *table);
 /* Returns the open table with this id, or NULL. Does not add a reference. [loop] */
 struct lsm_table *lsm_table_find(struct lsm_store *store, struct base_uuid id);
 /* Replays the commit log into the open tables. Tables that exist on disk but have not been opened

@@ -282,6 +282,7 @@ struct lsm_table {
     atomic_bool is_suspended; /* lsm_table_set_suspended */
     atomic_int write_error;   /* lsm_table_set_write_error; changes under switch_lock exclusive */
     _Atomic uint64_t truncated_epoch; /* changes under switch_lock exclusive */
+    _Atomic uint64_t removal_epoch;
     struct lsmi_capture capture;
     struct lsmi_flush flush;
     struct lsmi_compact compact;

@@ -678,6 +678,16 @@ void lsm_table_set_truncated_epoch(struct lsm_table *table, uint64_t epoch)
     lsmi_unlock_exclusive(table->store);
 }
 
+void lsm_table_set_removal_epoch(struct lsm_table *table, uint64_t epoch)
+{
+    atomic_store(&table->removal_epoch, epoch);
+}
+
+uint64_t lsm_table_get_removal_epoch(struct lsm_table *table)
+{
+    return atomic_load(&table->removal_epoch);
+}
+
 /* Returns the error that was set with lsm_table_set_write_error, or OK. */
 static int check_write_error(struct lsm_table *table, struct base_err *err)
 {

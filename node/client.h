@@ -97,6 +97,11 @@ bool node_is_foreign(const struct node *node);
 struct base_schema *node_schema(struct node *node);
 /* Returns the current schema epoch. This is a cheap way to detect a schema change. */
 uint64_t node_schema_epoch(struct node *node);
+/* Returns STALE if `table`, which is from the snapshot at `epoch`, has since been dropped or
+ * truncated or has lost a column. A statement that combines several reads or pages calls this after
+ * it has received each but the first, because they would not add up to any state of the table. */
+BASE_MUST int node_check_table_intact(struct node *node, const struct base_table *table,
+                                      uint64_t epoch, struct base_err *err);
 /* Ensures that a clustered node's snapshot includes every schema change that has been acknowledged
  * to its client. Queries a contact point only if the node's lease on its schema has expired or
  * `force` is set, and blocks for three seconds at most. If no contact point responds, it returns

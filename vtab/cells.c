@@ -324,7 +324,15 @@ static int delete_counter(struct vtabi_write *w, struct base_row_builder *row, i
     return rc == BASE_OK ? put_null(w, row, vtabi_write_get_column(w, column)) : rc;
 }
 
-/* Writes one column if the statement assigns it. INSERT skips a NULL. Sets *wrote if it
+/* Returns true if the write must remove the values of the row that it replaces column by column.
+ * A row tombstone would also erase the columns that were added after the connection declared the
+ * table, which even `REPLACE ... SELECT *` cannot supply. */
+static bool replaces_by_column(const struct vtabi_write *w)
+{
+    return w->insert && w->conflict == SQLITE_REPLACE && w->binding->has_undeclared;
+}
+
+/* Writes one column if the statement assigns it. INSERT normally skips a NULL. Sets *wrote if it
  * wrote something. */
 static int put_column(struct vtabi_write *w, struct base_row_builder *row, int column, bool *wrote)
 {
@@ -347,7 +355,8 @@ static int put_column(struct vtabi_write *w, struct base_row_builder *row, int c
     }
     base_buf_reset(&w->w->value);
     vtabi_get_new_value(w, column, &sql);
-    if (sql.kind == BASE_SQL_NULL && w->insert)
+    if (sql.kind == BASE_SQL_NULL && w->insert &&
+        !(replaces_by_column(w) && c->kind == BASE_COLUMN_REGULAR))
         return BASE_OK;
     if (sql.kind != BASE_SQL_NULL) {
         int rc = base_value_from_sql(c->type, &sql, &w->w->value, w->err);
@@ -469,7 +478,7 @@ int vtabi_build_row(struct vtabi_write *w, bool marker, bool *wrote)
     int rc = base_row_begin(&row, &w->w->row, w->ts);
     if (rc == BASE_OK && marker && !base_table_has_counters(w->schema))
         rc = put_row_marker(w, &row);
-    if (rc == BASE_OK && marker && w->conflict == SQLITE_REPLACE)
+    if (rc == BASE_OK && marker && w->conflict == SQLITE_REPLACE && !replaces_by_column(w))
         rc = base_row_put_deletion(&row, (struct base_deletion){w->ts - 1, get_now_s(w)});
     if (rc == BASE_OK && w->w->originals.len)
         rc = base_row_put_originals(&row, base_buf_view(&w->w->originals));
@@ -504,8 +513,8 @@ int vtabi_build_static_deletion(struct vtabi_write *w)
     base_buf_reset(&w->w->row);
     base_buf_reset(&w->w->static_row);
     int rc = base_row_begin(&row, &w->w->static_row, w->ts);
-    for (int i = 0; rc == BASE_OK && i < w->binding->cell_count; i++) {
-        const struct base_column *c = vtabi_write_get_column(w, w->binding->cells[i]);
+    for (size_t i = 0; rc == BASE_OK && i < w->schema->column_count; i++) {
+        const struct base_column *c = &w->schema->columns[w->schema->columns_by_id[i]];
         if (c->kind == BASE_COLUMN_STATIC)
             rc = put_null(w, &row, c);
     }

@@ -1,14 +1,15 @@
 /* The virtual table cursor. It reads a list of partitions, a list of rows or the whole table, and
  * applies the plan's filters. Each partition or row of the list is called a part. So is each value
- * of an IN on a column whose index serves only equalities.
+ * of an IN on a column whose index serves only equalities. The file is over 800 lines because the
+ * code that runs for each row shares the private struct cursor.
  *
  * A link is a data directory or cluster as one SQLite connection uses it. A binding maps a virtual
  * table's columns to one snapshot of the CQL schema. ringlet_key is the hidden column that holds a
  * row's encoded partition key and clustering key. Runahead is a second execution of a running
  * statement that predicts the lookups of a join (prefetch.h).
  *
- * 1. A cursor holds the binding and the read that it started with. COMMIT, ROLLBACK and schema
- *    changes do not affect it.
+ * 1. A cursor holds the binding and the read that it started with. COMMIT and ROLLBACK do not
+ *    affect it. If its table is truncated or dropped or loses a column, its next read fails.
  * 2. xFilter may run many times on one cursor, as in a join, so every buffer is reused.
  * 3. A query that cannot be served is rejected here, not in the planner, with an error that names
  *    the remedy.
@@ -41,6 +42,7 @@ struct part_read {
     struct base_read cmd;
     struct base_range row_range; /* KEY plan: the range that selects the row */
     struct base_filter equality; /* SCAN plan: selects one value of cursor.indexed_list */
+    bool is_unchecked; /* it is not the cursor's first read, and has yielded nothing yet */
 };
 
 struct cursor {
@@ -73,6 +75,7 @@ struct cursor {
     bool eof;
     bool accepts_batches;         /* batches provide all that the statement reads */
     uint64_t filter_calls;        /* xFilter calls since the cursor was opened */
+    bool has_read;                /* the cursor has started a read since it was opened */
     unsigned ordinal;             /* number among the cursors with this plan, during runahead */
     struct vtabi_prefetch *ahead; /* the state of join prefetching; NULL until it is first used */
     bool prefetched;              /* the current rows come from the prefetcher */
@@ -214,6 +217,7 @@ int vtabi_cursor_close(sqlite3_vtab_cursor *cursor)
     if (c->link && c->binding && c->binding->table->options.transactional && c->filter_calls)
         vtabi_txn_end_statement(c->link);
     c->filter_calls = 0;
+    c->has_read = false;
     cursor_detach(c);
     if (table->spare_cursor)
         vtabi_cursor_free(c);
@@ -222,12 +226,21 @@ int vtabi_cursor_close(sqlite3_vtab_cursor *cursor)
     return SQLITE_OK;
 }
 
+/* Returns STALE if the table has lost data since the cursor was bound to it. */
+static int check_table_intact(const struct cursor *c, struct base_err *err)
+{
+    return node_check_table_intact(c->link->node, c->binding->table, c->binding->schema->epoch,
+                                   err);
+}
+
 /* Binds the table to the current schema, and switches the cursor to the table's binding and
  * link. */
 static int cursor_bind(struct cursor *c, struct base_err *err)
 {
     struct vtabi_table *table = get_table(c);
     int rc = vtabi_table_bind(table, err);
+    if (rc == BASE_OK && c->has_read && c->binding && c->binding != table->binding)
+        rc = check_table_intact(c, err);
     if (rc != BASE_OK)
         return rc;
     if (c->binding != table->binding) {
@@ -502,6 +515,8 @@ static int open_parts(struct cursor *c, unsigned ahead, struct base_err *err)
         struct part_read *part = get_part(c, c->open_count);
         if (!build_next_read_command(c, part))
             break;
+        part->is_unchecked = c->has_read;
+        c->has_read = true;
         part->read = vtabi_link_take_read(link);
         rc = node_read_open(link->session, c->binding->table, &part->cmd, c->consistency,
                             &part->read, err);
@@ -586,6 +601,10 @@ static int next_row(struct cursor *c, struct base_live_row *live, struct base_er
         struct part_read *part = get_part(c, 0);
         rc = node_read_next_or_batch(part->read, live, c->accepts_batches ? &c->row.vectors : NULL,
                                      err);
+        if (BASE_UNLIKELY(part->is_unchecked) && rc == BASE_OK) {
+            part->is_unchecked = false;
+            rc = check_table_intact(c, err);
+        }
         if (rc != BASE_OK || (live->pkey.len && is_requested_row(c, part, live)))
             return rc;
         if (live->pkey.len)
@@ -722,7 +741,8 @@ static int try_prefetch(struct cursor *c, int idx_num, const char *idx_str, stru
         .consistency = c->consistency,
         .request = &c->request,
     };
-    return vtabi_prefetch_lookup(&c->ahead, &filter_call, &c->prefetched, err);
+    const int rc = vtabi_prefetch_lookup(&c->ahead, &filter_call, &c->prefetched, err);
+    return rc == BASE_OK && c->prefetched ? check_table_intact(c, err) : rc;
 }
 
 int vtabi_cursor_filter(sqlite3_vtab_cursor *cursor, int idx_num, const char *idx_str, int argc,

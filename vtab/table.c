@@ -177,6 +177,8 @@ static int binding_fill(struct vtabi_binding *b, const struct vtabi_table *table
         return base_err_set(err, BASE_E_STALE,
                             "the primary key of %.*s.%.*s has changed; open the database again",
                             BASE_SLICE_ARG(table->keyspace), BASE_SLICE_ARG(table->cql_name));
+    for (size_t i = keys + b->table->static_count; i < b->table->column_count; i++)
+        b->has_undeclared |= b->declared_by_id[b->table->columns[i].id] < 0;
     b->key_layout = compute_key_layout(b);
     return BASE_OK;
 }

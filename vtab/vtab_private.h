@@ -152,7 +152,8 @@ struct vtabi_binding {
     uint32_t id_count;   /* length of `declared_by_id` */
     int *cells; /* declared indices of static and regular columns, ascending by column id */
     int cell_count;
-    bool has_static; /* one of the declared columns is static */
+    bool has_static;     /* one of the declared columns is static */
+    bool has_undeclared; /* the CQL table has a regular column that is not declared */
     /* Identifies the primary key's columns, types and order; never 0. Plans depend on these. */
     uint64_t key_layout;
     struct node_replicas *replicas; /* for EXPLAIN QUERY PLAN; NULL if not fetched or unavailable */

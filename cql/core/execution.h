@@ -175,6 +175,13 @@ struct cql_port_ops {
     /* Closes the read. It may be called at any time, including while PENDING, after which `ready`
      * is not called. It has no effect on a read that was never opened. */
     void (*read_close)(struct cql_ports *ports, struct cql_read *read);
+    /* Returns STALE if `table`, as of the schema at `epoch`, has since been dropped or truncated or
+     * has lost a column. May be NULL. */
+    int (*check_table)(struct cql_ports *ports, const struct base_table *table, uint64_t epoch,
+                       struct base_err *err);
+    /* Returns whether all nodes accept a paging state with a stamp (cql/select/paging.c). NULL
+     * means that they do. */
+    bool (*accepts_paging_stamps)(struct cql_ports *ports);
     enum cql_progress (*write)(struct cql_ports *ports, struct cql_write *write);
     /* NULL if transactions are not available. */
     enum cql_progress (*transact)(struct cql_ports *ports, struct cql_transaction *transaction);

@@ -12,9 +12,9 @@
  *     earlier timestamp, so rows that the same batch writes there survive. Row and column
  *     tombstones get it too on a transactional table. Otherwise they share the timestamp of the
  *     writes and therefore win over them.
- *  5. The statements of a transaction have ascending timestamps, and each builds on the earlier ones
- *     (sequence.c). Partition, range and row tombstones precede them all. The commit drops what is
- *     shadowed, and then assigns the final timestamps. */
+ *  5. The statements of a transaction have ascending timestamps, and each builds on the earlier
+ *     ones (sequence.c). Partition, range and row tombstones precede them all. The commit drops
+ *     what is shadowed, and then assigns the final timestamps. */
 #include "base/consistency.h"
 #include "base/row/multicell.h"
 #include "base/schema/schema.h"

@@ -1,23 +1,18 @@
 /* Paging state, which records where the next page begins. Any node can decode it, and every node
- * treats it as untrusted input.
- *
- * state := version u8 (1)
- *          rows left varint, rows left in the partition varint   (each + 1; 0: no limit)
- *          pkey: varint length, bytes
- *          ckey: varint length, bytes   (empty: the partition had only a static row)
- *          checksum le32                of all preceding bytes
+ * treats it as untrusted input. docs/formats/paging.md has the format.
  *
  * The position is the last row returned. The next page begins after it, regardless of rows written
  * or deleted in the meantime. A page never splits a group, so no aggregation state is needed. The
  * checksum detects only accidental corruption. To handle forged states, the decoder checks that the
  * keys are valid for the table, and the caller checks that they lie within the statement's
- * target. */
+ * target. The stamp keeps a client from continuing in a table whose earlier pages no longer belong
+ * to it. */
 #include "base/checksum.h"
 #include "base/schema/schema.h"
 #include "base/type/key.h"
 #include "cql/select/select_private.h"
 
-#define PAGING_VERSION 1
+enum { VERSION_PLAIN = 1, VERSION_STAMPED = 2 };
 #define PAGING_SEED 0x70616765
 
 static uint32_t checksum_of(struct base_slice s)
@@ -25,11 +20,26 @@ static uint32_t checksum_of(struct base_slice s)
     return (uint32_t)base_checksum_seeded(s.data, s.len, PAGING_SEED);
 }
 
+uint64_t cqli_paging_compute_stamp(const struct base_table *table)
+{
+    uint8_t times[16];
+    uint64_t drops = 0;
+    for (size_t i = 0; i < table->dropped_count; i++)
+        drops += (uint64_t)table->dropped[i].dropped_us;
+    base_put_be64(times, (uint64_t)table->truncated_us);
+    base_put_be64(times + 8, drops);
+    return base_checksum_seeded(times, sizeof times,
+                                base_checksum(table->id.b, sizeof table->id.b)) |
+           1;
+}
+
 int cqli_paging_encode(const struct cqli_paging *paging, struct base_buf *out)
 {
     size_t start = out->len;
     BASE_ASSERT(paging->pkey.len && paging->rows_left > 0);
-    int rc = base_buf_put_u8(out, PAGING_VERSION);
+    int rc = base_buf_put_u8(out, paging->stamp ? VERSION_STAMPED : VERSION_PLAIN);
+    if (rc == BASE_OK && paging->stamp)
+        rc = base_buf_put_varint(out, paging->stamp);
     if (rc == BASE_OK)
         rc = base_buf_put_varint(out, paging->rows_left == UINT64_MAX ? 0 : paging->rows_left + 1);
     if (rc == BASE_OK)
@@ -78,9 +88,13 @@ static bool decode_state(struct base_slice state, const struct base_table *table
                              checksum_of(base_slice(state.data, state.len - 4)))
         return false;
     struct base_reader in = base_reader(base_slice(state.data, state.len - 4));
-    if (!base_get_u8(&in, &version) || version != PAGING_VERSION || !base_get_varint(&in, &rows) ||
-        !base_get_varint(&in, &partition_rows) || !base_get_bytes(&in, &out->pkey) ||
-        !base_get_bytes(&in, &out->ckey) || base_reader_left(&in))
+    if (!base_get_u8(&in, &version) ||
+        (version != VERSION_PLAIN &&
+         (version != VERSION_STAMPED || !base_get_varint(&in, &out->stamp) || !out->stamp)))
+        return false;
+    if (!base_get_varint(&in, &rows) || !base_get_varint(&in, &partition_rows) ||
+        !base_get_bytes(&in, &out->pkey) || !base_get_bytes(&in, &out->ckey) ||
+        base_reader_left(&in))
         return false;
     out->rows_left = rows - 1;
     out->partition_rows_left = partition_rows - 1;
@@ -93,8 +107,14 @@ int cqli_paging_decode(struct base_slice state, const struct base_table *table,
                        struct cqli_paging *out, struct base_err *err)
 {
     *out = (struct cqli_paging){0};
-    if (decode_state(state, table, out))
+    const bool is_valid = decode_state(state, table, out),
+               is_outdated = out->stamp && out->stamp != cqli_paging_compute_stamp(table);
+    if (is_valid && !is_outdated)
         return BASE_OK;
     *out = (struct cqli_paging){0};
-    return base_err_set(err, BASE_E_INVALID, "Invalid value for the paging state");
+    return base_err_set(err, BASE_E_INVALID, "Invalid value for the paging state%s",
+                        is_outdated
+                            ? ": it belongs to another table, or the table was truncated or "
+                              "lost a column while it was being read; run the statement again"
+                            : "");
 }

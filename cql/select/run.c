@@ -318,6 +318,9 @@ static int put_paging_state(struct cqli_select_run *run)
                                  .ckey = base_buf_view(&run->last_returned.ckey),
                                  .rows_left = run->rows_left,
                                  .partition_rows_left = run->last_returned.partition_rows_left};
+    struct cql_ports *ports = run->exec->ports;
+    if (!ports->ops->accepts_paging_stamps || ports->ops->accepts_paging_stamps(ports))
+        paging.stamp = cqli_paging_compute_stamp(run->select->table);
     BASE_ASSERT(result->row_count > 0);
     result->has_more = true;
     base_buf_reset(&result->paging_state);
@@ -352,6 +355,10 @@ static void close_all(struct cqli_select_run *run)
 static void finish(struct cqli_select_run *run, int rc)
 {
     struct cql_exec *exec = run->exec;
+    if (rc == BASE_OK && (run->step_count > 1 || exec->paging_state.len) &&
+        exec->ports->ops->check_table)
+        rc = exec->ports->ops->check_table(exec->ports, run->select->table, run->select->epoch,
+                                           &exec->err);
     if (rc == BASE_OK && run->select->sorted)
         rc = cqli_output_sort(&run->output, run->limit);
     if (exec->tracing && run->vectors.number)

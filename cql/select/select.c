@@ -7,6 +7,7 @@
 #include "cql/select/select.h"
 #include "base/schema/schema.h"
 #include "base/type/type.h"
+#include "cql/core/context.h"
 #include "cql/core/message.h"
 #include "cql/parse/parse.h"
 #include "cql/select/select_private.h"
@@ -185,6 +186,7 @@ int cqli_select_prepare(struct cqli_prepare *p, struct cql_prepared *out)
     if (!select || !json)
         return cqli_prepare_no_memory(p);
     select->table = p->table;
+    select->epoch = p->context->schema->epoch;
     select->json = parsed->json;
     select->distinct = parsed->distinct;
     *json = (struct cql_column_spec){p->table->keyspace, p->table->name, BASE_SLICE_LIT("[json]"),

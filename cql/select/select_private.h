@@ -32,7 +32,11 @@ struct cqli_paging {
     uint64_t rows_left; /* remainder of LIMIT; UINT64_MAX if unlimited */
     /* Remainder of PER PARTITION LIMIT for `pkey`; UINT64_MAX if unlimited. */
     uint64_t partition_rows_left;
+    uint64_t stamp; /* cqli_paging_compute_stamp() of the table, or 0 if unknown */
 };
+/* Returns a nonzero value that changes when the table is replaced or truncated, or loses a
+ * column. */
+uint64_t cqli_paging_compute_stamp(const struct base_table *table);
 /* Appends the encoded paging state to `out`. On failure, `out` is unchanged. */
 BASE_MUST int cqli_paging_encode(const struct cqli_paging *paging, struct base_buf *out);
 /* Decodes and validates an untrusted paging state from a client. *out borrows from `state`. Fails
@@ -52,6 +56,7 @@ struct cqli_order {
 };
 struct cqli_select {
     const struct base_table *table;
+    uint64_t epoch; /* of the schema snapshot that contains `table` */
     const struct cqli_restrictions *restrictions;
     struct cqli_selector *selectors;
     const struct cql_column_spec *columns; /* name and type of each selector, also for JSON */

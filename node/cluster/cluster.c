@@ -280,6 +280,8 @@ static void on_changed(void *ctx)
         nodei_schema_publish(cluster->node, base_schema_acquire(repl_schema(cluster->repl)));
     else if (repl_has_feature(cluster->repl, REPL_FEATURE_SSTABLE_FORMATS))
         lsm_allow_new_formats(cluster->node->store);
+    atomic_store(&cluster->has_paging_stamps,
+                 repl_has_feature(cluster->repl, REPL_FEATURE_PAGING_STAMPS));
     nodei_client_addresses_refresh(cluster);
     notify_services(cluster); /* first, so that clients are served before membership is announced */
     publish_stage(cluster);

@@ -282,6 +282,9 @@ static void execute_read(struct node *node, struct node_session *session,
     }
     if (op->rc == BASE_OK && op->accepted_epoch)
         op->rc = lsm_table_check_epoch(table, op->accepted_epoch, &op->err);
+    if (op->rc == BASE_OK && op->reader_epoch &&
+        op->reader_epoch < lsm_table_get_removal_epoch(table))
+        op->rc = base_err_set(&op->err, BASE_E_STALE, "the table was truncated or lost a column");
     nodei_leave_store(session);
     if (op->rc == BASE_OK)
         op->rc = op->consume(op, source, &op->err);

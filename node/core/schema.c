@@ -48,6 +48,7 @@
 #include "base/log.h"
 #include "base/row/index_terms.h"
 #include "base/schema/tombstone_gc.h"
+#include "cql/auth/permission.h"
 #include "cql/cql.h"
 #include "lsm/lsm.h"
 #include "node/client.h"
@@ -129,6 +130,51 @@ void nodei_schema_follow(struct node *node, struct base_schema *schema)
     pthread_mutex_unlock(&node->schema_mutex);
     if (other)
         base_schema_release(other);
+}
+
+/* Returns the time at which a column was last dropped, or BASE_TS_NONE. */
+static int64_t find_drop_time(const struct base_table *table, uint32_t column)
+{
+    for (size_t i = 0; i < table->dropped_count; i++)
+        if (table->dropped[i].id == column)
+            return table->dropped[i].dropped_us;
+    return BASE_TS_NONE;
+}
+
+/* Describes how a table has lost data between two of its snapshots, or returns NULL if it has not.
+ * `after` is NULL if the table no longer exists. */
+static const char *find_removal(const struct base_table *before, const struct base_table *after)
+{
+    if (!after)
+        return "was dropped";
+    if (nodei_was_truncated(before, after))
+        return "was truncated or replaced";
+    for (size_t i = 0; i < before->column_count; i++) {
+        const uint32_t id = before->columns[i].id;
+        if (!base_table_column_by_id(after, id) ||
+            find_drop_time(before, id) != find_drop_time(after, id))
+            return "lost a column";
+    }
+    return NULL;
+}
+
+int node_check_table_intact(struct node *node, const struct base_table *table, uint64_t epoch,
+                            struct base_err *err)
+{
+    const uint64_t current_epoch = node_schema_epoch(node);
+    /* Most system tables are in no snapshot, because the node computes them. */
+    if (BASE_LIKELY(current_epoch == epoch) || cql_keyspace_is_system(table->keyspace))
+        return BASE_OK;
+    struct base_schema *schema = node_schema(node);
+    const char *removal = schema->epoch < current_epoch /* the owner did not send its schema */
+                              ? "may have changed"
+                              : find_removal(table, base_schema_table_by_id(schema, table->id));
+    base_schema_release(schema);
+    return removal
+               ? base_err_set(err, BASE_E_STALE,
+                              "table %.*s.%.*s %s while it was being read; run the statement again",
+                              BASE_SLICE_ARG(table->keyspace), BASE_SLICE_ARG(table->name), removal)
+               : BASE_OK;
 }
 
 void nodei_schema_close(struct node *node)
@@ -546,11 +592,27 @@ static int alter_replacing_tables(struct node *node, const struct base_change *c
     return rc;
 }
 
+/* Marks the tables from which the change to `after` removes data. The store applies a change before
+ * it is published, and reads must not mistake what they see in between for the old table. */
+static void announce_removals(struct node *node, const struct base_schema *before,
+                              const struct base_schema *after)
+{
+    for (size_t i = 0; i < after->table_count; i++) {
+        const struct base_table *table = after->tables_by_id[i];
+        const struct base_table *old = base_schema_table_by_id(before, table->id);
+        struct lsm_table *stored =
+            old && find_removal(old, table) ? lsm_table_find(node->store, table->id) : NULL;
+        if (stored)
+            lsm_table_set_removal_epoch(stored, after->epoch);
+    }
+}
+
 /* Performs the store's part of a change that follows the log append and precedes publication. */
 static int apply_to_store(struct node *node, const struct base_change *change,
                           const struct base_schema *before, const struct base_schema *after,
                           struct base_err *err)
 {
+    announce_removals(node, before, after);
     if (change->kind == BASE_CHANGE_TABLES_REPLACE)
         return alter_replacing_tables(node, change, after, err);
     if (before->view_count != after->view_count)
@@ -713,6 +775,7 @@ static int apply_checkpoint_to_store(struct node *node, const struct base_schema
                                      const struct base_schema *after, struct base_slice truncated,
                                      struct base_err *err)
 {
+    announce_removals(node, before, after);
     nodei_refuse_truncated_writes(node->store, before, after);
     int rc = truncate_listed_tables(node, truncated, err);
     for (size_t i = 0; rc == BASE_OK && i < after->table_count; i++)

@@ -171,7 +171,7 @@ struct nodei_foreign {
     struct driver_cluster cluster;   /* the known nodes */
     struct base_hash_table prepared; /* by statement text; the newest entry is the valid one */
     atomic_size_t schema_host;       /* host with the newest schema, or DRIVER_NO_HOST for any */
-    struct base_uuid version; /* system.local.schema_version of the snapshot; under ddl_mutex */
+    struct base_uuid version;        /* hash of schema_version and truncated_at; under ddl_mutex */
 
     /* The members from here on belong to one process. A forked child zeroes them. */
     struct nodei_pool pool;                 /* its mutex also protects `cluster` and `prepared` */

@@ -96,11 +96,15 @@ static bool adapt_to_guardrail(struct foreign_pages *p, const struct base_err *r
 
 /* Returns STALE if the table's key or a selected column has changed since the read began. The
  * server would continue the read in a table that has replaced this one, and a page does not state
- * the types of its values. */
-static int check_selection(struct foreign_pages *p, struct base_err *err)
+ * the types of its values. Apache Cassandra sends no event for a TRUNCATE, so the last of several
+ * pages does not rely on the schema's lease. */
+static int check_selection(struct foreign_pages *p, bool has_more, struct base_err *err)
 {
     struct node *node = p->foreign->node;
-    const int rc = nodei_foreign_refresh_schema(node, p->options.session, false, err);
+    int rc = nodei_foreign_refresh_schema(node, p->options.session,
+                                          p->paging_state.len && !has_more, err);
+    if (rc == BASE_OK && p->has_received_page)
+        rc = node_check_table_intact(node, p->table, p->cmd.epoch, err);
     if (rc != BASE_OK || BASE_LIKELY(node_schema_epoch(node) == p->checked_epoch))
         return rc;
     struct base_schema *schema = node_schema(node);
@@ -147,7 +151,7 @@ static int receive_page(struct foreign_pages *p, struct driver_reply *reply, str
     if (rc == BASE_E_CLOSED)
         rc = base_err_wrap(err, BASE_E_UNAVAILABLE, "connection lost");
     if (rc == BASE_OK)
-        rc = check_selection(p, err);
+        rc = check_selection(p, reply->result.has_more, err);
     base_buf_reset(&p->paging_state);
     if (rc == BASE_OK && reply->result.has_more &&
         base_buf_put_slice(&p->paging_state, reply->result.paging_state) != BASE_OK)

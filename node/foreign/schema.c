@@ -11,6 +11,7 @@
 #include <stdio.h>
 #include <unistd.h>
 
+#include "base/checksum.h"
 #include "base/consistency.h"
 #include "base/log.h"
 #include "base/type/type.h"
@@ -265,23 +266,80 @@ static struct base_uuid uuid_of(const struct cql_value *cell)
     return id;
 }
 
+/* Reads the server's schema version, and its serialized map from table IDs to their last TRUNCATE,
+ * which is allocated in `arena`. */
 static int read_version(struct nodei_foreign *f, const struct node_session *session,
-                        struct base_uuid *out, struct base_err *err)
+                        struct base_arena *arena, struct base_uuid *version,
+                        struct base_slice *truncations, struct base_err *err)
 {
-    struct base_arena arena;
     struct driver_reply reply;
-    struct cql_value cell = {0};
-    base_arena_init(&arena);
+    struct cql_value cells[2] = {0};
     const struct cql_query query =
-        make_query("SELECT schema_version FROM system.local", (struct base_slice){0});
-    int rc = run_with_failover(f, &query, (int)f->location->speculative_ms, session, &arena, &reply,
-                               err);
+        make_query("SELECT schema_version, truncated_at FROM system.local", (struct base_slice){0});
+    int rc =
+        run_with_failover(f, &query, (int)f->location->speculative_ms, session, arena, &reply, err);
     struct base_reader rows = base_reader(reply.result.rows);
-    bool any = rc == BASE_OK && reply.result.column_count == 1 && cql_next_row(&rows, &cell, 1);
-    *out = any ? uuid_of(&cell) : (struct base_uuid){0};
-    if (rc == BASE_OK && !any)
+    if (rc == BASE_OK && !(reply.result.column_count == 2 && cql_next_row(&rows, cells, 2)))
         rc = base_err_set(err, BASE_E_CORRUPT, "the server did not report its schema version");
-    base_arena_fini(&arena);
+    *version = uuid_of(&cells[0]);
+    *truncations = cells[1].bytes;
+    return rc;
+}
+
+/* Returns the entry for a table in the `truncations` of read_version(), or an empty slice. */
+static struct base_slice find_truncation(struct base_slice truncations, struct base_slice id)
+{
+    static const struct base_type map_type = {.kind = BASE_TYPE_MAP};
+    struct base_elements it;
+    struct base_slice key, value;
+    bool is_null;
+    if (truncations.len && base_elements_begin(&it, &map_type, truncations))
+        while (it.left > 0 && base_elements_next(&it, &key, &is_null) &&
+               base_elements_next(&it, &value, &is_null))
+            if (base_slice_equal(key, id))
+                return value;
+    return (struct base_slice){0};
+}
+
+/* Adds a hash of `event` to the `truncated_us` of a table and its views, which are not published
+ * yet. The order of the calls does not matter. */
+static void add_to_history(const struct base_table *table, struct base_slice event)
+{
+    for (size_t i = 0; i <= table->view_count; i++) {
+        struct base_table *each = (void *)(uintptr_t)(i ? table->views[i - 1] : table);
+        each->truncated_us =
+            (int64_t)((uint64_t)each->truncated_us + base_checksum(event.data, event.len));
+    }
+}
+
+/* DESCRIBE does not show that a table was truncated or created again, or that a column was dropped
+ * and added again. This makes each of those events change the table's `truncated_us`, which then
+ * has no other meaning, so that node_check_table_intact() notices them. */
+static int read_histories(struct nodei_foreign *f, const struct node_session *session,
+                          struct base_arena *arena, const struct base_schema *schema,
+                          struct base_slice truncations, struct base_err *err)
+{
+    static const char *const texts[] = {
+        "SELECT keyspace_name, table_name, id FROM system_schema.tables",
+        "SELECT keyspace_name, table_name, dropped_time FROM system_schema.dropped_columns"};
+    int rc = BASE_OK;
+    for (size_t i = 0; rc == BASE_OK && i < BASE_COUNT(texts); i++) {
+        struct cql_query query = make_query(texts[i], (struct base_slice){0});
+        struct driver_reply reply;
+        struct cql_value cells[3];
+        query.options.has_page_size = false;
+        rc = nodei_foreign_run_on_schema_host(f, &query, session, arena, &reply, err);
+        struct base_reader rows =
+            base_reader(rc == BASE_OK ? reply.result.rows : (struct base_slice){0});
+        while (rc == BASE_OK && reply.result.column_count == 3 && cql_next_row(&rows, cells, 3)) {
+            const struct base_table *table =
+                base_schema_table(schema, cells[0].bytes, cells[1].bytes);
+            if (!table)
+                continue;
+            add_to_history(table, cells[2].bytes);
+            add_to_history(table, find_truncation(truncations, cells[2].bytes));
+        }
+    }
     return rc;
 }
 
@@ -311,11 +369,20 @@ static int check_schema(struct node *node, const struct node_session *session, s
     struct nodei_foreign *f = node->foreign;
     struct base_schema *schema = NULL;
     struct base_uuid version;
+    struct base_slice truncations;
+    struct base_arena arena;
+    base_arena_init(&arena);
     const uint64_t asked_ms = nodei_foreign_now_ms(f);
-    int rc = read_version(f, session, &version, err);
+    int rc = read_version(f, session, &arena, &version, &truncations, err);
     const uint64_t checked_ns = base_clock_mono(node->clock).ns;
+    /* Apache Cassandra keeps its schema version at a TRUNCATE. */
+    base_put_be64(version.b,
+                  base_get_be64(version.b) ^ base_checksum(truncations.data, truncations.len));
     if (rc == BASE_OK && !base_uuid_equal(version, f->version))
         rc = read_schema_with_retries(node, session, &schema, err);
+    if (schema && (rc = read_histories(f, session, &arena, schema, truncations, err)) != BASE_OK)
+        base_schema_release(schema);
+    base_arena_fini(&arena);
     if (rc == BASE_E_TIMEOUT) /* TIMEOUT would suggest that the statement has been sent */
         return base_err_wrap(err, BASE_E_UNAVAILABLE, "check the schema");
     if (rc != BASE_OK)
@@ -383,7 +450,8 @@ static int check_agreement(struct nodei_foreign *f, const struct node_session *s
     struct cql_value cells[2];
     char name[64];
     base_arena_init(&arena);
-    int rc = read_version(f, session, &version, err);
+    struct base_slice truncations;
+    int rc = read_version(f, session, &arena, &version, &truncations, err);
     const struct cql_query query =
         make_query("SELECT rpc_address, schema_version FROM system.peers", (struct base_slice){0});
     if (rc == BASE_OK)

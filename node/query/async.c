@@ -62,6 +62,18 @@ static bool describe_failed_replica(const struct repl *repl,
     return false;
 }
 
+int nodei_client_check_table(struct cql_ports *ports, const struct base_table *table,
+                             uint64_t epoch, struct base_err *err)
+{
+    return node_check_table_intact(client_of(ports)->node, table, epoch, err);
+}
+
+bool nodei_client_accepts_paging_stamps(struct cql_ports *ports)
+{
+    const struct nodei_cluster *cluster = client_of(ports)->node->cluster;
+    return !cluster || atomic_load(&cluster->has_paging_stamps);
+}
+
 void nodei_report_tombstones(struct cql_ports *ports, const char *text, struct cql_outcome *failure)
 {
     struct node *node = client_of(ports)->node;
@@ -419,6 +431,9 @@ static const struct cql_port_ops loop_ops = {.timestamp = loop_timestamp,
                                              .refresh_permissions = loop_refresh_permissions,
                                              .read_next = nodei_loop_read_next,
                                              .read_close = nodei_loop_read_close,
+                                             .check_table = nodei_client_check_table,
+                                             .accepts_paging_stamps =
+                                                 nodei_client_accepts_paging_stamps,
                                              .write = loop_write,
                                              .transact = loop_transact,
                                              .admin = loop_admin,

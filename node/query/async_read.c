@@ -13,6 +13,7 @@
 
 #include "base/columnar/vectors.h"
 #include "base/page/page.h"
+#include "node/client.h"
 #include "node/cluster/cluster.h"
 #include "node/core/core.h"
 #include "node/query/query.h"
@@ -128,6 +129,8 @@ static int open_page(struct nodei_loop_read *r, struct base_err *err)
                             r->repl.page.len);
     r->read->outcome = nodei_loop_convert_outcome(r->client->node, &r->repl.outcome, false);
     int rc = nodei_loop_copy_error(&r->repl.outcome, err);
+    if (rc == BASE_OK && r->rows.more) /* this page continues an earlier one */
+        rc = node_check_table_intact(r->client->node, r->read->table, r->cmd.epoch, err);
     if (rc == BASE_OK)
         rc = base_page_open_source(r->repl.page, r->cmd.reversed, NULL, &page, err);
     if (rc == BASE_OK)

@@ -303,6 +303,9 @@ static const struct cql_port_ops session_ops = {.timestamp = session_timestamp,
                                                 .authorize = nodei_client_authorize,
                                                 .read_next = session_read_next,
                                                 .read_close = session_read_close,
+                                                .check_table = nodei_client_check_table,
+                                                .accepts_paging_stamps =
+                                                    nodei_client_accepts_paging_stamps,
                                                 .write = session_write,
                                                 .transact = session_transact,
                                                 .admin = session_admin,
@@ -381,6 +384,18 @@ const struct cql_prepared *node_query_prepared(const struct node_query *query)
 void nodei_query_ignore_tombstones(struct node_query *query)
 {
     query->ignores_tombstones = true;
+}
+
+int nodei_query_check_table(const struct node_query *query, bool is_end, struct base_err *err)
+{
+    struct node_session *session = query->client.session;
+    const struct base_table *table = query->is_foreign ? NULL : cql_prepared_table(query->prepared);
+    if (!table)
+        return BASE_OK;
+    const int rc =
+        node_is_foreign(session->node) ? node_refresh_schema(session, is_end, err) : BASE_OK;
+    return rc == BASE_OK ? node_check_table_intact(session->node, table, query->schema->epoch, err)
+                         : rc;
 }
 
 /* Returns true if the statement is forwarded unchanged to the backend. USE runs locally, and so do
@@ -500,6 +515,8 @@ int node_query_run(struct node_query *query, const struct cql_value *values, siz
     } else if (query->was_forwarded) {
         exec->rc =
             query->client.session->node->backend->query(query->client.session, query->text, exec);
+        if (exec->rc == BASE_OK && options->paging_state.len)
+            exec->rc = nodei_query_check_table(query, !exec->result.has_more, &exec->err);
     } else {
         enum cql_progress progress = cql_exec_start(exec);
         BASE_ASSERT(progress == CQL_DONE);

@@ -42,6 +42,11 @@ void nodei_client_init_on_loop(struct nodei_client *client, struct node *node);
 /* Implements cql_port_ops.authorize for all clients (async.c). Any thread may call it. */
 BASE_MUST int nodei_client_authorize(struct cql_ports *ports, const struct cql_prepared *prepared,
                                      struct base_slice keyspace, struct base_err *err);
+/* These implement cql_port_ops.check_table and accepts_paging_stamps for all clients (async.c). Any
+ * thread may call them. */
+BASE_MUST int nodei_client_check_table(struct cql_ports *ports, const struct base_table *table,
+                                       uint64_t epoch, struct base_err *err);
+bool nodei_client_accepts_paging_stamps(struct cql_ports *ports);
 /* Implements cql_port_ops.report_tombstones for all clients (async.c). Any thread may call it. */
 void nodei_report_tombstones(struct cql_ports *ports, const char *text,
                              struct cql_outcome *failure);
@@ -127,6 +132,10 @@ BASE_MUST int nodei_query_run_for(struct node_query *query, struct nodei_query_c
                                   const struct cql_result **result, struct base_err *err);
 /* Exempts the query's executions on this node from the tombstone thresholds. */
 void nodei_query_ignore_tombstones(struct node_query *query);
+/* Calls node_check_table_intact() for the query's table as it was prepared. Over cassandra:// it
+ * first refreshes the schema, and ignores the lease if `is_end`, that is, after the last page. */
+BASE_MUST int nodei_query_check_table(const struct node_query *query, bool is_end,
+                                      struct base_err *err);
 
 /* Services that start and stop with the cluster. The first keeps the memory of closed reads for
  * reuse (async_read.c), and the second exports spans (otlp.c). */

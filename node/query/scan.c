@@ -43,7 +43,8 @@ struct node_scan {
     unsigned age;                 /* node->age when opened; detects a fork */
     struct node_session *session; /* the caller's, checked for interrupts */
     struct node_scan_options options;
-    struct base_buf text; /* the statement for one range */
+    struct base_buf text;     /* the statement for one range */
+    struct node_query *whole; /* SELECT * of the table as it was when the scan began */
     pthread_t threads[NODE_SCAN_JOBS_MAX];
     unsigned thread_count;
     struct page *page; /* the page that the caller is reading */
@@ -241,6 +242,7 @@ void node_scan_free(struct node_scan *scan)
         page_free(page);
     }
     page_free(scan->page);
+    node_query_free(scan->whole);
     base_buf_fini(&scan->text);
     pthread_cond_destroy(&scan->changed);
     pthread_mutex_destroy(&scan->mutex);
@@ -284,16 +286,15 @@ static int prepare(struct node_scan *scan, struct base_err *err)
     int rc = base_buf_printf(&text, "SELECT * FROM %.*s", BASE_SLICE_ARG(name));
     if (rc != BASE_OK)
         return base_err_no_memory(err, "scan");
-    rc = node_query_prepare(scan->session, base_buf_view(&text), &query, err);
+    rc = node_query_prepare(scan->session, base_buf_view(&text), &scan->whole, err);
     base_buf_fini(&text);
     if (rc != BASE_OK)
         return rc;
-    const struct base_table *table = cql_prepared_table(node_query_prepared(query));
+    const struct base_table *table = cql_prepared_table(node_query_prepared(scan->whole));
     rc = table ? build_range_statement(scan, table)
                : base_err_set(err, BASE_E_INVALID, "%.*s is not a table", BASE_SLICE_ARG(name));
     if (rc == BASE_OK)
         rc = nodei_reject_unvalidated_read(scan->session, table, "ringlet_scan", err);
-    node_query_free(query);
     if (rc == BASE_OK)
         rc = node_query_prepare(scan->session, base_buf_view(&scan->text), &query, err);
     if (rc == BASE_OK)
@@ -374,7 +375,8 @@ static int take_page(struct node_scan *scan, struct base_err *err)
         pthread_cond_broadcast(&scan->changed);
     }
     pthread_mutex_unlock(&scan->mutex);
-    return rc;
+    /* The ranges are separate statements, and none of them notices a change since another ran. */
+    return rc == BASE_OK ? nodei_query_check_table(scan->whole, !scan->page, err) : rc;
 }
 
 int node_scan_next(struct node_scan *scan, struct base_slice *row, double *done,

@@ -579,6 +579,8 @@ static int ensure_view_built(struct node_session *session, const struct base_tab
     return rc;
 }
 
+#define PUBLICATION_POLL_US 200
+
 /* Opens a read of the store, merged with `own`, the uncommitted writes of the session
  * transaction. Takes ownership of `own`, which may be NULL. Takes no partition lock: its callers,
  * open_read() and the reads of transact_once(), already hold those that are needed. */
@@ -596,14 +598,20 @@ static int open_store_read(struct node_session *session, const struct base_table
             own->ops->close(own);
         return rc;
     }
+    uint64_t removal_epoch = 0;
     rc = nodei_table_find(session, table, &ref, err);
     if (rc == BASE_OK) {
         stream->source = NULL; /* lsm_read takes ownership, even on failure */
         rc = lsm_read(ref.table, cmd, stream->raw, &own, own ? 1 : 0, reuse, &stream->source, err);
+        removal_epoch = lsm_table_get_removal_epoch(ref.table);
     } else if (own) {
         own->ops->close(own);
     }
     nodei_leave_store(session);
+    /* The read may see a change that is about to be published, even if applying it fails. Wait
+     * until node_check_table_intact() can see it too, in every process. */
+    while (BASE_UNLIKELY(removal_epoch > atomic_load(&session->node->shared_state->schema_epoch)))
+        usleep(PUBLICATION_POLL_US);
     return rc;
 }
 

@@ -4,11 +4,14 @@
  *  1. A partition that continues on the next page has its header repeated there, but the consumer
  *     sees one partition.
  *  2. Slices from a page's source are valid only until the next page is requested. A partition can
- *     outlive that, so its key and static row are copied. */
+ *     outlive that, so its key and static row are copied.
+ *  3. The read fails if its table is truncated or dropped, or loses a column, between two pages. */
 #include "node/session/pages.h"
 
 #include "base/page/page.h"
 #include "base/row/read.h"
+#include "node/client.h"
+#include "node/core/core.h"
 #include "node/session/backend.h"
 #include "node/session/session.h"
 
@@ -36,6 +39,9 @@ static int take_page(struct nodei_pages *pages, struct base_err *err)
     BASE_ASSERT(pages->is_page_requested && !pages->page);
     int rc = pages->ops->take(pages, &page, &pages->more, err);
     pages->is_page_requested = rc == BASE_E_INTERRUPTED;
+    if (rc == BASE_OK && !pages->is_first_page)
+        rc = node_check_table_intact(pages->node, pages->table, pages->epoch, err);
+    pages->is_first_page &= rc != BASE_OK;
     return rc == BASE_OK ? base_page_open_source(page, pages->reversed, NULL, &pages->page, err)
                          : rc;
 }
@@ -167,6 +173,7 @@ void nodei_pages_begin(struct nodei_pages *pages, bool reversed)
     base_buf_reset(&pages->pkey);
     pages->has_pending = false;
     pages->more = false;
+    pages->is_first_page = true;
     pages->reversed = reversed;
     pages->is_page_requested = true;
 }
@@ -211,8 +218,12 @@ int nodei_pages_read(struct node_session *session, const struct base_table *tabl
     cmd->live_only = cmd->pkey.len && !own && !stream->raw && !cmd->tombstones;
     cmd->takes_batches &= !own && !stream->raw;
     rc = request_next(session, table, cmd, consistency, stream, err);
-    if (rc == BASE_OK)
+    if (rc == BASE_OK) {
+        stream->pages->node = session->node;
+        stream->pages->table = table;
+        stream->pages->epoch = cmd->epoch;
         return open_merge(stream, cmd, own, err);
+    }
     if (own)
         own->ops->close(own);
     return rc;

@@ -26,6 +26,11 @@ struct nodei_pages_ops {
 struct nodei_pages {
     struct base_source source;
     const struct nodei_pages_ops *ops;
+    /* What is read, for node_check_table_intact(). nodei_pages_read() sets these. */
+    struct node *node;
+    const struct base_table *table;
+    uint64_t epoch;
+    bool is_first_page; /* no page has been taken yet */
     bool reversed;
     bool is_page_requested;   /* a page was requested and has not been taken yet */
     bool more;                /* more pages follow the current one */

@@ -165,6 +165,9 @@ struct repl_store_op {
      * immutable data. Its result becomes `rc`. */
     const struct base_read *cmd;
     int (*consume)(struct repl_store_op *op, struct base_source *source, struct base_err *err);
+    /* READ: if not 0, the result is STALE if the table was truncated or lost a column after this
+     * epoch, which is the one that the read's coordinator knows. */
+    uint64_t reader_epoch;
     /* The read covers a few rows of one partition and should not queue behind full pages. The
      * store may also set this flag. Reads complete in any order. */
     bool is_short;
@@ -285,6 +288,7 @@ enum repl_feature {
     REPL_FEATURE_PERMISSIONS,     /* grants, and the keyspace IDs that they refer to */
     REPL_FEATURE_REPLACED_TABLES, /* BASE_CHANGE_TABLES_REPLACE */
     REPL_FEATURE_PIECES,          /* messages that travel in pieces */
+    REPL_FEATURE_PAGING_STAMPS,   /* paging states that identify the table's contents */
     REPL_FEATURE_TEST_ONLY,       /* for tests */
     REPL_FEATURE_COUNT,
 };

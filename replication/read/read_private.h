@@ -50,6 +50,7 @@ struct repli_replica_read {
     bool has_partition, has_range;
     bool salvage;   /* Return what is left inside fences instead of failing with CORRUPT. */
     uint64_t fence; /* the last epoch that changed range ownership, as of admission */
+    uint64_t epoch; /* the coordinator's epoch */
     struct base_schema *schema; /* index reads: keeps the table alive for another thread */
     struct base_page_writer writer;
     bool writing; /* `writer` has an unfinished page */

@@ -6,7 +6,8 @@
  *
  * Invariants:
  *  1. A command is executed only if the local snapshot has its table, with the same truncation time
- *     as the coordinator's, and lists this node as a read replica for all of its tokens.
+ *     as the coordinator's, and lists this node as a read replica for all of its tokens. A page
+ *     never shows a TRUNCATE or a dropped column that the coordinator does not know of.
  *  2. A resumed read puts the rest of the position's partition and then the following range into
  *     one page.
  *  3. The page of an index read has exactly the live rows that match the filters locally. It thus
@@ -153,6 +154,7 @@ static int admit_command(struct repl *repl, struct repli_replica_read *r)
                             "this node is not a read replica for that range of table %.*s.%.*s",
                             BASE_SLICE_ARG(table->keyspace), BASE_SLICE_ARG(table->name));
     r->fence = repl->ring->fence;
+    r->epoch = r->in ? r->in->message.epoch : repl_epoch(repl);
     return r->request.by_index ? admit_index(repl, r, table) : BASE_OK;
 }
 
@@ -297,6 +299,7 @@ static bool continue_read(struct repli_replica_read *r)
             .done = on_store_done,
             .cmd = !last && r->has_partition ? &r->partition : &r->range,
             .consume = consume,
+            .reader_epoch = r->epoch,
             .is_short = is_short(r),
             .salvage = r->salvage,
             .ctx = r,

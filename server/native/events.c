@@ -90,7 +90,8 @@ static int hash_table_definition(const struct base_table *table, struct base_buf
         if (rc == BASE_OK)
             rc = base_buf_printf(text, "%u %u %d", index->id, index->column, (int)index->target);
     }
-    *hash = base_checksum(text->data, text->len);
+    /* Unlike Cassandra, report a TRUNCATE, so that cassandra:// clients stop their reads. */
+    *hash = base_checksum_seeded(text->data, text->len, (uint64_t)table->truncated_us);
     return rc;
 }
 

@@ -130,7 +130,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     require(cqli_paging_decode(base_buf_view(&out), cql_prepared_table(p), &again, NULL) ==
             BASE_OK);
     require(base_slice_equal(paging.pkey, again.pkey) && base_slice_equal(paging.ckey, again.ckey));
-    require(paging.rows_left == again.rows_left &&
+    require(paging.stamp == again.stamp && paging.rows_left == again.rows_left &&
             paging.partition_rows_left == again.partition_rows_left);
     base_buf_fini(&out);
     return 0;

@@ -495,13 +495,17 @@ static void internode(const char *folder)
 static const char *corpus;
 
 /* Saves a paging state for the tables of fuzz_paging.c. The seeds point at row ("b", 1.5) of
- * partition 1, at its static row, and at a partition with a two-column key. */
+ * partition 1, at its static row, and at a partition with a two-column key. The seed for
+ * statement 7 has a stamp, though not that of its table. */
 static void paging_state(const char *name, uint8_t statement, struct base_slice pkey,
                          struct base_slice ckey, uint64_t rows, uint64_t partition_rows)
 {
     struct base_buf out;
-    struct cqli_paging paging = {
-        .pkey = pkey, .ckey = ckey, .rows_left = rows, .partition_rows_left = partition_rows};
+    struct cqli_paging paging = {.pkey = pkey,
+                                 .ckey = ckey,
+                                 .rows_left = rows,
+                                 .partition_rows_left = partition_rows,
+                                 .stamp = statement == 7};
     base_buf_init(&out, 1 << 20);
     ck_assert_int_eq(cqli_paging_encode(&paging, &out), BASE_OK);
     save(corpus, name, base_slice(&statement, 1), base_buf_view(&out));
@@ -535,6 +539,7 @@ static void paging(void)
     paging_state("paging/reversed", 3, base_buf_view(&pkey), base_buf_view(&ckey), 4, UINT64_MAX);
     paging_state("paging/static", 4, base_buf_view(&pkey), (struct base_slice){0}, UINT64_MAX, 0);
     paging_state("paging/group", 5, base_buf_view(&pkey), base_buf_view(&ckey), UINT64_MAX, 2);
+    paging_state("paging/stamped", 7, base_buf_view(&pkey), base_buf_view(&ckey), 3, UINT64_MAX);
     paging_state("paging/two", 6, base_buf_view(&pkey_of_two), BASE_SLICE_LIT("\x20"), 1,
                  UINT64_MAX);
     for (size_t i = 0; i < BASE_COUNT(all); i++)

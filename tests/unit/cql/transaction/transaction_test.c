@@ -283,7 +283,8 @@ START_TEST(a_transfer)
         "UPDATE acc SET balance = balance - ? WHERE id = ?; UPDATE acc SET balance += ? WHERE id = "
         "?; "
         "END IF";
-    gives(transfer, "1;30;30;1;30;2", "100", "acc[1] (){ balance=70@998 }\nacc[2] (){ balance=80 }");
+    gives(transfer, "1;30;30;1;30;2", "100",
+          "acc[1] (){ balance=70@998 }\nacc[2] (){ balance=80 }");
     ck_assert_uint_eq(port.partitions, 2);
     ck_assert_uint_eq(port.reads, 3);
     gives(transfer, "1;30;30;1;30;1", "100", "acc[1] (){ balance=100 }");

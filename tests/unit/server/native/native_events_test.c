@@ -143,7 +143,8 @@ START_TEST(schema_events)
     expect_event(&c, "UPDATED", "TABLE", "lab", "u");
     client_query(&d, "DROP TABLE lab.u");
     expect_event(&c, "DROPPED", "TABLE", "lab", "u");
-    client_query(&d, "TRUNCATE lab.t"); /* not a schema change */
+    client_query(&d, "TRUNCATE lab.t");
+    expect_event(&c, "UPDATED", "TABLE", "lab", "t");
     client_query(&d, "DROP KEYSPACE lab");
     expect_event(&c, "DROPPED", "TABLE", "lab", "t");
     expect_event(&c, "DROPPED", "TYPE", "lab", "p");
