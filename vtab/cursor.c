@@ -42,7 +42,7 @@ struct part_read {
     struct base_read cmd;
     struct base_range row_range; /* KEY plan: the range that selects the row */
     struct base_filter equality; /* SCAN plan: selects one value of cursor.indexed_list */
-    bool is_unchecked; /* it is not the cursor's first read, and has yielded nothing yet */
+    bool is_unread;              /* nothing has been fetched from it yet */
 };
 
 struct cursor {
@@ -73,9 +73,11 @@ struct cursor {
     struct base_buf resume_key; /* if not empty, skip rows up to and including this key */
     int64_t now_s;              /* 0 until the clock is first read */
     bool eof;
-    bool accepts_batches;         /* batches provide all that the statement reads */
-    uint64_t filter_calls;        /* xFilter calls since the cursor was opened */
-    bool has_read;                /* the cursor has started a read since it was opened */
+    bool accepts_batches;  /* batches provide all that the statement reads */
+    uint64_t filter_calls; /* xFilter calls since the cursor was opened */
+    /* Since the cursor was opened, a read has yielded a row, or one has been empty. */
+    bool has_hit, has_miss;
+    bool is_miss_unconfirmed;     /* confirm_misses() has not run since the last empty read */
     unsigned ordinal;             /* number among the cursors with this plan, during runahead */
     struct vtabi_prefetch *ahead; /* the state of join prefetching; NULL until it is first used */
     bool prefetched;              /* the current rows come from the prefetcher */
@@ -217,7 +219,7 @@ int vtabi_cursor_close(sqlite3_vtab_cursor *cursor)
     if (c->link && c->binding && c->binding->table->options.transactional && c->filter_calls)
         vtabi_txn_end_statement(c->link);
     c->filter_calls = 0;
-    c->has_read = false;
+    c->has_hit = c->has_miss = c->is_miss_unconfirmed = false;
     cursor_detach(c);
     if (table->spare_cursor)
         vtabi_cursor_free(c);
@@ -239,7 +241,7 @@ static int cursor_bind(struct cursor *c, struct base_err *err)
 {
     struct vtabi_table *table = get_table(c);
     int rc = vtabi_table_bind(table, err);
-    if (rc == BASE_OK && c->has_read && c->binding && c->binding != table->binding)
+    if (rc == BASE_OK && (c->has_hit || c->has_miss) && c->binding && c->binding != table->binding)
         rc = check_table_intact(c, err);
     if (rc != BASE_OK)
         return rc;
@@ -515,8 +517,7 @@ static int open_parts(struct cursor *c, unsigned ahead, struct base_err *err)
         struct part_read *part = get_part(c, c->open_count);
         if (!build_next_read_command(c, part))
             break;
-        part->is_unchecked = c->has_read;
-        c->has_read = true;
+        part->is_unread = true;
         part->read = vtabi_link_take_read(link);
         rc = node_read_open(link->session, c->binding->table, &part->cmd, c->consistency,
                             &part->read, err);
@@ -584,6 +585,29 @@ static bool is_requested_row(const struct cursor *c, const struct part_read *par
            live->ckey.len == 0;
 }
 
+/* Records whether a part has any row, and checks that it fits the cursor's earlier reads. */
+static int check_first_result(struct cursor *c, struct part_read *part, bool is_hit,
+                              struct base_err *err)
+{
+    const bool is_first_read = !c->has_hit && !c->has_miss;
+    part->is_unread = false;
+    c->has_hit |= is_hit;
+    c->has_miss |= !is_hit;
+    c->is_miss_unconfirmed |= !is_hit;
+    return is_first_read ? BASE_OK : check_table_intact(c, err);
+}
+
+/* Over cassandra://, an empty read can arrive before the news of the TRUNCATE that caused it. If
+ * other reads had rows, this asks the server, which costs a round trip. */
+static int confirm_misses(struct cursor *c, struct base_err *err)
+{
+    if (!c->is_miss_unconfirmed || !c->has_hit || !node_is_foreign(c->link->node))
+        return BASE_OK;
+    c->is_miss_unconfirmed = false;
+    const int rc = node_refresh_schema(c->link->session, true, err);
+    return rc == BASE_OK ? check_table_intact(c, err) : rc;
+}
+
 /* Reads the next row, moving to the next part as needed. live->pkey is empty at the end. */
 static int next_row(struct cursor *c, struct base_live_row *live, struct base_err *err)
 {
@@ -596,15 +620,13 @@ static int next_row(struct cursor *c, struct base_live_row *live, struct base_er
         int rc = c->open_count ? BASE_OK : open_next_reads(c, err);
         if (rc != BASE_OK || c->open_count == 0) {
             *live = (struct base_live_row){0};
-            return rc;
+            return rc == BASE_OK ? confirm_misses(c, err) : rc;
         }
         struct part_read *part = get_part(c, 0);
         rc = node_read_next_or_batch(part->read, live, c->accepts_batches ? &c->row.vectors : NULL,
                                      err);
-        if (BASE_UNLIKELY(part->is_unchecked) && rc == BASE_OK) {
-            part->is_unchecked = false;
-            rc = check_table_intact(c, err);
-        }
+        if (BASE_UNLIKELY(part->is_unread) && rc == BASE_OK)
+            rc = check_first_result(c, part, live->pkey.len > 0, err);
         if (rc != BASE_OK || (live->pkey.len && is_requested_row(c, part, live)))
             return rc;
         if (live->pkey.len)
