@@ -465,15 +465,14 @@ static int open_process(struct cluster_node *node, struct base_err *err)
 static void take_program(struct cluster_node *node)
 {
     const struct cluster_world *w = node->world;
-    enum { LATEST = 4 };
     if (!w->options.upgrades)
         return;
     for (size_t i = 0; node->generation == 1 && i < w->node_count; i++)
         if (w->nodes[i].versions.greatest > node->versions.greatest)
             node->versions.greatest = w->nodes[i].versions.greatest;
     if (node->coordinator_only)
-        node->versions.greatest = LATEST;
-    else if (node->generation > 1 && node->versions.greatest < LATEST)
+        node->versions.greatest = BASE_VERSION_GREATEST;
+    else if (node->generation > 1 && node->versions.greatest < BASE_VERSION_GREATEST)
         node->versions.greatest++;
 }
 

@@ -111,7 +111,7 @@ struct cluster_options {
     /* If false, nodes store no rows. This allows thousands of nodes that run only gossip and the
      * metadata log. */
     bool stores;
-    bool upgrades;         /* each restart raises the node's version, up to 4 */
+    bool upgrades;         /* each restart raises the node's version, up to the latest */
     unsigned done_percent; /* percentage of port calls that complete synchronously */
     /* messages */
     uint64_t delay_min_ns, delay_max_ns;
