@@ -469,8 +469,10 @@ static int merge_in_groups(const struct base_slice *encoded, size_t n,
                            struct base_deletion covering, struct base_buf *out)
 {
     struct base_buf so_far, next;
-    base_buf_init(&so_far, out->len_max);
-    base_buf_init(&next, out->len_max);
+    /* The limit of `out` does not apply yet, because a later version may delete most of the row.
+     * The length of the versions bounds these buffers. */
+    base_buf_init(&so_far, SIZE_MAX / 2);
+    base_buf_init(&next, SIZE_MAX / 2);
     int rc = BASE_OK;
     size_t at = 0;
     while (rc == BASE_OK && n - at >= VERSIONS_MAX) {

@@ -295,6 +295,30 @@ START_TEST(parts_merge_into_the_whole)
 }
 END_TEST
 
+/* The versions are too many to be merged at once, and together exceed the limit on the result. */
+START_TEST(an_oversized_row_can_be_deleted)
+{
+    enum { VERSIONS = 40 };
+    struct base_arena arena;
+    struct base_buf buf;
+    struct base_slice versions[VERSIONS];
+    char text[64];
+    base_arena_init(&arena);
+    for (int i = 0; i < VERSIONS; i++) {
+        snprintf(text, sizeof text, "1[%d]=a_long_value@5", i);
+        base_buf_init_in_arena(&buf, &arena, 1000);
+        row_parse(i + 1 < VERSIONS ? text : "del@7/8", &buf);
+        versions[i] = base_buf_view(&buf);
+    }
+    base_buf_init_in_arena(&buf, &arena, 200);
+    ck_assert_int_eq(base_row_merge(versions, VERSIONS, BASE_DELETION_NONE, &buf), BASE_OK);
+    struct base_row merged;
+    ck_assert(base_row_decode(base_buf_view(&buf), &merged));
+    ck_assert(merged.deletion.ts == 7 && merged.cells.len == 0);
+    base_arena_fini(&arena);
+}
+END_TEST
+
 int main(void)
 {
     Suite *suite = suite_create("base/mutation");
@@ -304,6 +328,7 @@ int main(void)
     tcase_add_test(tc, mutations_merge_into_one);
     tcase_add_test(tc, one_row_is_the_same_bytes);
     tcase_add_test(tc, parts_merge_into_the_whole);
+    tcase_add_test(tc, an_oversized_row_can_be_deleted);
     tcase_add_test(tc, check_refuses);
     tcase_add_test(tc, damage_is_survived);
     suite_add_tcase(suite, tc);
