@@ -109,12 +109,15 @@ static void warn_of_timestamps(struct restore *r, const struct cli_restore_table
 static int load_table(struct restore *r, struct cli_restore_table *t, struct base_err *err)
 {
     struct base_schema *schema = node_schema(node_session_node(r->session));
-    const struct node_load load = {.from = t->from,
-                                   .to = cli_restore_find_table(schema, &r->selection, t),
-                                   .lowers_timestamps = !r->is_copy && !r->request.keeps_timestamps,
-                                   .notes = &r->notes,
-                                   .progress = count_rows,
-                                   .ctx = t};
+    const struct base_table *to = cli_restore_find_table(schema, &r->selection, t);
+    const bool lowers_timestamps = !r->is_copy && !r->request.keeps_timestamps;
+    const struct node_load load = {
+        .from = t->from,
+        .to = to,
+        .latest_us = lowers_timestamps ? cli_restore_get_start_us(r->session, to) : 0,
+        .notes = &r->notes,
+        .progress = count_rows,
+        .ctx = t};
     struct base_source *source = NULL;
     int rc = load.to ? tools_restore_read(r->files, t->from,
                                           r->is_copy ? TOOLS_RESTORE_RECOVERED : TOOLS_RESTORE_ALL,
@@ -175,11 +178,17 @@ static int check_copied_timestamps(struct restore *r, struct base_err *err)
 {
     int64_t newest_us, now_us = node_wall_us();
     int rc = tools_restore_find_newest_write(r->files, &newest_us, err);
-    if (rc == BASE_OK && newest_us > now_us && !r->backup->ring &&
-        (rc = open_copy(r, err)) == BASE_OK)
-        now_us = node_timestamp(node_session_node(r->session));
-    close_target(r);
     if (rc != BASE_OK || newest_us <= now_us)
+        return rc;
+    const bool continues = !r->backup->ring && (rc = open_copy(r, err)) == BASE_OK &&
+                           newest_us <= node_timestamp(node_session_node(r->session));
+    close_target(r);
+    if (continues)
+        report_warning(r, "the backup has write times that are ahead of the clock; the embedded "
+                          "store continues after them, but if you run a node on it, UPDATE and "
+                          "DELETE by its clients will not change those rows; name the keyspaces to "
+                          "load them with lowered write times");
+    if (rc != BASE_OK || continues)
         return rc;
     return base_err_set(err, BASE_E_INVALID,
                         "the backup has write times up to %" PRId64 " s ahead of the clock, so "
@@ -255,6 +264,7 @@ static int load_tables(struct restore *r, struct base_err *err)
 static int abandon_staging(struct restore *r, int rc, bool was_replacing, struct base_err *err)
 {
     const struct cli_restore_table *first = r->selection.tables;
+    const bool is_disturbed = rc == BASE_E_CONFLICT || rc == BASE_E_NOTFOUND || rc == BASE_E_STALE;
     const bool is_clean = cli_restore_drop_staged(r->session, &r->selection, NULL) == BASE_OK;
     struct base_schema *schema = node_schema(node_session_node(r->session));
     const struct base_table *table = base_schema_table(schema, first->keyspace, first->name);
@@ -265,7 +275,8 @@ static int abandon_staging(struct restore *r, int rc, bool was_replacing, struct
         base_err_clear(err);
         return BASE_OK;
     }
-    return base_err_set(err, rc, "%s; %s%s", base_err_message(err, rc),
+    return base_err_set(err, rc, "%s%s; %s%s", base_err_message(err, rc),
+                        is_disturbed ? "; another restore may be running on the target" : "",
                         was_replacing && !is_clean ? "either all tables were replaced or none"
                                                    : "no table was replaced",
                         has_remains ? "; repeat the command, or drop the tables named restore_*"

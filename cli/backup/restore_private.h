@@ -148,6 +148,9 @@ BASE_MUST int cli_restore_finish_tables(struct node_session *session,
 BASE_MUST int cli_restore_drop_staged(struct node_session *session,
                                       const struct cli_restore_selection *selection,
                                       struct base_err *err);
+/* Returns the time at which the first run of the restore began to load `table`, in microseconds
+ * since 1970, or the present time if that is unknown. Accepts NULL. */
+int64_t cli_restore_get_start_us(struct node_session *session, const struct base_table *table);
 /* Returns true if a restore has staged this table, and has not finished. */
 bool cli_restore_is_staged(const struct base_table *table);
 /* Returns true if one of the tables has the mark of an unfinished restore in `schema`. */

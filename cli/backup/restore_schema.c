@@ -7,8 +7,9 @@
  * A table records the progress of the restore in its `extensions` option, so that a later run of
  * the same command recognizes its own rows, unless it has --overwrite. The steps are:
  *
- *  1. All tables are marked as created or, if they existed without rows, as emptied. A created
- *     table is not yet transactional, so that loading it needs no Paxos rounds.
+ *  1. All tables are marked as created or, if they existed without rows, as emptied. The mark
+ *     records the time. A created table is not yet transactional, so that loading it needs no Paxos
+ *     rounds.
  *  2. Each table is loaded and then marked as loaded, in the order of the selection.
  *  3. The marks are removed in that order. While the last table is marked as loaded, a table
  *     without a mark is therefore complete.
@@ -34,6 +35,7 @@
 #define CREATED "created"
 #define EMPTIED "emptied"
 #define LOADED "loaded"
+#define SINCE " since "
 #define STAGED_PREFIX "restore_"
 enum { MARK_SIZE = TOOLS_BACKUP_ID_SIZE + 64, TEXT_SIZE_MAX = 16 << 20 };
 
@@ -286,7 +288,20 @@ static struct base_slice get_mark(const struct base_table *table)
 static bool has_mark(const struct editor *e, const struct base_table *table, const char *stage)
 {
     char text[MARK_SIZE];
-    return base_slice_equal(get_mark(table), format_mark(e, stage, text));
+    const struct base_slice mark = get_mark(table), start = format_mark(e, stage, text);
+    return mark.len >= start.len && memcmp(mark.data, start.data, start.len) == 0;
+}
+
+int64_t cli_restore_get_start_us(struct node_session *session, const struct base_table *table)
+{
+    const struct base_slice mark = get_mark(table);
+    const int64_t now_us = node_timestamp(node_session_node(session));
+    char text[MARK_SIZE] = "";
+    if (mark.len && mark.len < sizeof text)
+        memcpy(text, mark.data, mark.len);
+    const char *time = strstr(text, SINCE); /* the marks of release 0.3.0 have none */
+    const int64_t start_us = time ? strtoll(time + strlen(SINCE), NULL, 10) : 0;
+    return start_us > 0 && start_us < now_us ? start_us : now_us;
 }
 
 static bool is_loading(const struct editor *e, const struct base_table *table)
@@ -624,9 +639,11 @@ static int check_rows_fit(const struct editor *e, const struct cli_restore_table
 static int prepare_table(struct editor *e, const struct cli_restore_table *t,
                          struct base_table renamed)
 {
-    char text[MARK_SIZE];
-    const struct base_slice mark =
-        format_mark(e, t->state == CLI_RESTORE_EMPTY ? EMPTIED : CREATED, text);
+    char text[MARK_SIZE], stage[40];
+    snprintf(stage, sizeof stage, "%s" SINCE "%" PRId64,
+             t->state == CLI_RESTORE_EMPTY ? EMPTIED : CREATED,
+             node_timestamp(node_session_node(e->session)));
+    const struct base_slice mark = format_mark(e, stage, text);
     int rc = BASE_OK;
     if (t->state == CLI_RESTORE_EMPTY)
         return write_mark(e, t, mark);
@@ -710,8 +727,13 @@ static int clear_tables(struct editor *e)
     int rc = BASE_OK;
     for (const struct cli_restore_table *t = s->tables;
          rc == BASE_OK && t < s->tables + s->table_count; t++) {
-        const struct base_table *table;
-        if (s->is_staged)
+        const struct base_table *table = find_table(e, t);
+        if (e->is_staging && table && !get_mark(table).len)
+            rc = base_err_set(e->err, BASE_E_EXISTS,
+                              "the restore needs the name of the table " CLI_RESTORE_NAME_FMT
+                              "; move its rows elsewhere and drop it",
+                              CLI_RESTORE_NAME_ARG(table));
+        else if (s->is_staged)
             rc = drop_table(e, t);
         else if (t->state == CLI_RESTORE_EMPTY && (rc = get_table(e, t, &table)) == BASE_OK)
             rc = run_statement(e, put_command(e, "TRUNCATE", table));

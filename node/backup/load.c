@@ -18,6 +18,7 @@
 #include "base/consistency.h"
 #include "base/row/merge.h"
 #include "base/row/mutation.h"
+#include "base/row/overwrite/overwrite.h"
 #include "base/type/type.h"
 #include "node/client.h"
 #include "node/core/core.h"
@@ -246,7 +247,7 @@ static int map_columns(struct loader *l)
  * cover stays above it. */
 static bool lower_timestamp(const struct loader *l, int64_t *ts, bool is_deletion)
 {
-    if (!l->load->lowers_timestamps || *ts <= l->ts_max - is_deletion)
+    if (!l->load->latest_us || *ts <= l->ts_max - is_deletion)
         return false;
     *ts = l->ts_max - is_deletion;
     l->load->notes->has_lowered_timestamps = true;
@@ -315,7 +316,11 @@ static int convert_row(struct loader *l, struct base_slice encoded, struct base_
         cell.column = map->to_id;
         l->cells[count++] = cell;
     }
-    const int rc = is_changed ? encode_row(l, &head, count) : BASE_OK;
+    int rc = l->load->latest_us ? base_overwrite_renumber_lists(l->load->to, l->cells, count,
+                                                                l->ts_max, &l->arena, &is_changed)
+                                : BASE_OK;
+    if (rc == BASE_OK && is_changed)
+        rc = encode_row(l, &head, count);
     return rc == BASE_OK ? base_arena_copy(&l->arena,
                                            is_changed ? base_buf_view(&l->converted) : encoded, out)
                          : rc;
@@ -584,7 +589,7 @@ static void init_loader(struct loader *l)
     if (l->uses_transactions && l->batch_size > size_max)
         l->batch_size = size_max;
     l->open_deletion = BASE_DELETION_NONE;
-    l->ts_max = node_timestamp(l->session->node);
+    l->ts_max = l->load->latest_us;
     for (size_t i = 0; i < to->dropped_count; i++) /* a drop must not hide the lowered cells */
         if (to->dropped[i].dropped_us >= l->ts_max - 1)
             l->ts_max = to->dropped[i].dropped_us < INT64_MAX - 1 ? to->dropped[i].dropped_us + 2

@@ -25,10 +25,11 @@ struct node_load_notes {
 struct node_load {
     const struct base_table *from; /* the table as it was when the rows were saved */
     const struct base_table *to;
-    /* Moves timestamps that are ahead of the target's clock back to it, so that later writes
-     * prevail. The source must then be merged and hold all rows that the table is to have, because
-     * only the order of data and the deletions that cover it is preserved. */
-    bool lowers_timestamps;
+    /* If not 0, later timestamps and positions in lists are moved back to this time, so that
+     * subsequent writes prevail. A repeated load must use the same time. The source must be merged
+     * and hold all rows that the table is to have, because only the order of data and the
+     * deletions that cover it is preserved. */
+    int64_t latest_us;
     struct node_load_notes *notes;
     /* Called with the load's totals after every mebibyte or so and at the end; may be NULL. If it
      * returns false before the end, the load fails with INTERRUPTED. */

@@ -17,17 +17,19 @@ static const struct scheme {
     {"cassandra://", NODE_PROTOCOL_NATIVE, false, 9042},
 };
 
+enum { SPECULATIVE_MS = 1000 };
+
 /* The options of cassandra:// whose value is a number. */
 static const struct number_option {
     const char *name;
     size_t offset; /* of an `unsigned` in struct node_location */
-    unsigned min, max;
+    unsigned min, max, initial;
 } number_options[] = {
-    {"dc_failover", offsetof(struct node_location, dc_failover), 0, 1000},
+    {"dc_failover", offsetof(struct node_location, dc_failover), 0, 1000, 0},
     {"protocol", offsetof(struct node_location, version), CQL_WIRE_VERSION_MIN,
-     CQL_WIRE_VERSION_MAX},
-    {"speculative", offsetof(struct node_location, speculative_ms), 0, 60000},
-    {"timeout", offsetof(struct node_location, timeout_ms), 1, 3600000},
+     CQL_WIRE_VERSION_MAX, 0},
+    {"speculative", offsetof(struct node_location, speculative_ms), 0, 60000, SPECULATIVE_MS},
+    {"timeout", offsetof(struct node_location, timeout_ms), 1, 3600000, 0},
 };
 
 static int reject_url(const struct node_location *location, const char *problem,
@@ -192,7 +194,7 @@ static int format_options(const struct node_location *location, struct base_buf 
     for (size_t i = 0; rc == BASE_OK && i < BASE_COUNT(number_options); i++) {
         unsigned value;
         memcpy(&value, (const char *)location + number_options[i].offset, sizeof value);
-        if (value)
+        if (value != number_options[i].initial)
             rc = base_buf_printf(url, "&%s=%u", number_options[i].name, value);
     }
     if (rc == BASE_OK && location->protocol == NODE_PROTOCOL_NATIVE && location->tls)
@@ -231,6 +233,7 @@ int node_location_parse(struct base_slice text, struct node_location *out, struc
         return reject_url(out, "the scheme must be http://, https:// or cassandra://", err);
     out->protocol = scheme->protocol;
     out->tls = scheme->tls;
+    out->speculative_ms = SPECULATIVE_MS;
     for (size_t i = 0; i < text.len; i++)
         if (text.data[i] < ' ' || text.data[i] == 0x7f)
             return reject_url(out, "it contains a control character", err);

@@ -8,6 +8,7 @@
 #include "base/arena.h"
 #include "base/row/cell_path.h"
 #include "base/row/multicell.h"
+#include "base/row/overwrite/overwrite.h"
 #include "base/schema/schema.h"
 #include "base/type/type.h"
 
@@ -146,6 +147,34 @@ static int set_position(const struct base_type *list, struct base_cell *cell,
     const int rc =
         base_path_put(list, base_slice(position.b, sizeof position.b), &path, NULL, &unused);
     cell->path = base_buf_view(&path);
+    return rc;
+}
+
+int base_overwrite_renumber_lists(const struct base_table *table, struct base_cell *cells,
+                                  size_t count, int64_t now_us, struct base_arena *arena,
+                                  bool *is_changed)
+{
+    int rc = BASE_OK;
+    for (size_t first = 0, end; rc == BASE_OK && first < count; first = end) {
+        const struct base_type *list = find_list_type(table, cells[first].column);
+        struct base_uuid least, greatest;
+        end = first + 1;
+        if (!list || !cells[first].path.len) /* the deletion of the list is no element */
+            continue;
+        while (end < count && cells[end].column == cells[first].column)
+            end++;
+        if ((rc = get_position(list, &cells[first], arena, &least)) != BASE_OK ||
+            (rc = get_position(list, &cells[end - 1], arena, &greatest)) != BASE_OK)
+            break;
+        if (base_list_position_ticks(greatest) / 10 <= now_us &&
+            (2 * BASE_LIST_MIDDLE_TICKS - base_list_position_ticks(least)) / 10 <= now_us)
+            continue;
+        *is_changed = true;
+        for (size_t i = first; rc == BASE_OK && i < end; i++) {
+            const int64_t ticks = BASE_LIST_MIDDLE_TICKS + (int64_t)(i - first);
+            rc = set_position(list, &cells[i], base_list_position(ticks, least.b + 8), arena);
+        }
+    }
     return rc;
 }
 

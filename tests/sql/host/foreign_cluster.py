@@ -80,7 +80,7 @@ for node in '12':  # the first is the contact point, from which the driver disco
 assert '4' not in connected()
 
 # Reads do not wait for a node that hangs.
-swift = connect(f'127.0.0.3:{CQL}?speculative=50')
+swift = connect(f'127.0.0.3:{CQL}')
 swift.execute("SELECT ringlet_import('k')")
 end = time.monotonic() + 600
 for hangs in (False, True):
