@@ -39,8 +39,8 @@ static bool is_rewound(const struct nodei_cursor_log *entry, const struct repl_l
     return !log->is_adopted && log->end < entry->position;
 }
 
-/* Returns how many former members have no log that the pass can read, modulo 2^64. A log counts
- * as adopted once its first owner has left, and need not be readable if `cursor` has finished it. */
+/* Returns how many former members have no log that the pass can read, modulo 2^64. A log counts as
+ * adopted once its first owner has left, and need not be readable if `cursor` has finished it. */
 static uint64_t count_unlisted(const struct nodei_cursor *cursor, const struct nodei_survey *survey)
 {
     uint64_t count = survey->cluster.former_member_count;

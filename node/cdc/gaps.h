@@ -23,8 +23,8 @@ BASE_MUST int nodei_gaps_reconcile(struct nodei_cursor *cursor, const struct nod
  * lost. Call it whenever another member has become unreachable. */
 BASE_MUST int nodei_gaps_check_reachable(const struct nodei_cursor *cursor,
                                          const struct nodei_survey *survey, struct base_err *err);
-/* Forgets losses, moves and smaller quorums that no unread write can be affected by. Call it after the
- * cursor has advanced in the logs of the survey that it was reconciled with. */
+/* Forgets losses, moves and smaller quorums that no unread write can be affected by. Call it after
+ * the cursor has advanced in the logs of the survey that it was reconciled with. */
 void nodei_gaps_note_progress(struct nodei_cursor *cursor, const struct nodei_survey *survey);
 /* Sets `err` to the message for a gap with the given cause, and returns STALE. */
 int nodei_gaps_report(const char *cause, struct base_err *err);

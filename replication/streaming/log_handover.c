@@ -3,12 +3,12 @@
  * is, which every reader notices.
  *
  * Invariants:
- *  1. A round visits every table that captures changes, and sends the logs that the chosen receivers
- *     do not have. The node may leave only in the epoch in which a round that succeeded began.
+ *  1. A round visits every table that captures changes, and sends the logs that the receivers do
+ *     not have. The node may leave only in the epoch in which a round that succeeded began.
  *  2. The handover has no durable state. A restarted node begins a new round, which skips the logs
  *     that have arrived, because it chooses the same receivers unless they have failed.
- *  3. After any failure a new round begins, with the next receivers if the failure was remote. A log
- *     may thus end up on further members, which readers tolerate.
+ *  3. After any failure a new round begins, with the next receivers if the failure was remote. A
+ *     log may thus end up on further members, which readers tolerate.
  *  4. A node that has no log of such a table, as without cdc_enabled, may still leave. The cluster
  *     then counts it as a lost member. */
 #include "base/log.h"

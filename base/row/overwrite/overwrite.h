@@ -91,9 +91,9 @@ BASE_MUST int base_overwrite_find_timestamp_range(struct base_source *source, in
 BASE_MUST int base_overwrite_shift(struct base_source **source, uint64_t shift_us);
 
 /* Renumbers each list that has an element whose position was assigned after `now_us`, so that later
- * appends and prepends land at its ends. `cells` are the `count` cells of a whole row of `table`, in
- * order. The new paths are allocated in `arena`. Sets *is_changed if there are any, and otherwise
- * leaves it alone. Returns CORRUPT or NOMEM. */
+ * appends and prepends land at its ends. `cells` are the `count` cells of a whole row of `table`,
+ * in order. The new paths are allocated in `arena`. Sets *is_changed if there are any, and never
+ * clears it. Returns CORRUPT or NOMEM. */
 BASE_MUST int base_overwrite_renumber_lists(const struct base_table *table, struct base_cell *cells,
                                             size_t count, int64_t now_us, struct base_arena *arena,
                                             bool *is_changed);
