@@ -16,7 +16,7 @@ enum { WRITES_MAX = 4096, FINAL_PASSES_MAX = 20 };
 enum consumer_kind {
     FOLLOWER, /* stores its cursor after every pass */
     SLEEPER,  /* returns to the cursor from before the first write */
-    NEWCOMER, /* has no cursor */
+    CURSORLESS, /* has no cursor */
     CONSUMER_KINDS
 };
 
@@ -164,14 +164,14 @@ static int read_pass(struct state *state, struct consumer *consumer, struct base
 /* Runs and checks a pass. Returns false if it has failed for a reason that may go away. */
 static bool check_pass(struct state *state, enum consumer_kind kind, unsigned hidden_count)
 {
-    static const char *const names[] = {"follower", "sleeper", "newcomer"};
+    static const char *const names[] = {"follower", "sleeper", "cursorless"};
     struct cluster_world *w = state->run->w;
     const bool may_lose_logs = state->run->mix->options.may_lose_logs;
     struct consumer *stored = &state->consumers[kind], copy = *stored;
     struct base_err err = {0};
     bool is_due[WRITES_MAX];
     /* A query without a cursor does not report the losses before it. */
-    if (!(state->node = cmb_draw(w)) || state->node->lost || (kind == NEWCOMER && may_lose_logs))
+    if (!(state->node = cmb_draw(w)) || state->node->lost || (kind == CURSORLESS && may_lose_logs))
         return state->node && !state->node->lost;
     state->generation = state->node->generation;
     for (size_t i = 0; i < BASE_COUNT(state->hidden); i++)
