@@ -238,6 +238,9 @@ void node_read_free(struct node_read *read);
 /* Returns a write timestamp in microseconds. A node's timestamps strictly increase, even across
  * restarts. */
 int64_t node_timestamp(struct node *node);
+/* Returns the same, or the cluster's time if this is a client whose clock is ahead of that. Writes
+ * of other clients prevail over data with this timestamp. */
+int64_t node_cluster_timestamp(struct node *node);
 /* Returns the node's current time in seconds since 1970. */
 int64_t node_now_s(struct node *node);
 /* Checks a client-supplied write timestamp against maximum_timestamp_fail_threshold and

@@ -47,6 +47,7 @@ struct part_read {
 
 struct cursor {
     sqlite3_vtab_cursor base;      /* must be first */
+    struct cursor *next_open;      /* in host->cursors */
     struct vtabi_binding *binding; /* NULL before the first xFilter */
     struct vtabi_link *link;       /* counts this cursor in its cursor_count */
     /* A ring buffer with `open_count` open reads, starting at `first_open`. Its capacity is 0 or a
@@ -102,6 +103,13 @@ int vtabi_cursor_open(sqlite3_vtab *vtab, sqlite3_vtab_cursor **out)
         vtabi_request_init(&c->request);
         base_buf_init(&c->resume_key, VTABI_BUF_MAX);
     }
+    const struct cursor *other = table->host->cursors;
+    while (other && get_table(other) != table)
+        other = other->next_open;
+    if (!other)
+        table->dropped_column_read = NULL;
+    c->next_open = table->host->cursors;
+    table->host->cursors = c;
     c->eof = true;
     table->newest_cursor = c;
     *out = &c->base;
@@ -206,12 +214,17 @@ int vtabi_cursor_close(sqlite3_vtab_cursor *cursor)
         vtabi_plan_set_notes(c->idx_str, &c->request.notes);
     }
     cursor_reset(c);
+    struct cursor **at = &table->host->cursors;
+    while (*at != c)
+        at = &(*at)->next_open;
+    *at = c->next_open;
     /* SQLite reopens the cursor of a correlated subquery for each outer row, and opens the new
      * cursor before it closes the old one. Swap their contents, so that the new cursor inherits the
      * prefetched rows, the key search and the count of xFilter calls. */
     if (next && next != c && next->filter_calls == 0) {
         struct cursor fresh = *next;
         *next = *c;
+        next->next_open = fresh.next_open;
         *c = fresh;
     }
     if (next == c)
@@ -585,7 +598,23 @@ static bool is_requested_row(const struct cursor *c, const struct part_read *par
            live->ckey.len == 0;
 }
 
-/* Records whether a part has any row, and checks that it fits the cursor's earlier reads. */
+/* Checks the tables that other cursors of the statement have read, such as earlier arms of a UNION.
+ * Their rows count as this cursor's if the table is the same. */
+static int check_other_cursors(struct cursor *c, struct base_err *err)
+{
+    int rc = BASE_OK;
+    for (const struct cursor *o = get_table(c)->host->cursors; rc == BASE_OK && o;
+         o = o->next_open) {
+        if (o == c || !(o->has_hit || o->has_miss) || !o->binding || o->link != c->link ||
+            o->request.notes.statement_number != c->request.notes.statement_number)
+            continue;
+        c->has_hit |= o->has_hit && o->binding->table == c->binding->table;
+        rc = check_table_intact(o, err);
+    }
+    return rc;
+}
+
+/* Records whether a part has any row, and checks that it fits the statement's earlier reads. */
 static int check_first_result(struct cursor *c, struct part_read *part, bool is_hit,
                               struct base_err *err)
 {
@@ -594,7 +623,7 @@ static int check_first_result(struct cursor *c, struct part_read *part, bool is_
     c->has_hit |= is_hit;
     c->has_miss |= !is_hit;
     c->is_miss_unconfirmed |= !is_hit;
-    return is_first_read ? BASE_OK : check_table_intact(c, err);
+    return is_first_read ? check_other_cursors(c, err) : check_table_intact(c, err);
 }
 
 /* Over cassandra://, an empty read can arrive before the news of the TRUNCATE that caused it. If
@@ -777,6 +806,7 @@ int vtabi_cursor_filter(sqlite3_vtab_cursor *cursor, int idx_num, const char *id
     base_err_clear(&err);
     cursor_reset(c);
     c->filter_calls++;
+    table->host->filter_count++;
     vtabi_plan_decode(idx_num, &c->plan);
     int rc = cursor_bind(c, &err);
     if (rc == BASE_OK)
@@ -978,14 +1008,17 @@ __attribute__((noinline)) static int prepare_batch_column(struct cursor *c,
 __attribute__((noinline)) static int result_column(struct cursor *c, sqlite3_context *context,
                                                    int column)
 {
-    const struct vtabi_table *table = get_table(c);
-    int index = column - table->first_user_column;
+    struct vtabi_table *table = get_table(c);
+    const int index = column - table->first_user_column;
+    const bool is_hidden = index < 0 || index >= table->column_count;
     if (table->joined) {
         if (sqlite3_vtab_nochange(context))
             return SQLITE_OK; /* UPDATE will not write it */
         c->fetched_row_numbers[column] = c->row.number;
+        if (!is_hidden && !c->binding->columns[index])
+            table->dropped_column_read = &table->columns[index];
     }
-    if (BASE_UNLIKELY(index < 0 || index >= table->column_count))
+    if (BASE_UNLIKELY(is_hidden))
         return result_column_slow(c, context, column);
     if (c->row.vectors.count)
         return prepare_batch_column(c, context, column);

@@ -902,6 +902,7 @@ int vtabi_best_index(sqlite3_vtab *vtab, sqlite3_index_info *info)
     if (rc != SQLITE_OK)
         return rc;
     base_buf_init(&p.text, VTABI_BUF_MAX);
+    p.notes.statement_number = table->host->filter_count;
     p.notes.key_layout = p.binding ? p.binding->key_layout : 0;
     if (has_rowid_equality(&p)) {
         append_text(&p, VTABI_PLAN_RECOMPILE);

@@ -55,6 +55,9 @@ struct vtabi_plan_notes {
      * plan if the table has been recreated with another. It is 0 if the table's schema was not
      * available. */
     uint64_t key_layout;
+    /* Equal for the plans of one statement, and for those of statements that were prepared with no
+     * xFilter between them. */
+    uint64_t statement_number;
     uint64_t columns_used;      /* the statement's colUsed */
     uint64_t literal_arguments; /* bit i is set if argument i is a literal in the statement */
     /* Bit i is set if SQLite reported the collation BINARY for argument i, although the column's

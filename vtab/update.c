@@ -792,6 +792,19 @@ static void undo_update_from(const struct vtabi_write *w)
 
 /* xUpdate. */
 
+/* Returns INVALID if a DELETE or an UPDATE may depend on the NULL of a dropped column, as in
+ * `WHERE x IS NULL`. An UPDATE ... FROM is exempt, because it reads every column. */
+static int check_no_dropped_column_read(const struct vtabi_write *w)
+{
+    const struct base_slice *name = w->table->dropped_column_read;
+    if (BASE_LIKELY(!name) || w->insert ||
+        (w->argv && !sqlite3_value_nochange(w->argv[w->table->row_key_column])))
+        return BASE_OK;
+    return base_err_set(w->err, BASE_E_INVALID,
+                        "%s.%.*s: the column was dropped; remove it from the statement",
+                        w->table->name, BASE_SLICE_ARG(*name));
+}
+
 int vtabi_update(sqlite3_vtab *vtab, int argc, sqlite3_value **argv, sqlite3_int64 *rowid)
 {
     struct vtabi_table *table = (struct vtabi_table *)vtab;
@@ -815,6 +828,8 @@ int vtabi_update(sqlite3_vtab *vtab, int argc, sqlite3_value **argv, sqlite3_int
         .conflict = argc > 1 ? sqlite3_vtab_on_conflict(table->host->db) : SQLITE_ABORT,
         .err = &err,
     };
+    if ((rc = check_no_dropped_column_read(&w)) != BASE_OK)
+        return vtabi_report_status(vtab, rc, &err);
     base_buf_reset(&w.w->mutation);
     if (argc == 1)
         rc = delete_row(&w, argv[0]);

@@ -36,6 +36,7 @@
 struct base_column;
 struct base_schema;
 struct base_table;
+struct cursor;
 struct node;
 struct node_read;
 struct node_session;
@@ -136,6 +137,8 @@ struct vtabi_host {
     uint64_t uuid_ticks;             /* timestamp of the last timeuuid, in 100 ns units */
     int64_t interrupt_checked_us;    /* time of the last check for an interrupt */
     uint64_t write_count;            /* counts operations that may have changed rows of any table */
+    uint64_t filter_count;           /* xFilter calls on all tables */
+    struct cursor *cursors;          /* the open cursors of all tables */
     struct vtabi_grouping grouping;  /* whether GROUP BY and DISTINCT can do without sorting */
     struct vtabi_runahead *runahead; /* set during runahead execution (prefetch.h) */
 };
@@ -161,7 +164,6 @@ struct vtabi_binding {
 };
 
 struct vtabi_row;
-struct cursor; /* cursor.c */
 
 /* Scratch buffers for building a write. They are reused to avoid allocation. `pk` is the serialized
  * partition key, `pkey` the token and that key in comparable form, and `ckey` the clustering key.
@@ -233,6 +235,8 @@ struct vtabi_table {
     bool may_write;       /* the read-only check passed for the current transaction */
     unsigned sync_round;  /* the link's `sync_round` at this table's last xSync, or 0 */
     int scan_consistency; /* level of the latest scan, which the writes that follow it inherit */
+    /* The name of a dropped column that the latest statement has read as NULL, or else NULL. */
+    const struct base_slice *dropped_column_read;
     /* Whether an UPDATE ... FROM has started writing since the latest scan, and the rows it has
      * updated. */
     bool in_update_from;

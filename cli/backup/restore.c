@@ -127,6 +127,7 @@ static int load_table(struct restore *r, struct cli_restore_table *t, struct bas
                                     CLI_RESTORE_NAME_ARG(t));
     if (rc == BASE_OK) {
         t->loaded_id = load.to->id;
+        t->loaded_truncated_us = load.to->truncated_us;
         r->notes.has_lowered_timestamps = false;
         rc = node_load_source(r->session, &load, source, err);
         source->ops->close(source);

@@ -32,8 +32,9 @@ struct cli_restore_table {
     bool has_original_id;
     enum cli_restore_state state;
     bool is_created; /* by this run, or by an interrupted one that was still to load it */
-    struct base_uuid loaded_id; /* of the table that this run has loaded */
-    uint64_t row_count;         /* written by this run, including tombstones of rows */
+    struct base_uuid loaded_id;  /* of the table that this run has loaded */
+    int64_t loaded_truncated_us; /* its truncated_us when the load began */
+    uint64_t row_count;          /* written by this run, including tombstones of rows */
 };
 
 struct cli_restore_keyspace {

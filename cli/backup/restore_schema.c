@@ -295,7 +295,7 @@ static bool has_mark(const struct editor *e, const struct base_table *table, con
 int64_t cli_restore_get_start_us(struct node_session *session, const struct base_table *table)
 {
     const struct base_slice mark = get_mark(table);
-    const int64_t now_us = node_timestamp(node_session_node(session));
+    const int64_t now_us = node_cluster_timestamp(node_session_node(session));
     char text[MARK_SIZE] = "";
     if (mark.len && mark.len < sizeof text)
         memcpy(text, mark.data, mark.len);
@@ -383,15 +383,20 @@ int cli_restore_mark_loaded(struct node_session *session,
 {
     struct editor e;
     char text[MARK_SIZE];
+    int rc = node_refresh_schema(session, true, err);
+    if (rc != BASE_OK)
+        return rc;
     init_editor(&e, session, selection, err);
-    /* A table that was replaced meanwhile lacks the rows. The last change of a killed run may have
-     * taken effect only now, so the table can be marked as loaded already. */
+    /* A table that was replaced or truncated meanwhile lacks the rows. The last change of a killed
+     * run may have taken effect only now, so the table can be marked as loaded already. */
     const struct base_table *table = find_table(&e, t);
-    const bool is_same = table && base_uuid_equal(table->id, t->loaded_id);
-    const int rc = name_table(&e, t,
-                              is_same && (is_loading(&e, table) || is_loaded(&e, table))
-                                  ? write_mark(&e, t, format_loaded_mark(&e, table, text))
-                                  : base_err_set(err, BASE_E_CONFLICT, "it was changed meanwhile"));
+    const bool is_same = table && base_uuid_equal(table->id, t->loaded_id) &&
+                         table->truncated_us == t->loaded_truncated_us;
+    rc = name_table(
+        &e, t,
+        is_same && (is_loading(&e, table) || is_loaded(&e, table))
+            ? write_mark(&e, t, format_loaded_mark(&e, table, text))
+            : base_err_set(err, BASE_E_CONFLICT, "it was truncated or changed meanwhile"));
     fini_editor(&e);
     return rc;
 }
@@ -642,7 +647,7 @@ static int prepare_table(struct editor *e, const struct cli_restore_table *t,
     char text[MARK_SIZE], stage[40];
     snprintf(stage, sizeof stage, "%s" SINCE "%" PRId64,
              t->state == CLI_RESTORE_EMPTY ? EMPTIED : CREATED,
-             node_timestamp(node_session_node(e->session)));
+             node_cluster_timestamp(node_session_node(e->session)));
     const struct base_slice mark = format_mark(e, stage, text);
     int rc = BASE_OK;
     if (t->state == CLI_RESTORE_EMPTY)

@@ -89,8 +89,9 @@ int cli_copy_count_mutation(struct cli_copy_worker *w, struct base_err *err)
 {
     const struct cli_table_copy *copy = w->copy;
     if (w->row.written_us > w->accepted_us)
-        w->accepted_us =
-            copy->accepts_future ? INT64_MAX : node_timestamp(copy->to->node) + CLOCK_SKEW_US;
+        w->accepted_us = copy->accepts_future
+                             ? INT64_MAX
+                             : node_cluster_timestamp(copy->to->node) + CLOCK_SKEW_US;
     if (w->row.written_us > w->accepted_us)
         return base_err_set(err, BASE_E_INVALID,
                             "a row has a write time %lld s ahead of the target's clock, so UPDATE "

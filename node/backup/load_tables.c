@@ -65,7 +65,7 @@ int node_load_create_table(struct node_session *session, const struct base_table
     copy.truncated_epoch = 0;
     int rc = node_assign_restored_id(&arena, &copy, nodei_uuid_v4(nodei_random(session->node)));
     if (rc == BASE_OK)
-        rc = lower_drop_times(&arena, &copy, node_timestamp(session->node));
+        rc = lower_drop_times(&arena, &copy, node_cluster_timestamp(session->node));
     rc = rc == BASE_OK ? nodei_run_ddl(session, build_creation, &copy, err)
                        : base_err_no_memory(err, NULL);
     base_arena_fini(&arena);

@@ -273,6 +273,16 @@ int64_t node_timestamp(struct node *node)
     return take_timestamp(node, true);
 }
 
+int64_t node_cluster_timestamp(struct node *node)
+{
+    const int64_t own_us = node_timestamp(node);
+    const int64_t reference_us = atomic_load(&node->shared_state->reference_us);
+    if (!node->coordinator_only || !base_reference_is_known(reference_us))
+        return own_us;
+    const int64_t cluster_us = (int64_t)(base_clock_mono(node->clock).ns / 1000) + reference_us;
+    return cluster_us < own_us ? cluster_us : own_us;
+}
+
 int64_t nodei_take_sequence(struct node *node)
 {
     const int64_t reference_us = atomic_load(&node->shared_state->reference_us);

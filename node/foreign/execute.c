@@ -340,7 +340,8 @@ int nodei_foreign_receive(struct nodei_foreign *f, struct nodei_connection *conn
             nodei_foreign_note_response(f);
             return end_request(f, conn, rc, reply, err);
         }
-        bool reprepare = reply->error.code == CQL_ERROR_UNPREPARED && unprepared++ == 0;
+        bool reprepare =
+            reply->error.code == CQL_ERROR_UNPREPARED && unprepared++ < DRIVER_TRIES_MAX;
         enum driver_retry next =
             reprepare
                 ? DRIVER_RETRY_SAME

@@ -14,8 +14,8 @@
 
 enum { WRITES_MAX = 4096, FINAL_PASSES_MAX = 20 };
 enum consumer_kind {
-    FOLLOWER, /* stores its cursor after every pass */
-    SLEEPER,  /* returns to the cursor from before the first write */
+    FOLLOWER,   /* stores its cursor after every pass */
+    SLEEPER,    /* returns to the cursor from before the first write */
     CURSORLESS, /* has no cursor */
     CONSUMER_KINDS
 };
