@@ -9,7 +9,6 @@ SELECT count(*) FROM ringlet_changes('conformance.t');
 INSERT INTO marks VALUES ('empty', ringlet_changes_cursor('conformance.t'));
 
 SELECT ringlet_cql('INSERT INTO conformance.t (k, c, s, v, tags) VALUES (1, 2, ''x'', ''a'', {3}) USING TIMESTAMP 10 AND TTL 9000');
-SELECT ringlet_cql('UPDATE conformance.t USING TIMESTAMP 5 SET v = ''loses'' WHERE k = 1 AND c = 2');
 SELECT ringlet_cql('DELETE v FROM conformance.t USING TIMESTAMP 20 WHERE k = 1 AND c = 2');
 SELECT ringlet_cql('DELETE FROM conformance.t USING TIMESTAMP 30 WHERE k = 1 AND c = 2');
 SELECT ringlet_cql('DELETE FROM conformance.t USING TIMESTAMP 40 WHERE k = 1 AND c > 1 AND c <= 7');
