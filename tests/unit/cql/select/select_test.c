@@ -368,7 +368,9 @@ START_TEST(test_limit_in_bytes)
                      "1,1,a / 1,1,b / 1,2,a / 2,1,a / 2,3,z / 4,5,q / 3,null,null");
     ck_assert_uint_gt(pages, 2);
     ck_assert_str_eq(all_rows(NULL, 0, 50), "The result is larger than 50 bytes: use paging");
-    ck_assert_str_eq(all_rows(NULL, 10, 5), "The result is larger than 5 bytes");
+    ck_assert_str_eq(all_rows(NULL, 10, 5),
+                     "The row (k = 1, c = 1, d = a) of table lab.t is too large for a result of 5 "
+                     "bytes: select fewer columns, or elements or slices of its collections");
 }
 END_TEST
 
