@@ -749,6 +749,10 @@ int lsmi_changes_prepare_load(struct lsm_table *table, struct lsmi_load_changes 
         return base_err_set(err, BASE_E_CONFLICT,
                             "a table was truncated or its cdc option was set during the commit; "
                             "nothing was written: run the transaction again");
+    /* A load whose writes have all lost to newer ones has no changes. It is not recorded, because
+     * the log would then end at a position that no segment has. */
+    if (!load->is_oversized && !load->files->state.last)
+        return BASE_OK;
     if (atomic_load(&c->may_block)) {
         *total_bytes +=
             load->is_oversized ? 2 * changes->size_max : lsmi_change_log_get_size(load->files);
@@ -772,14 +776,13 @@ int lsmi_changes_prepare_load(struct lsm_table *table, struct lsmi_load_changes 
 void lsmi_changes_end_load(struct lsm_table *table, struct lsmi_load_changes *load,
                            enum lsmi_load_outcome outcome)
 {
-    struct lsmi_changes *changes = &table->store->changes;
     struct lsmi_capture *c = &table->capture;
     if (!load || !load->is_recorded)
         return;
     if (outcome == LSMI_LOAD_COMMITTED) {
         c->last = c->log->state.load.base + c->log->state.load.count;
         c->log->is_load_committed = true;
-        atomic_fetch_add(&changes->discarded_bytes, load->discarded_bytes);
+        atomic_fetch_add(&table->store->changes.discarded_bytes, load->discarded_bytes);
     } else if (outcome == LSMI_LOAD_FAILED) {
         c->log->state.load = (struct lsmi_change_load){0};
         c->log->is_unsaved = true;

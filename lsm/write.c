@@ -743,7 +743,7 @@ static void init_bounds(struct lsm_table *table, int64_t now_us)
  * together with the earlier mutations that are not yet in the table. */
 static int put_effect(struct lsm_table *table, struct lsm_overlay *overlay,
                       const struct base_mutation *m, struct base_slice encoded,
-                      struct base_buf *out, struct base_err *err)
+                      bool keeps_timestamps, struct base_buf *out, struct base_err *err)
 {
     struct base_read cmd = BASE_READ_INIT;
     struct base_source *own, *merged;
@@ -758,7 +758,7 @@ static int put_effect(struct lsm_table *table, struct lsm_overlay *overlay,
     if (rc == BASE_OK)
         rc = lsm_read(table, &cmd, true, &own, own ? 1 : 0, NULL, &merged, err);
     if (rc == BASE_OK) {
-        rc = lsmi_put_effect(m, encoded, merged, out, err);
+        rc = lsmi_put_effect(m, encoded, keeps_timestamps, merged, out, err);
         merged->ops->close(merged);
     }
     base_arena_fini(&arena);
@@ -777,8 +777,9 @@ static int open_overlay(struct base_slice earlier, struct lsm_overlay **out, str
     return rc;
 }
 
-int lsm_changes_order_group(struct lsm_store *store, int64_t now_us, struct base_slice *group,
-                            size_t *mutation_count, struct base_buf *storage, struct base_err *err)
+int lsm_changes_order_group(struct lsm_store *store, int64_t now_us, bool keeps_timestamps,
+                            struct base_slice *group, size_t *mutation_count,
+                            struct base_buf *storage, struct base_err *err)
 {
     struct base_reader in = base_reader(*group);
     struct lsm_table *table = NULL;
@@ -812,7 +813,7 @@ int lsm_changes_order_group(struct lsm_store *store, int64_t now_us, struct base
         if (is_captured)
             rc = lsm_overlay_apply(overlay, encoded, err);
         if (rc == BASE_OK && is_late)
-            rc = put_effect(table, overlay, &m, encoded, storage, err);
+            rc = put_effect(table, overlay, &m, encoded, keeps_timestamps, storage, err);
         else if (rc == BASE_OK && base_buf_put_slice(storage, encoded) != BASE_OK)
             rc = base_err_no_memory(err, "capture changes");
         *mutation_count -= storage->len == len;
@@ -843,7 +844,7 @@ int lsmi_changes_put_effect(struct lsm_table *table, struct base_slice mutation,
     BASE_ASSERT(is_decoded); /* the load has just encoded it */
     int rc = open_overlay(mutation, &overlay, err);
     if (rc == BASE_OK)
-        rc = put_effect(table, overlay, &m, mutation, out, err);
+        rc = put_effect(table, overlay, &m, mutation, false, out, err);
     if (overlay)
         lsm_overlay_release(overlay);
     return rc;

@@ -162,6 +162,9 @@ static const char *const caveat_texts[CLI_CAVEAT_COUNT] = {
     [CLI_CAVEAT_LATER_WRITE_TIMES] =
         "the values are equal, but the target has later write times because it "
         "had newer data or tombstones",
+    [CLI_CAVEAT_COMMIT_TIMES] =
+        "the write times were not kept, because a transactional table ignores those that CQL "
+        "sends (a directory or http:// keeps them)",
 };
 
 /* Adds a warning to job->caveats for each way in which rows could not be copied or compared

@@ -71,6 +71,7 @@ enum cli_copy_caveat {
     CLI_CAVEAT_MARKER_ASSUMED,    /* unknown row marker, assumed to exist and to be permanent */
     CLI_CAVEAT_TARGET_MARKER,     /* the marker decides the row's life, but cannot be read back */
     CLI_CAVEAT_LATER_WRITE_TIMES, /* equal values, but the target has later write times */
+    CLI_CAVEAT_COMMIT_TIMES,      /* the target has replaced the write times by its own */
     CLI_CAVEAT_COUNT
 };
 

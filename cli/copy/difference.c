@@ -122,6 +122,11 @@ static int append_difference(struct comparison *c, struct base_slice ckey, struc
     const size_t at = w->mutations.len;
     bool put;
     int rc = cli_row_copy_put(&w->row, c->pkey, ckey, row, &overwrite, &w->mutations, &put, c->err);
+    if (overwrite.has_later_time && copy->target->options.transactional &&
+        node_is_foreign(copy->to->node)) {
+        w->row.caveats[CLI_CAVEAT_COMMIT_TIMES]++;
+        overwrite.has_later_time = false;
+    }
     if (rc == BASE_OK && copy->work == CLI_COPY_CHECK) {
         w->mutations.len = at;
         return put || overwrite.kept || overwrite.has_later_time

@@ -52,15 +52,17 @@ BASE_MUST int lsm_write_copy_at(struct lsm_store *store, uint64_t epoch, struct 
 /* Ordering. A standalone store calls these functions before each write and load, so that applying
  * its changes in the order of the log gives the table's contents (docs/decisions/0077). The caller
  * keeps other writers away from the same partitions until the write or the commit has returned.
- * `now_us` is at least the last timestamp that the node has assigned. Besides the errors of a read,
- * they return CONFLICT if more than 8 MiB of data would survive a deletion. */
+ * `now_us` is at least the last timestamp that the node has assigned. The errors are those of a
+ * read. */
 
 /* Replaces each mutation of *group that newer data may precede by its effect on the table, and
  * removes it if it has none. The group may thus become empty. If it changes, it is afterwards in
- * `storage`, which must be empty. After a failure *group and *mutation_count are undefined. */
+ * `storage`, which must be empty. After a failure *group and *mutation_count are undefined.
+ * `keeps_timestamps` is as in struct base_write. */
 BASE_MUST int lsm_changes_order_group(struct lsm_store *store, int64_t now_us,
-                                      struct base_slice *group, size_t *mutation_count,
-                                      struct base_buf *storage, struct base_err *err);
+                                      bool keeps_timestamps, struct base_slice *group,
+                                      size_t *mutation_count, struct base_buf *storage,
+                                      struct base_err *err);
 /* Does the same for the changes of a load, between lsm_load_write and lsm_load_commit. */
 BASE_MUST int lsm_changes_order_load(struct lsm_load *load, int64_t now_us,
                                      const struct lsm_wait *wait, struct base_err *err);

@@ -4,10 +4,8 @@
 #include "base/arena.h"
 #include "base/row/merge.h"
 
-enum {
-    SURVIVOR_BYTES_MAX = 8 << 20, /* by which an effect may exceed its mutation */
-    BACKDATED_S = 3600,
-};
+/* By how much the effect of a mutation with given timestamps may exceed it (effect.h). */
+enum { SURVIVOR_BYTES_MAX = 8 << 20 };
 
 /* The newest timestamps. */
 
@@ -149,7 +147,7 @@ static bool is_covered(const struct effect *e, const struct base_mutation *m,
 }
 
 /* Collects the effect of `m` from `merged`, which has the slices of `m` as they are after the
- * write. Returns LIMIT if it exceeds `size_max` bytes. */
+ * write. It stops once e->size_bytes exceeds `size_max`. */
 static int collect_effect(struct effect *e, struct base_mutation m, struct base_source *merged,
                           size_t size_max, struct base_err *err)
 {
@@ -181,37 +179,35 @@ static int collect_effect(struct effect *e, struct base_mutation m, struct base_
         e->rows[e->row_count++] = part;
         e->size_bytes += part.ckey.len + part.row.len;
     }
-    return rc == BASE_OK && e->size_bytes > size_max ? BASE_E_LIMIT : rc;
+    return rc;
 }
 
-/* Returns whether the application has set the timestamp of a deletion, which is then older than
- * the time of its statement. */
-static bool is_backdated(const struct effect *e, const struct base_mutation *m)
+/* Returns whether a deletion's timestamp precedes the second in which its statement began. The
+ * store never assigns such a timestamp, because a statement reads the clock first. */
+static bool is_backdated(struct base_deletion d)
 {
-    const struct base_deletion d = m->range_count ? e->ranges[0].deletion : m->deletion;
-    return !base_deletion_is_none(d) && d.ts / 1000000 < d.local_s - BACKDATED_S;
+    return !base_deletion_is_none(d) && d.ts / 1000000 < d.local_s;
 }
 
-int lsmi_put_effect(const struct base_mutation *m, struct base_slice encoded,
+int lsmi_put_effect(const struct base_mutation *m, struct base_slice encoded, bool keeps_timestamps,
                     struct base_source *merged, struct base_buf *out, struct base_err *err)
 {
+    bool has_given_timestamps = keeps_timestamps || is_backdated(m->deletion);
     struct base_reader ranges = m->ranges;
     struct effect e = {0};
     struct base_err cause = {0};
     base_arena_init(&e.arena);
     e.ranges = base_arena_alloc(&e.arena, (m->range_count + 1) * sizeof *e.ranges);
     int rc = e.ranges ? BASE_OK : BASE_E_NOMEM;
-    for (size_t i = 0; rc == BASE_OK && i < m->range_count; i++)
+    for (size_t i = 0; rc == BASE_OK && i < m->range_count; i++) {
         rc = base_mutation_next_range(&ranges, &e.ranges[i]) ? BASE_OK : BASE_E_CORRUPT;
+        has_given_timestamps |= rc == BASE_OK && is_backdated(e.ranges[i].deletion);
+    }
+    const size_t size_max = has_given_timestamps ? encoded.len + SURVIVOR_BYTES_MAX : SIZE_MAX;
     if (rc == BASE_OK)
-        rc = collect_effect(&e, *m, merged, encoded.len + SURVIVOR_BYTES_MAX, &cause);
-    if (rc == BASE_E_LIMIT && is_backdated(&e, m))
+        rc = collect_effect(&e, *m, merged, size_max, &cause);
+    if (rc == BASE_OK && e.size_bytes > size_max)
         rc = base_buf_put_slice(out, encoded);
-    else if (rc == BASE_E_LIMIT)
-        rc = base_err_set(&cause, BASE_E_CONFLICT,
-                          "a deletion is older than more than %d MiB of the data that it covers; "
-                          "nothing was written: run the transaction again",
-                          SURVIVOR_BYTES_MAX >> 20);
     else if (rc == BASE_OK &&
              (e.size_bytes || m->range_count || !base_deletion_is_none(m->deletion)))
         rc = base_mutation_put(out, m->table_id, m->pkey, m->deletion, e.static_row, e.ranges,

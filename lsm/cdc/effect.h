@@ -26,10 +26,15 @@ bool lsmi_bounds_add_range(struct lsmi_bounds *bounds, int64_t oldest_us, int64_
 
 /* Appends the effect of `m`, whose encoding is `encoded`, or nothing if it has none. `merged`
  * yields the slices of `m` as they are after the write, with their tombstones; the caller still
- * owns it. Returns CONFLICT if too much data survives a deletion, CORRUPT, NOMEM, or the error of
- * the source. */
+ * owns it. Returns CORRUPT, NOMEM, or the error of the source.
+ *
+ * A deletion with the store's timestamp is survived by what was written while its transaction ran,
+ * and the effect has all of that. One with a given timestamp may be survived by a whole partition
+ * of any size. If its effect is more than 8 MiB larger than `m`, then `m` itself is appended. The
+ * timestamps count as given if `keeps_timestamps` is set, as in struct base_write, or if that of a
+ * partition or range deletion precedes its local deletion time. */
 BASE_MUST int lsmi_put_effect(const struct base_mutation *m, struct base_slice encoded,
-                              struct base_source *merged, struct base_buf *out,
-                              struct base_err *err);
+                              bool keeps_timestamps, struct base_source *merged,
+                              struct base_buf *out, struct base_err *err);
 
 #endif

@@ -192,8 +192,8 @@ static int write_in_order(struct node_session *session, struct base_write spec, 
     if (rc != BASE_OK)
         return rc;
     base_buf_init(&ordered, SIZE_MAX / 2);
-    rc = lsm_changes_order_group(node->store, now_us, &spec.mutations, &spec.mutation_count,
-                                 &ordered, err);
+    rc = lsm_changes_order_group(node->store, now_us, spec.keeps_timestamps, &spec.mutations,
+                                 &spec.mutation_count, &ordered, err);
     nodei_leave_store(session);
     if (rc == BASE_OK && spec.mutation_count)
         rc = write_group(session, &spec, durable, false, err);

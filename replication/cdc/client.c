@@ -156,13 +156,18 @@ static int put_members(const struct ring_state *ring, struct base_buf *out)
 }
 
 /* Appends the replicas of each range. For a pending range those are its previous owners, which have
- * taken part in its writes both before and during the move. */
+ * taken part in its writes both before and during the move, unless it gets more owners, as after a
+ * removal. A write then waits for a quorum of those, so the fewer previous owners would understate
+ * the number of its logs. */
 static int put_replica_sets(const struct ring_placement *placement, struct base_buf *out)
 {
     int rc = BASE_OK;
     for (size_t i = 0; rc == BASE_OK && i < placement->range_count; i++) {
         const struct ring_range *range = &placement->ranges[i];
-        const struct ring_set *set = range->move ? &range->move->from : &range->read;
+        const struct ring_move *move = range->move;
+        const struct ring_set *set = !move                               ? &range->read
+                                     : move->to.count > move->from.count ? &move->to
+                                                                         : &move->from;
         if (set->count)
             rc = base_buf_put_varint(out, set->count);
         for (uint16_t k = 0; rc == BASE_OK && k < set->count; k++)
