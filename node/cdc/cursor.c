@@ -168,6 +168,12 @@ static int get_fields(struct base_reader *in, uint8_t version, struct nodei_curs
     if (c->lost_log_count > UINT32_MAX || (c->first_read_ns && !c->quorum) ||
         (c->partial_events && !base_get_raw(in, sizeof c->partial_id.b, &id)))
         return BASE_E_INVALID;
+    /* Release 0.3.0 gave the logs of a leaving node to one member, and did not count them. Any
+     * member may thus have all copies of an unread write, until the cursor has caught up. */
+    if (version == VERSION_WITHOUT_PLACEMENT && c->quorum > c->lost_log_count) {
+        c->quorum = c->lost_log_count + 1;
+        c->recovery_position = 0;
+    }
     if (id.len)
         memcpy(c->partial_id.b, id.data, id.len);
     while (base_reader_left(in)) {

@@ -332,23 +332,27 @@ START_TEST(cached_role_expires)
 }
 END_TEST
 
+/* Returns the number of password computations. One is counted only after it has delivered its
+ * result, so this waits until none is pending. */
+static uint64_t count_computations(void)
+{
+    struct node_lane_stats stats;
+    UNTIL((node_executor_get_stats(daemons[0].node->executor, BASE_LANE_AUTH, &stats),
+           stats.pending == 0),
+          "a password computation does not end");
+    return stats.completed;
+}
+
 /* Every login attempt costs one bcrypt computation, whether or not the role exists. An assertion in
  * node/auth/password.c checks that the full computation runs for an unknown role. */
 START_TEST(every_login_costs_one_bcrypt)
 {
     static const char *const users[] = {"known", "unknown", "cassandra", ""};
-    struct node_lane_stats before, after;
     loop_run(&su, "CREATE ROLE known WITH PASSWORD = 'k' AND LOGIN = true");
     for (size_t i = 0; i < BASE_COUNT(users); i++) {
-        node_executor_get_stats(daemons[0].node->executor, BASE_LANE_AUTH, &before);
+        const uint64_t before = count_computations();
         does_not(users[i], "wrong", WRONG);
-        for (int tries = 0; tries < 60000; tries++) { /* counted once its step returns */
-            node_executor_get_stats(daemons[0].node->executor, BASE_LANE_AUTH, &after);
-            if (after.completed != before.completed)
-                break;
-            usleep(1000);
-        }
-        ck_assert_uint_eq(after.completed - before.completed, 1);
+        ck_assert_uint_eq(count_computations() - before, 1);
     }
 }
 END_TEST

@@ -748,11 +748,12 @@ START_TEST(damaged_cursors_are_refused)
 }
 END_TEST
 
-START_TEST(cursor_of_release_0_3_is_accepted)
+/* The cursor was written with a quorum of 2. */
+START_TEST(cursor_of_release_0_3_needs_all_logs)
 {
     struct nodei_cursor decoded;
     ck_ok(nodei_cursor_decode(
-              BASE_SLICE_LIT("AQG-26hYoOK5gtPU1voYAAIBAAAAAAAAAJGk-r3q31EpAAAAAAAAAAAngLy8"),
+              BASE_SLICE_LIT("AQG-26hYoOK5gtPU1voYAAICAAAAAAAAAJGk-r3q31EpAAAAAAAAAACv0IGx"),
               table_id, &decoded, &err),
           err);
     ck_assert(decoded.quorum == 1 && decoded.log_count == 1 && decoded.has_delivered);
@@ -824,7 +825,7 @@ int main(void)
     tcase_add_test(tc, turning_capture_off_and_on_is_a_gap);
     tcase_add_test(tc, logs_restored_from_older_copies_are_a_gap);
     tcase_add_test(tc, damaged_cursors_are_refused);
-    tcase_add_test(tc, cursor_of_release_0_3_is_accepted);
+    tcase_add_test(tc, cursor_of_release_0_3_needs_all_logs);
     tcase_add_test(tc, forged_cursors_end_in_an_error_or_a_pass);
     suite_add_tcase(s, tc);
     return ck_main(s);

@@ -4,6 +4,7 @@
 
 #include "base/consistency.h"
 #include "base/row/mutation.h"
+#include "base/type/key.h"
 #include "replication/read/read_private.h"
 #include "tests/lib/ck.h"
 #include "tests/lib/scale.h"
@@ -224,8 +225,11 @@ START_TEST(omitted_bytes_end_a_page)
     ck_assert_int_eq(base_row_put_value(&b, 5, base_slice(value, size)), BASE_OK);
     base_row_end(&b);
     ck_assert_int_eq(base_page_put_partition(&full, lib_pkey(0), (struct base_slice){0}), BASE_OK);
-    for (uint32_t k = 0; k < 17; k++)
-        ck_assert_int_eq(base_page_put_row(&full, lib_ckey(k), base_buf_view(&row)), BASE_OK);
+    for (uint8_t k = 0; k < 17; k++) {
+        const uint8_t ckey[] = {BASE_KEY_NEXT, (uint8_t)('a' + k), BASE_KEY_AT};
+        ck_assert_int_eq(
+            base_page_put_row(&full, base_slice(ckey, sizeof ckey), base_buf_view(&row)), BASE_OK);
+    }
     ck_assert_int_eq(base_page_put_end(&full, &end), BASE_OK);
     ck_assert_int_eq(base_page_open_source(base_buf_view(&full), false, NULL, &source, NULL),
                      BASE_OK);
