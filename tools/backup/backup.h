@@ -57,8 +57,8 @@ BASE_MUST int tools_backup_check_repository(struct tools_objects *store, struct 
 BASE_MUST int tools_backup_load(struct tools_objects *store, const char *id,
                                 struct tools_backup **out, struct base_err *err);
 /* Loads the newest backup. Returns NOTFOUND if there is none, and INVALID if the repository has
- * backups of several sources. If the newest manifest is unusable, it returns that error and does
- * not fall back to an older backup. */
+ * backups of several sources, or if a wrong clock leaves the order in doubt. If the newest manifest
+ * is unusable, it returns that error and does not fall back to an older backup. */
 BASE_MUST int tools_backup_load_newest(struct tools_objects *store, struct tools_backup **out,
                                        struct base_err *err);
 void tools_backup_free(struct tools_backup *backup); /* accepts NULL */

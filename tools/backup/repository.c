@@ -296,6 +296,16 @@ int tools_backup_list(struct tools_objects *store, struct base_arena *arena,
     return rc;
 }
 
+/* Returns whether `last` sorts after `other` only because the clock that named it was ahead.
+ * Release 0.3.0 did not make the IDs of later backups follow such an ID. */
+static bool is_misdated(const struct tools_backup_summary *last,
+                        const struct tools_backup_summary *other)
+{
+    enum { SKEW_MAX_S = 600 };
+    return last->taken_us / 1000000 > last->stored_s + SKEW_MAX_S &&
+           other->stored_s > last->stored_s;
+}
+
 int tools_backup_load_newest(struct tools_objects *store, struct tools_backup **out,
                              struct base_err *err)
 {
@@ -313,6 +323,11 @@ int tools_backup_load_newest(struct tools_objects *store, struct tools_backup **
                               "the destination has backups of several sources (%s and %s); choose "
                               "one of `ringlet backup list` with --backup ID",
                               all[i].source, all[count - 1].source);
+        else if (is_misdated(&all[count - 1], &all[i]))
+            rc = base_err_set(err, BASE_E_INVALID,
+                              "backup %s is dated by a clock that was ahead, and %s was stored "
+                              "later; choose one of `ringlet backup list` with --backup ID",
+                              all[count - 1].id, all[i].id);
     if (rc == BASE_OK)
         rc = tools_backup_load(store, all[count - 1].id, out, err);
     base_arena_fini(&arena);
