@@ -3,6 +3,7 @@
  * The registry knows a definition's table by its original ID, which a loaded table inherits
  * (docs/decisions/0057). A table gets the name that the registry has for that ID. Neither a restore
  * nor a rename changes the ID, so a repeated or resumed restore chooses the same definition. */
+#include <ctype.h>
 #include <limits.h>
 #include <sqlite3.h>
 #include <stdio.h>
@@ -278,4 +279,42 @@ int cli_restore_identify_table(const struct cli_restore_selection *s, struct cli
     if (rc == BASE_OK && !s->has_new_name && holder)
         rc = check_taker(s, t, node_get_original_id(holder), err);
     return rc;
+}
+
+/* Returns an owned table's name without the digits of its ID, or an empty slice if it has none.
+ * They are appended to a name in SQL that is not valid in CQL (node/query/owned_tables.h). */
+static struct base_slice get_name_stem(const struct base_table *table)
+{
+    enum { DIGIT_COUNT = 12 };
+    const struct base_slice name = table->name;
+    size_t len = name.len;
+    while (len > 0 && isxdigit(name.data[len - 1]))
+        len--;
+    const bool has_id = name.len - len == DIGIT_COUNT && len > 0 && name.data[len - 1] == '_';
+    return base_slice(name.data, has_id && node_has_table_owner(table) ? len : 0);
+}
+
+void cli_restore_warn_of_successors(const struct cli_restore_selection *selection,
+                                    const struct cli_restore_table *t,
+                                    const struct base_schema *target,
+                                    void (*warn)(void *ctx, const char *text), void *ctx)
+{
+    const struct base_slice stem = get_name_stem(t->from);
+    if (!stem.len || !base_slice_equal(t->name, t->from->name))
+        return;
+    for (size_t i = 0; i < target->table_count; i++) {
+        const struct base_table *other = target->tables_by_id[i];
+        char text[512 + 8 * BASE_NAME_LEN_MAX];
+        if (!base_slice_equal(other->keyspace, t->keyspace) ||
+            !base_slice_equal(get_name_stem(other), stem) ||
+            base_schema_table(selection->backup->schema, other->keyspace, other->name))
+            continue;
+        snprintf(text, sizeof text,
+                 "the rows go to " CLI_RESTORE_NAME_FMT ", but a virtual table that was created "
+                 "after the backup uses " CLI_RESTORE_NAME_FMT "; to give it the rows, restore "
+                 "again with `" CLI_RESTORE_NAME_FMT " --as %.*s --overwrite`",
+                 CLI_RESTORE_NAME_ARG(t), CLI_RESTORE_NAME_ARG(other),
+                 CLI_RESTORE_NAME_ARG(t->from), BASE_SLICE_ARG(other->name));
+        warn(ctx, text);
+    }
 }

@@ -92,6 +92,12 @@ BASE_MUST int cli_restore_identify_table(const struct cli_restore_selection *sel
 void cli_restore_warn_if_unused(const struct cli_restore_selection *selection,
                                 const struct cli_restore_table *table,
                                 void (*warn)(void *ctx, const char *text), void *ctx);
+/* Warns if the definition that owned the table may have been created again, so that it uses a table
+ * of another name. Different names in SQL can have the same stem, so the user has to decide. */
+void cli_restore_warn_of_successors(const struct cli_restore_selection *selection,
+                                    const struct cli_restore_table *t,
+                                    const struct base_schema *target,
+                                    void (*warn)(void *ctx, const char *text), void *ctx);
 /* For `ringlet backup create`, calls `warn` for each owned table of `backup` of which the database
  * file beside `source` has no committed record. It does nothing if the file cannot be read. */
 void cli_restore_warn_of_uncommitted(const struct cli_store *source,

@@ -17,7 +17,6 @@
  * A restore that replaces a table is staged (docs/decisions/0079). Its tables, indexes and views
  * have other names and no owner until step 3, which is then a single schema change that also drops
  * the old tables. */
-#include <ctype.h>
 #include <inttypes.h>
 #include <stdio.h>
 
@@ -665,40 +664,34 @@ static int prepare_table(struct editor *e, const struct cli_restore_table *t,
                : base_err_no_memory(e->err, NULL);
 }
 
-/* Returns an owned table's name without the digits of its ID, or an empty slice if it has none.
- * They are appended to a name in SQL that is not valid in CQL (node/query/owned_tables.h). */
-static struct base_slice get_name_stem(const struct base_table *table)
+static void warn_of_removal(const struct editor *e, const char *kind, struct base_slice name)
 {
-    enum { DIGIT_COUNT = 12 };
-    const struct base_slice name = table->name;
-    size_t len = name.len;
-    while (len > 0 && isxdigit(name.data[len - 1]))
-        len--;
-    const bool has_id = name.len - len == DIGIT_COUNT && len > 0 && name.data[len - 1] == '_';
-    return base_slice(name.data, has_id && node_has_table_owner(table) ? len : 0);
+    char text[128 + BASE_INDEX_NAME_LEN_MAX];
+    snprintf(text, sizeof text, "the %s %.*s is not in the backup, so --overwrite drops it", kind,
+             BASE_SLICE_ARG(name));
+    e->warn(e->ctx, text);
 }
 
-/* Warns if the definition that owned the table may have been created again, so that it uses a table
- * of another name. Different names in SQL can have the same stem, so the user has to decide. */
-static void warn_of_successors(const struct editor *e, const struct cli_restore_table *t)
+/* Warns of the indexes and views of the table that `renamed` replaces, unless it has them too. */
+static void warn_of_later_objects(const struct editor *e, const struct cli_restore_table *t,
+                                  const struct base_table *renamed)
 {
-    const struct base_slice stem = get_name_stem(t->from);
-    if (!stem.len || !base_slice_equal(t->name, t->from->name))
-        return;
-    for (size_t i = 0; i < e->schema->table_count; i++) {
-        const struct base_table *other = e->schema->tables_by_id[i];
-        char text[512 + 8 * BASE_NAME_LEN_MAX];
-        if (!base_slice_equal(other->keyspace, t->keyspace) ||
-            !base_slice_equal(get_name_stem(other), stem) ||
-            base_schema_table(e->selection->backup->schema, other->keyspace, other->name))
-            continue;
-        snprintf(text, sizeof text,
-                 "the rows go to " CLI_RESTORE_NAME_FMT ", but a virtual table that was created "
-                 "after the backup uses " CLI_RESTORE_NAME_FMT "; to give it the rows, restore "
-                 "again with `" CLI_RESTORE_NAME_FMT " --as %.*s --overwrite`",
-                 CLI_RESTORE_NAME_ARG(t), CLI_RESTORE_NAME_ARG(other),
-                 CLI_RESTORE_NAME_ARG(t->from), BASE_SLICE_ARG(other->name));
-        e->warn(e->ctx, text);
+    const struct base_table *old = base_schema_table(e->schema, t->keyspace, t->name);
+    char text[2 * BASE_INDEX_NAME_LEN_MAX];
+    for (size_t i = 0, at; old && i < old->index_count; i++) {
+        for (at = 0; at < renamed->index_count; at++)
+            if (base_slice_equal(renamed->indexes[at].name, old->indexes[i].name))
+                break;
+        if (at == renamed->index_count)
+            warn_of_removal(e, "index", old->indexes[i].name);
+    }
+    for (size_t i = 0, at; old && i < old->view_count; i++) {
+        for (at = 0; at < renamed->view_count; at++)
+            if (base_slice_equal(derive_name(t, renamed->views[at]->name, text),
+                                 old->views[i]->name))
+                break;
+        if (at == renamed->view_count)
+            warn_of_removal(e, "view", old->views[i]->name);
     }
 }
 
@@ -710,9 +703,11 @@ static int create_table(struct editor *e, const struct cli_restore_table *t)
         return BASE_OK;
     if (e->warn) {
         cli_restore_warn_if_unused(e->selection, t, e->warn, e->ctx);
-        warn_of_successors(e, t);
+        cli_restore_warn_of_successors(e->selection, t, e->schema, e->warn, e->ctx);
     }
     int rc = rename_table(e, t, &renamed);
+    if (rc == BASE_OK && e->warn && t->state == CLI_RESTORE_REPLACED)
+        warn_of_later_objects(e, t, &renamed);
     if (rc == BASE_OK && t->state != CLI_RESTORE_LOADING)
         rc = prepare_table(e, t, renamed);
     if (rc == BASE_OK && (rc = get_table(e, t, &table)) == BASE_OK)

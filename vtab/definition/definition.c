@@ -150,6 +150,8 @@ void vtabi_definition_suggest_spelling(const struct vtabi_definition *definition
 {
     const char *text = base_err_text(err);
     const uint8_t *p = (const uint8_t *)text, *end = p + strlen(text);
+    if (base_err_code(err) == BASE_E_LIMIT) /* the message is not about the definition's words */
+        return;
     for (uint8_t before = 0; p < end; before = *p++) {
         const uint8_t *word = p;
         while (p < end && vtabi_is_word_byte(*p))
