@@ -79,7 +79,8 @@ static int do_handshake(const struct node *node, int socket, enum nodei_attach_m
     const struct timeval timeout = {.tv_sec = HANDSHAKE_TIMEOUT_S};
     (void)setsockopt(socket, SOL_SOCKET, SO_RCVTIMEO, &timeout, sizeof timeout);
     (void)setsockopt(socket, SOL_SOCKET, SO_SNDTIMEO, &timeout, sizeof timeout);
-    if (sendmsg(socket, &message, MSG_NOSIGNAL) < 0)
+    /* An owner that refuses the connection may have sent its reason and hung up already. */
+    if (sendmsg(socket, &message, MSG_NOSIGNAL) < 0 && errno != EPIPE)
         return base_err_set(err, BASE_E_UNAVAILABLE,
                             "the process that owns the data directory has disconnected");
     struct iovec in = {&handshake, sizeof handshake};
