@@ -133,6 +133,9 @@ int lsmi_footer_decode(struct base_slice tail, uint64_t file_size, struct lsmi_f
                             "format version %u was written by a later version of Ringlet "
                             "(supported: %d); upgrade this node",
                             version, LSMI_SST_VERSION);
+    if (len != LSMI_FOOTER_LEN)
+        return base_err_set(err, BASE_E_CORRUPT, "footer at offset %llu: invalid length %u",
+                            (unsigned long long)offset, len);
     struct lsmi_footer f = {
         .salt = base_get_le64(p),
         .index_offset = base_get_le64(p + 8),
@@ -144,8 +147,7 @@ int lsmi_footer_decode(struct base_slice tail, uint64_t file_size, struct lsmi_f
         .metadata_len = base_get_le64(p + 56),
         .levels = base_get_le32(p + 64),
     };
-    if (len != LSMI_FOOTER_LEN || base_get_le32(p + 68) != 0 ||
-        !has_contiguous_sections(&f, offset))
+    if (base_get_le32(p + 68) != 0 || !has_contiguous_sections(&f, offset))
         return base_err_set(err, BASE_E_CORRUPT, "footer at offset %llu: invalid section directory",
                             (unsigned long long)offset);
     *out = f;

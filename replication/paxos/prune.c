@@ -6,6 +6,7 @@
  * entries := (ballot le64, enum round_end u8, table id 16 bytes, pkey as bytes)* */
 #include <stdlib.h>
 
+#include "base/type/key.h"
 #include "replication/paxos/paxos_private.h"
 #include "replication/replication.h"
 #include "ring/members.h"
@@ -240,8 +241,8 @@ static bool end_rounds(struct repl *repl, struct base_slice entries, bool have_w
         uint64_t ballot;
         uint8_t end = END_RELEASED;
         is_valid = base_get_u64le(&in, &ballot) && base_get_u8(&in, &end) && end <= END_DROPPED &&
-                   base_get_raw(&in, 16, &id) && base_get_bytes(&in, &pkey) && pkey.len >= 10 &&
-                   ballot < INT64_MAX;
+                   base_get_raw(&in, 16, &id) && base_get_bytes(&in, &pkey) && pkey.len > 0 &&
+                   base_pkey_len(pkey) == pkey.len && ballot < INT64_MAX;
         if (!is_valid)
             break;
         memcpy(table_id.b, id.data, 16);

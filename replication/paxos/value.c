@@ -2,6 +2,7 @@
  * partitions of its transaction (docs/formats/messages.md). */
 #include "base/row/mutation.h"
 #include "base/row/transaction.h"
+#include "base/type/key.h"
 #include "replication/paxos/paxos_private.h"
 
 enum { FLAG_ABORTED = 0x01 };
@@ -10,7 +11,7 @@ bool repli_value_next_partition(struct base_reader *in, struct base_transaction_
 {
     struct base_slice id;
     if (!base_get_raw(in, sizeof out->table_id.b, &id) || !base_get_bytes(in, &out->pkey) ||
-        out->pkey.len < 10) /* shorter than a token and a minimal key */
+        out->pkey.len == 0 || base_pkey_len(out->pkey) != out->pkey.len)
         return false;
     memcpy(out->table_id.b, id.data, id.len);
     return true;
