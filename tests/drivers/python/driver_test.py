@@ -12,6 +12,7 @@ import subprocess
 import sys
 import threading
 import time
+import traceback
 import uuid
 from collections import OrderedDict
 from concurrent.futures import ThreadPoolExecutor
@@ -277,7 +278,9 @@ def test_conditions(session):
                 seen = seen + 1 if result.was_applied else result.one().v
         with ThreadPoolExecutor(8) as threads:
             list(threads.map(climb, range(8)))
-        assert session.execute(f'SELECT v FROM {keyspace}.conditions WHERE k = 1 AND c = 1').one().v == 80
+        # A read at ONE could reach a replica that has yet to apply the last writes.
+        total = SimpleStatement(f'SELECT v FROM {keyspace}.conditions WHERE k = 1 AND c = 1', consistency_level=ConsistencyLevel.SERIAL)
+        assert session.execute(total).one().v == 80
 
 
 def test_cqlengine_index_range(session):
@@ -322,7 +325,7 @@ def test_cqlengine_conditions(session):
         except LWTException as error:
             assert error.existing['[applied]'] is False, error.existing
     Account.objects(name='a').iff(balance=1).update(balance=5)
-    assert Account.objects(name='a').get().balance == 5
+    assert Account.objects(name='a').consistency(ConsistencyLevel.SERIAL).get().balance == 5
     connection.unregister_connection('conditions')
 
 
@@ -650,7 +653,7 @@ def main():
             outcome = globals()[name](session) or 'passed'
         except Exception as error:  # noqa: report the failure and run the next test
             failures += 1
-            outcome = f'FAILED: {type(error).__name__}: {error}'[:800]
+            outcome = f'FAILED: line {traceback.extract_tb(error.__traceback__)[1].lineno}: {type(error).__name__}: {error}'[:800]
         print(f'{name}: {outcome} ({time.time() - start:.1f} s)', flush=True)
     cluster.shutdown()
     return 1 if failures else 0
