@@ -77,7 +77,7 @@ static bool is_blank(struct base_slice text)
 
 /* Executes the script's CQL statements until one fails, and counts the successful ones in *count.
  * `path` is used in error messages. */
-static int run_script(struct vtabi_link *link, const char *path, struct base_slice script,
+static int run_script(struct vtabi_host *host, const char *path, struct base_slice script,
                       int *count, struct base_err *err)
 {
     size_t len;
@@ -85,9 +85,10 @@ static int run_script(struct vtabi_link *link, const char *path, struct base_sli
     while (rc == BASE_OK && (len = cql_split(script)) > 0) {
         struct base_slice statement = base_slice(script.data, len);
         struct base_buf result;
+        bool has_rows;
         base_buf_init(&result, VTABI_BUF_MAX);
         if (!is_blank(statement)) {
-            rc = node_cql(link->session, statement, &result, err);
+            rc = vtabi_run_cql(host, statement, 0, NULL, &result, &has_rows, err);
             *count += rc == BASE_OK;
         }
         base_buf_fini(&result);
@@ -106,7 +107,6 @@ static void source_function(sqlite3_context *context, int argc, sqlite3_value **
 {
     struct base_err err = {0};
     struct base_buf script;
-    struct vtabi_link *link;
     int count = 0;
     (void)argc;
     const char *path = location_argument(argv[0]);
@@ -114,9 +114,7 @@ static void source_function(sqlite3_context *context, int argc, sqlite3_value **
     int rc = path ? read_file(path, &script, &err)
                   : base_err_set(&err, BASE_E_INVALID, "ringlet_source(file)");
     if (rc == BASE_OK)
-        rc = vtabi_host_open_default_link(vtabi_function_host(context), true, &link, &err);
-    if (rc == BASE_OK)
-        rc = run_script(link, path, base_buf_view(&script), &count, &err);
+        rc = run_script(vtabi_function_host(context), path, base_buf_view(&script), &count, &err);
     if (rc == BASE_OK)
         sqlite3_result_int(context, count);
     else

@@ -314,6 +314,31 @@ static bool is_interrupted(void *arg)
     return rc == SQLITE_INTERRUPT;
 }
 
+static int get_busy_timeout_ms(sqlite3 *db)
+{
+    sqlite3_stmt *pragma = NULL;
+    const int ms = sqlite3_prepare_v2(db, "PRAGMA busy_timeout", -1, &pragma, NULL) == SQLITE_OK &&
+                           sqlite3_step(pragma) == SQLITE_ROW
+                       ? sqlite3_column_int(pragma, 0)
+                       : 0;
+    sqlite3_finalize(pragma);
+    return ms;
+}
+
+int vtabi_host_retry_while_busy(struct vtabi_host *host,
+                                int (*attempt)(void *arg, struct base_err *err), void *arg,
+                                struct base_err *err)
+{
+    int rc = attempt(arg, err);
+    int left_ms = rc == BASE_E_BUSY ? get_busy_timeout_ms(host->db) : 0;
+    for (; rc == BASE_E_BUSY && left_ms > 0; rc = attempt(arg, err)) {
+        if (is_interrupted(host))
+            return base_err_set(err, BASE_E_INTERRUPTED, "interrupted");
+        left_ms -= sqlite3_sleep(1);
+    }
+    return rc;
+}
+
 /* Read-only connections.
  *
  * SQLite enforces its read-only modes only for statements that it knows to write, and only for the

@@ -70,6 +70,19 @@ static bool writes_rows(const struct node_query *query)
     return kind == CQL_INSERT || kind == CQL_UPDATE || kind == CQL_DELETE || kind == CQL_BATCH;
 }
 
+/* Returns INVALID for a TRUNCATE inside BEGIN. It would take effect at once, so ROLLBACK would not
+ * restore the rows, and COMMIT would add those that the transaction wrote before it. */
+static int refuse_truncate_in_transaction(const struct vtabi_host *host,
+                                          const struct node_query *query, struct base_err *err)
+{
+    if (cql_prepared_kind(node_query_prepared(query)) != CQL_TRUNCATE ||
+        sqlite3_get_autocommit(host->db))
+        return BASE_OK;
+    return base_err_set(err, BASE_E_INVALID,
+                        "TRUNCATE cannot run inside a transaction, because it cannot be rolled "
+                        "back: commit first, or use DELETE");
+}
+
 /* Reloads the virtual tables if the statement has changed their columns or plans. If that is not
  * possible now, appends the remedy to the statement's result in `out`, because SQLite does not call
  * an extension when the running statements end. */
@@ -95,10 +108,8 @@ static void log_warnings(const struct node_query *query)
         sqlite3_log(SQLITE_WARNING, "ringlet: %s", texts[i]);
 }
 
-/* Executes the CQL text in argv[0] with the remaining arguments as bind values. Appends the result
- * to `out`, and sets *rows if it consists of rows in JSON. */
-static int run_statement(struct vtabi_host *host, int argc, sqlite3_value **argv,
-                         struct base_buf *out, bool *rows, struct base_err *err)
+int vtabi_run_cql(struct vtabi_host *host, struct base_slice text, int argc, sqlite3_value **argv,
+                  struct base_buf *out, bool *rows, struct base_err *err)
 {
     const struct node_query_options options = {.consistency = host->consistency,
                                                .serial_consistency = host->serial_consistency};
@@ -109,19 +120,19 @@ static int run_statement(struct vtabi_host *host, int argc, sqlite3_value **argv
     host->write_count++; /* the statement may write */
     int rc = vtabi_host_open_default_link(host, true, &link, err);
     if (rc == BASE_OK)
-        rc = vtabi_owned_check_cql(link, vtabi_value_get_text(argv[0]), err);
+        rc = vtabi_owned_check_cql(link, text, err);
     if (rc == BASE_OK)
-        rc = vtabi_suggest_connect(
-            link, node_query_prepare(link->session, vtabi_value_get_text(argv[0]), &query, err),
-            err);
+        rc = vtabi_suggest_connect(link, node_query_prepare(link->session, text, &query, err), err);
     if (rc != BASE_OK)
         return rc;
     values_init(&values);
-    rc = values_serialize(&values, query, argc - 1, argv + 1, err);
+    rc = values_serialize(&values, query, argc, argv, err);
+    if (rc == BASE_OK)
+        rc = refuse_truncate_in_transaction(host, query, err);
     if (rc == BASE_OK && writes_rows(query))
         rc = vtabi_txn_prepare_cql_write(link, err);
     if (rc == BASE_OK) {
-        rc = node_query_run(query, values.items, (size_t)argc - 1, &options, &result, err);
+        rc = node_query_run(query, values.items, (size_t)argc, &options, &result, err);
         rc = vtabi_suggest_connect(link, rc, err); /* DDL resolves its names only now */
     }
     if (rc == BASE_OK) {
@@ -149,7 +160,8 @@ void vtabi_cql_function(sqlite3_context *context, int argc, sqlite3_value **argv
         return;
     }
     base_buf_init(&out, VTABI_BUF_MAX);
-    int rc = run_statement(vtabi_function_host(context), argc, argv, &out, &rows, &err);
+    int rc = vtabi_run_cql(vtabi_function_host(context), vtabi_value_get_text(argv[0]), argc - 1,
+                           argv + 1, &out, &rows, &err);
     if (rc == BASE_OK)
         vtabi_set_result(context,
                          &(struct base_sql_value){.kind = rows ? BASE_SQL_JSON : BASE_SQL_TEXT,

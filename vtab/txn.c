@@ -6,7 +6,8 @@
  *
  * The code relies on these facts about SQLite, which tests/sql/cases/transactions.sql and
  * late_busy.sql demonstrate:
- * 1. xSync may fail but xCommit may not, so the batch is applied at the last xSync.
+ * 1. xSync may fail but xCommit may not, so the batch is applied at the last xSync. SQLite waits
+ *    for the readers of its own files only afterwards, so xSync does that first.
  * 2. If a COMMIT fails with SQLITE_BUSY, the next COMMIT calls xSync again for every table. A new
  *    round of counting therefore starts when a table that was already counted is synced again.
  *    Applying the batch a second time does nothing.
@@ -238,9 +239,8 @@ int vtabi_txn_prepare_access(void *arg, bool writes, struct base_err *err)
 
 int vtabi_txn_prepare_cql_write(struct vtabi_link *link, struct base_err *err)
 {
-    int rc = vtabi_txn_has_reads(link) && !link->joined_count
-                 ? vtabi_txn_prepare_access(link, true, err)
-                 : BASE_OK;
+    const bool must_join = !link->joined_count && !sqlite3_get_autocommit(link->host->db);
+    const int rc = must_join ? vtabi_txn_enlist(link, err) : BASE_OK;
     link->has_cql_write = true;
     return rc;
 }
@@ -283,6 +283,28 @@ int vtabi_txn_begin_created(sqlite3_vtab *vtab)
         &err);
 }
 
+/* Takes the exclusive locks that SQLite is about to need for the files that the transaction has
+ * reserved in rollback-journal mode. Otherwise a reader could make the commit fail with SQLITE_BUSY
+ * after our writes have been applied. SQLite releases the locks when the transaction ends. */
+static int lock_database_files(void *db, struct base_err *err)
+{
+    const char *schema;
+    for (int i = 0; (schema = vtabi_get_schema_name(db, i)) != NULL; i++) {
+        sqlite3_file *file = NULL;
+        int lock = SQLITE_LOCK_NONE;
+        if (sqlite3_txn_state(db, schema) != SQLITE_TXN_WRITE ||
+            sqlite3_file_control(db, schema, SQLITE_FCNTL_LOCKSTATE, &lock) != SQLITE_OK ||
+            lock < SQLITE_LOCK_RESERVED ||
+            sqlite3_file_control(db, schema, SQLITE_FCNTL_FILE_POINTER, &file) != SQLITE_OK)
+            continue;
+        const int code = file->pMethods->xLock(file, SQLITE_LOCK_EXCLUSIVE);
+        if (code != SQLITE_OK)
+            return base_err_set(err, code == SQLITE_BUSY ? BASE_E_BUSY : BASE_E_IO, "%s",
+                                sqlite3_errstr(code));
+    }
+    return BASE_OK;
+}
+
 int vtabi_txn_sync(sqlite3_vtab *vtab)
 {
     struct vtabi_table *table = (struct vtabi_table *)vtab;
@@ -302,6 +324,8 @@ int vtabi_txn_sync(sqlite3_vtab *vtab)
             vtab, base_err_set(&err, BASE_E_CLOSED, "this connection was opened before fork()"),
             &err);
     int rc = vtabi_owned_prepare_commit(link, &err);
+    if (rc == BASE_OK)
+        rc = vtabi_host_retry_while_busy(link->host, lock_database_files, link->host->db, &err);
     if (rc == BASE_OK)
         rc = node_txn_apply(link->session, &err);
     return vtabi_report_status(vtab, rc, &err);

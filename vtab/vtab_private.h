@@ -263,6 +263,11 @@ const char *vtabi_host_get_database_file(const struct vtabi_host *host, const ch
 /* Returns the name of the connection's i-th database, or NULL after the last. SQLite 3.38 cannot
  * list attached databases, so there only "main" is returned. */
 const char *vtabi_get_schema_name(sqlite3 *db, int i);
+/* Calls `attempt` until it returns something other than BUSY, and returns that result. Returns BUSY
+ * when the connection's busy timeout has passed, or INTERRUPTED. */
+BASE_MUST int vtabi_host_retry_while_busy(struct vtabi_host *host,
+                                          int (*attempt)(void *arg, struct base_err *err),
+                                          void *arg, struct base_err *err);
 /* Returns true if both paths name the same directory, however they are spelled. */
 bool vtabi_is_same_directory(const char *a, const char *b);
 /* Finds or adds the link for the `node=` option of a table in `schema`, or for the default if
@@ -872,8 +877,7 @@ BASE_MUST int vtabi_txn_check_cluster_alias(const struct vtabi_table *table, str
  * is the link's only table in the transaction, the reads and ringlet_cql writes that the session
  * holds would never be committed, so the link joins the transaction through ringlet_enlist. */
 BASE_MUST int vtabi_txn_prepare_drop(const struct vtabi_table *table, struct base_err *err);
-/* Prepares for a write by ringlet_cql. The write is deferred until COMMIT if the transaction has
- * reads to validate. */
+/* Prepares for a write by ringlet_cql. Inside BEGIN, the write is deferred until COMMIT. */
 BASE_MUST int vtabi_txn_prepare_cql_write(struct vtabi_link *link, struct base_err *err);
 /* Chooses how a conditional INSERT into the bound table is protected from concurrent ones. Returns
  * INVALID if the transaction cannot have the protection that the definition requires. */
@@ -911,6 +915,11 @@ int vtabi_eponymous_register(struct vtabi_host *host);
 
 /* query.c: CQL statements with bound values. */
 
+/* Executes one CQL statement on the default link, with `argv` as its bind values. Appends the
+ * result to `out`, and sets *rows if it consists of rows in JSON. */
+BASE_MUST int vtabi_run_cql(struct vtabi_host *host, struct base_slice text, int argc,
+                            sqlite3_value **argv, struct base_buf *out, bool *rows,
+                            struct base_err *err);
 /* Implements the SQL function ringlet_cql. */
 void vtabi_cql_function(sqlite3_context *context, int argc, sqlite3_value **argv);
 /* Registers the table-valued functions ringlet_query and ringlet_changes. Returns an SQLite result

@@ -101,3 +101,17 @@ SELECT count(*) FROM r WHERE a = 'u';
 COMMIT;
 SELECT ringlet_batch('logged'), ringlet_batch('sometimes');
 SELECT count(*) FROM r WHERE a = 'u';
+-- ROLLBACK undoes a CQL write that is the transaction's first, and TRUNCATE, which it could not undo, is refused
+CREATE VIRTUAL TABLE undone USING ringlet(keyspace='lab', k INT PRIMARY KEY, v INT);
+BEGIN;
+SELECT ringlet_cql('INSERT INTO lab.undone (k, v) VALUES (1, 1)');
+SELECT v FROM undone WHERE k = 1;
+ROLLBACK;
+BEGIN;
+SELECT ringlet_cql('INSERT INTO lab.undone (k, v) VALUES (2, 2)');
+SAVEPOINT second;
+SELECT ringlet_cql('INSERT INTO lab.undone (k, v) VALUES (3, 3)');
+ROLLBACK TO second;
+SELECT ringlet_cql('TRUNCATE lab.undone');
+COMMIT;
+SELECT k FROM undone WHERE k IN (1, 2, 3);

@@ -47,7 +47,7 @@ class WideTable:
             if in_transaction:
                 yield Step(ACTION, "BEGIN")
             if rng.random() < 0.6:  # These rows stay in the memtable or in the transaction.
-                yield Step(ACTION, self.write(in_transaction))
+                yield Step(ACTION, self.write())
             forms = [self.select_rows, self.select_ordered, self.select_groups] + [self.select_in_cql] * (not in_transaction)
             for _ in range(QUERIES_PER_ROUND):
                 yield Step(*rng.choice(forms)())
@@ -85,14 +85,14 @@ class WideTable:
     def match_partition(self, partition=None):
         return "p = '{}' AND q = {}".format(*(partition or self.rng.choice(PARTITIONS)))
 
-    def write(self, in_transaction=False):
+    def write(self):
         rng, (begin, end), chance = self.rng, self.draw_range(), self.rng.random()
         where = f"{self.match_partition()} AND c >= {begin // 2} AND c <= {end // 2}"
         if chance < 0.5:
             return self.insert(rng.choice(PARTITIONS), begin, end, step=rng.choice([1, 1, 37]))
         if chance < 0.65:
             return f"UPDATE wide SET {rng.choice(['i = NULL', 'i = -i', 'r = 1000.5', 's = u'])} WHERE {where}"
-        if chance < 0.8 or in_transaction:  # ROLLBACK does not always undo ringlet_cql.
+        if chance < 0.8:
             return f"DELETE FROM wide WHERE {where}"
         delete = f"DELETE FROM {NAME} WHERE {where if chance < 0.97 else self.match_partition()}"
         return either(cql(delete), delete.replace(NAME, "wide"))  # CQL writes a range or partition tombstone.

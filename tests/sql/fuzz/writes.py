@@ -233,10 +233,8 @@ class WriteBuilder(QueryBuilder):
     def can_use_cql(self, table):
         return table.kind == PLAIN and not self.trigger_row and not self.schema.disconnects
 
-    def call_cql(self, table, text, values):
-        # ringlet_cql takes part in a transaction only after an SQL statement has written to a Ringlet table.
-        enlist = f"DELETE FROM {table.name} WHERE 0{NEXT}" if self.in_transaction else ""
-        return f"{enlist}SELECT ringlet_cql('{text}', {', '.join(map(literal, values))})"
+    def call_cql(self, text, values):
+        return f"SELECT ringlet_cql('{text}', {', '.join(map(literal, values))})"
 
     def draw_key(self, columns):
         return [self.pick([value for value in column.values if value not in ("", b"")]) for column in columns]
@@ -255,7 +253,7 @@ class WriteBuilder(QueryBuilder):
                  f" VALUES ({', '.join(map(literal, key + [final]))}, 0)"
                  f" ON CONFLICT DO UPDATE SET {column.name} = {literal(final)}")
         text = f"UPDATE {table.keyspace}.{table.name}{' USING TTL 1' * expires} SET {column.name} = ? WHERE {where}"
-        return either(self.call_cql(table, text, [value] + key), model)
+        return either(self.call_cql(text, [value] + key), model)
 
     def update_in_cql(self, table):
         return (ACTION, self.assign_in_cql(table, False)) if self.can_update_in_cql(table) else self.update(table)
@@ -278,7 +276,7 @@ class WriteBuilder(QueryBuilder):
         key = self.draw_key(columns)
         model = f"DELETE FROM {table.name} WHERE {where.format(*map(literal, key))}"
         text = f"DELETE FROM {table.keyspace}.{table.name} WHERE {where.replace('{}', '?')}"
-        return ACTION, either(self.call_cql(table, text, key), model)
+        return ACTION, either(self.call_cql(text, key), model)
 
     # Local tables.
 

@@ -1,4 +1,5 @@
 """Tests the extension in Debian's Python: values, errors, threads, fork and a second process."""
+import contextlib
 import os
 import sqlite3
 import subprocess
@@ -66,14 +67,24 @@ def work(number):
         errors.append(error)
 
 
-def patient(number):
-    """A write locks its schema's file, as any SQLite write does. With WAL and a timeout, threads wait for the
-    lock."""
-    work(number)
+# In rollback-journal mode, a commit waits for the readers of the database file before it writes anything.
+reader, newcomer = connect(), sqlite3.connect("app.db", timeout=0)
+reader.execute("BEGIN")
+reader.execute("SELECT * FROM sqlite_master").fetchall()
+writer = threading.Thread(target=db.execute, args=("INSERT INTO r(a, c) VALUES ('waited', 1)",))
+writer.start()
+with contextlib.suppress(sqlite3.OperationalError):  # A commit that waits keeps new readers out.
+    while writer.is_alive():
+        newcomer.execute("SELECT * FROM sqlite_master").fetchall()
+assert reader.execute("SELECT count(*) FROM r WHERE a = 'waited'").fetchone() == (0,)
+reader.close()
+newcomer.close()
+writer.join()
+assert db.execute("SELECT count(*) FROM r WHERE a = 'waited'").fetchone() == (1,)
 
-
+# A write locks its schema's file, as any SQLite write does, so the threads wait for each other.
 db.execute("PRAGMA journal_mode = WAL")
-threads = [threading.Thread(target=patient, args=(n,)) for n in range(4)]
+threads = [threading.Thread(target=work, args=(n,)) for n in range(4)]
 for thread in threads:
     thread.start()
 for thread in threads:
