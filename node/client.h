@@ -225,10 +225,11 @@ void node_read_group_end(struct node_session *session);
 /* Like node_max_concurrent_reads(), for reads of `table` that are opened in groups. The result
  * rises to NODE_GROUPED_READS_MAX while such reads return little data. */
 unsigned node_max_grouped_reads(const struct node_session *session, const struct base_table *table);
-/* Returns how many partitions of `table` one read may list in cmd->row_keys. Each entry has an
- * empty ckey, and the slices apply to all partitions. A result of 1 means one partition per read. A
- * result of 0 means that rows are so cheap to reach that prefetching is not worthwhile. */
-unsigned node_max_keys_per_read(const struct node_session *session, const struct base_table *table);
+/* Returns how many of `count` partitions of `table` each read should list in cmd->row_keys, with an
+ * empty ckey for each. Such a read has at most one slice, no filter and no limit, and is not
+ * reversed. A result of 1 means that each partition needs a read of its own. */
+size_t node_keys_per_read(const struct node_session *session, const struct base_table *table,
+                          size_t count);
 /* Releases the resources that the read pins, but keeps its memory for reuse. */
 void node_read_close(struct node_read *read);
 void node_read_free(struct node_read *read);

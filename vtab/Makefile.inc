@@ -6,8 +6,6 @@ libvtab_la_SOURCES = \
 	vtab/access.c \
 	vtab/backup/backup.c \
 	vtab/backup/backup.h \
-	vtab/prefetch.c \
-	vtab/prefetch.h \
 	vtab/cells.c \
 	vtab/changes/changes.c \
 	vtab/changes/changes.h \
@@ -38,7 +36,6 @@ libvtab_la_SOURCES = \
 	vtab/plan.c \
 	vtab/plan.h \
 	vtab/query.c \
-	vtab/runahead.c \
 	vtab/request.c \
 	vtab/row.c \
 	vtab/scan.c \

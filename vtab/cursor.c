@@ -5,8 +5,7 @@
  *
  * A link is a data directory or cluster as one SQLite connection uses it. A binding maps a virtual
  * table's columns to one snapshot of the CQL schema. ringlet_key is the hidden column that holds a
- * row's encoded partition key and clustering key. Runahead is a second execution of a running
- * statement that predicts the lookups of a join (prefetch.h).
+ * row's encoded partition key and clustering key.
  *
  * 1. A cursor holds the binding and the read that it started with. COMMIT and ROLLBACK do not
  *    affect it. If its table is truncated or dropped or loses a column, its next read fails.
@@ -15,7 +14,7 @@
  *    the remedy.
  * 4. In a cluster, the reads of the next parts (an IN over partitions) are in flight while the rows
  *    of the first are consumed. They are opened in groups, so that each replica receives few HTTP
- *    requests. The same applies to a join's next keys (prefetch.h).
+ *    requests. Over cassandra://, a part may list several partitions for the same reason.
  * 5. LIMIT only sizes the first read. If SQLite requests more rows, the cursor repeats the read
  *    without a limit and skips the rows that it has already returned.
  * 6. A scan that only its LIMIT permits fails when it reaches a row beyond VTABI_SCAN_ROWS_MAX.
@@ -30,7 +29,6 @@
 #include "base/consistency.h"
 #include "base/schema/schema.h"
 #include "base/type/key.h"
-#include "vtab/prefetch.h"
 
 #define LOOKUPS_MAX 16       /* rows of a transactional table that an IN looks up together */
 #define LOOKUP_TRIES_MAX 100 /* attempts of an IN on a transactional table under contention */
@@ -78,10 +76,7 @@ struct cursor {
     uint64_t filter_calls; /* xFilter calls since the cursor was opened */
     /* Since the cursor was opened, a read has yielded a row, or one has been empty. */
     bool has_hit, has_miss;
-    bool is_miss_unconfirmed;     /* confirm_misses() has not run since the last empty read */
-    unsigned ordinal;             /* number among the cursors with this plan, during runahead */
-    struct vtabi_prefetch *ahead; /* the state of join prefetching; NULL until it is first used */
-    bool prefetched;              /* the current rows come from the prefetcher */
+    bool is_miss_unconfirmed; /* confirm_misses() has not run since the last empty read */
 };
 
 static struct vtabi_table *get_table(const struct cursor *c)
@@ -127,7 +122,6 @@ static void close_reads(struct cursor *c)
     for (; c->open_count; c->open_count--)
         vtabi_link_release_read(c->link, get_part(c, c->open_count - 1)->read);
     c->first_open = 0;
-    c->prefetched = false;
     c->row.vectors.count = 0;
 }
 
@@ -150,8 +144,6 @@ static void cursor_reset(struct cursor *c)
 /* Frees what the cursor has read ahead for one statement and one schema snapshot. */
 static void drop_caches(struct cursor *c)
 {
-    vtabi_prefetch_free(c->ahead);
-    c->ahead = NULL;
     vtabi_key_search_free(c->request.search);
     c->request.search = NULL;
     c->request.looked_up_by_number = c->request.looked_up_by_text = 0;
@@ -220,7 +212,7 @@ int vtabi_cursor_close(sqlite3_vtab_cursor *cursor)
     *at = c->next_open;
     /* SQLite reopens the cursor of a correlated subquery for each outer row, and opens the new
      * cursor before it closes the old one. Swap their contents, so that the new cursor inherits the
-     * prefetched rows, the key search and the count of xFilter calls. */
+     * key search and the count of xFilter calls. */
     if (next && next != c && next->filter_calls == 0) {
         struct cursor fresh = *next;
         *next = *c;
@@ -465,6 +457,26 @@ static bool select_next_list_value(struct cursor *c, struct part_read *part)
     return true;
 }
 
+/* Makes part->cmd list the next partitions of an IN, if there are more of them than can be read at
+ * once and the backend accepts such a list. Returns false if it must read a single partition. */
+static bool select_next_partitions(struct cursor *c, struct part_read *part)
+{
+    struct vtabi_request *request = &c->request;
+    if (request->part_count == 1 || request->range_count > 1 || c->cmd.filter_count ||
+        c->expected_rows != UINT64_MAX)
+        return false;
+    const size_t left = request->part_count - c->next_part;
+    size_t count = node_keys_per_read(c->link->session, c->binding->table, request->part_count);
+    count = count < left ? count : left;
+    if (count < 2 ||
+        vtabi_request_list_partitions(request, c->next_part, count, &part->cmd.row_keys) != BASE_OK)
+        return false;
+    c->next_part += count;
+    c->is_miss_unconfirmed = true; /* the result does not show which partitions were empty */
+    part->cmd.values = false;
+    return true;
+}
+
 /* Sets part->cmd to the read command for the next part. Returns false if there is none. */
 static bool build_next_read_command(struct cursor *c, struct part_read *part)
 {
@@ -475,19 +487,21 @@ static bool build_next_read_command(struct cursor *c, struct part_read *part)
                (c->indexed_list ? select_next_list_value(c, part) : c->next_part++ == 0);
     if (c->next_part == request->part_count)
         return false;
+    if (c->plan.kind == VTABI_PLAN_PARTITION) {
+        if (!request->whole_partitions && request->range_count == 0)
+            return false;
+        if (!request->whole_partitions)
+            part->cmd.slices = (struct base_slices){request->ranges, request->range_count};
+        if (select_next_partitions(c, part))
+            return true;
+    }
     const struct vtabi_key_span *span = &request->parts[c->next_part++];
     const uint8_t *key = request->keys.data + span->at;
     part->cmd.pkey = base_slice(key, span->pkey_len);
-    if (c->plan.kind == VTABI_PLAN_KEY) {
+    if (span->len > span->pkey_len) {
         struct base_slice ckey = base_slice(key + span->pkey_len, span->len - span->pkey_len);
         part->row_range = (struct base_range){ckey, ckey};
-        part->cmd.slices = ckey.len ? (struct base_slices){&part->row_range, 1} : base_slices_all;
-    } else {
-        part->cmd.slices = request->whole_partitions
-                               ? base_slices_all
-                               : (struct base_slices){request->ranges, request->range_count};
-        if (!request->whole_partitions && request->range_count == 0)
-            return false;
+        part->cmd.slices = (struct base_slices){&part->row_range, 1};
     }
     return true;
 }
@@ -642,10 +656,6 @@ static int next_row(struct cursor *c, struct base_live_row *live, struct base_er
 {
     for (;;) {
         vtabi_row_invalidate(&c->row);
-        if (c->prefetched) {
-            vtabi_prefetch_next(c->ahead, live);
-            return BASE_OK;
-        }
         int rc = c->open_count ? BASE_OK : open_next_reads(c, err);
         if (rc != BASE_OK || c->open_count == 0) {
             *live = (struct base_live_row){0};
@@ -772,36 +782,11 @@ static bool is_range_of_delete(const struct cursor *c)
            vtabi_is_deleting(get_table(c)->host->db);
 }
 
-/* Tries to serve this lookup of a join from prefetched rows, if prefetching applies. */
-static int try_prefetch(struct cursor *c, int idx_num, const char *idx_str, struct base_err *err)
-{
-    const struct vtabi_table *table = get_table(c);
-    if (!table->host->prefetches_joins || c->filter_calls < VTABI_PREFETCH_FIRST_CALL ||
-        c->plan.kind != VTABI_PLAN_PARTITION || c->binding->table->options.transactional ||
-        c->cmd.filter_count || !node_max_keys_per_read(c->link->session, c->binding->table))
-        return BASE_OK;
-    set_row_limit(c);
-    const struct vtabi_filter_call filter_call = {
-        .table = table,
-        .session = c->link->session,
-        .schema = c->binding->table,
-        .idx_num = idx_num,
-        .idx_str = idx_str,
-        .number = c->filter_calls - 1,
-        .cmd = &c->cmd,
-        .consistency = c->consistency,
-        .request = &c->request,
-    };
-    const int rc = vtabi_prefetch_lookup(&c->ahead, &filter_call, &c->prefetched, err);
-    return rc == BASE_OK && c->prefetched ? check_table_intact(c, err) : rc;
-}
-
 int vtabi_cursor_filter(sqlite3_vtab_cursor *cursor, int idx_num, const char *idx_str, int argc,
                         sqlite3_value **argv)
 {
     struct cursor *c = (struct cursor *)cursor;
     struct vtabi_table *table = get_table(c);
-    struct vtabi_runahead *runahead = table->host->runahead;
     struct base_err err;
     base_err_clear(&err);
     cursor_reset(c);
@@ -833,16 +818,6 @@ int vtabi_cursor_filter(sqlite3_vtab_cursor *cursor, int idx_num, const char *id
         c->cmd.slices = base_slices_all;
         rc = parse_filter_arguments(c, idx_str, argc, argv, &err);
     }
-    if (rc == BASE_OK && runahead) {
-        bool is_target = vtabi_runahead_is_target(runahead, table, idx_num, idx_str,
-                                                  c->filter_calls == 1, &c->ordinal);
-        int sqlite_rc = is_target ? vtabi_runahead_record(runahead, &c->request)
-                                  : vtabi_runahead_count_other(runahead);
-        if (is_target || sqlite_rc != SQLITE_OK)
-            return sqlite_rc;
-    }
-    if (rc == BASE_OK)
-        rc = try_prefetch(c, idx_num, idx_str, &err);
     if (rc == BASE_OK) {
         table->scan_consistency = c->consistency;
         table->in_update_from = false;

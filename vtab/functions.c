@@ -327,33 +327,17 @@ static void batch_function(sqlite3_context *context, int argc, sqlite3_value **a
         sqlite3_result_text(context, host->unlogged ? "unlogged" : "logged", -1, SQLITE_STATIC);
 }
 
-/* Implements the function `name`, which sets a Boolean setting of the connection if it has an
- * argument, and returns the setting. */
-static void access_flag(sqlite3_context *context, int argc, sqlite3_value **argv, const char *name,
-                        bool *flag)
+static void allow_filtering_function(sqlite3_context *context, int argc, sqlite3_value **argv)
 {
+    struct vtabi_host *host = vtabi_function_host(context);
     if (argc > 1 || (argc == 1 && sqlite3_value_numeric_type(argv[0]) != SQLITE_INTEGER)) {
-        char message[96];
-        sqlite3_snprintf(sizeof message, message, "%s: pass 1 to enable it or 0 to disable it",
-                         name);
-        sqlite3_result_error(context, message, -1);
+        sqlite3_result_error(context,
+                             "ringlet_allow_filtering: pass 1 to enable it or 0 to disable it", -1);
         return;
     }
     if (argc == 1)
-        *flag = sqlite3_value_int64(argv[0]) != 0;
-    sqlite3_result_int(context, *flag);
-}
-
-static void allow_filtering_function(sqlite3_context *context, int argc, sqlite3_value **argv)
-{
-    access_flag(context, argc, argv, "ringlet_allow_filtering",
-                &vtabi_function_host(context)->allows_filtering);
-}
-
-static void join_prefetch_function(sqlite3_context *context, int argc, sqlite3_value **argv)
-{
-    access_flag(context, argc, argv, "ringlet_join_prefetch",
-                &vtabi_function_host(context)->prefetches_joins);
+        host->allows_filtering = sqlite3_value_int64(argv[0]) != 0;
+    sqlite3_result_int(context, host->allows_filtering);
 }
 
 /* Identifiers and tokens. */
@@ -812,7 +796,6 @@ static const struct function {
     {"ringlet_serial_consistency", -1, SQLITE_DIRECTONLY, serial_consistency_function, ANY_SQL},
     {"ringlet_batch", -1, SQLITE_DIRECTONLY, batch_function, ANY_SQL},
     {"ringlet_allow_filtering", -1, SQLITE_DIRECTONLY, allow_filtering_function, ANY_SQL},
-    {"ringlet_join_prefetch", -1, SQLITE_DIRECTONLY, join_prefetch_function, ANY_SQL},
     {"ringlet_uuid", 0, SQLITE_INNOCUOUS, uuid_function, ANY_SQL},
     {"ringlet_timeuuid", -1, SQLITE_INNOCUOUS, timeuuid_function, ANY_SQL},
     {"ringlet_token", -1, SQLITE_DIRECTONLY | SQLITE_SUBTYPE, token_function, ANY_SQL},

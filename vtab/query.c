@@ -117,7 +117,6 @@ int vtabi_run_cql(struct vtabi_host *host, struct base_slice text, int argc, sql
     struct node_query *query;
     struct vtabi_link *link;
     struct values values;
-    host->write_count++; /* the statement may write */
     int rc = vtabi_host_open_default_link(host, true, &link, err);
     if (rc == BASE_OK)
         rc = vtabi_owned_check_cql(link, text, err);
@@ -375,12 +374,6 @@ static int query_filter(sqlite3_vtab_cursor *cursor, int idx_num, const char *id
     c->eof = true;
     c->number = 0;
     base_buf_reset(&c->paging_state);
-    struct vtabi_host *host = ((struct query_table *)c->base.pVtab)->host;
-    /* This is a runahead, a second execution of the SQL statement that predicts the lookups of a
-     * join (prefetch.h). The CQL statement may write, so it must not run twice. */
-    if (host->runahead)
-        return SQLITE_INTERRUPT;
-    host->write_count++;
     return vtabi_report_status(c->base.pVtab, start_query(c, argc, argv, &err), &err);
 }
 
@@ -431,9 +424,6 @@ static int acquire_feed_link(struct vtabi_host *host, struct base_slice table,
                              struct base_err *err)
 {
     struct vtabi_link *link;
-    /* A runahead (prefetch.h) would read the feed a second time, and might get other events. */
-    if (host->runahead)
-        return base_err_set(err, BASE_E_INTERRUPTED, "interrupted");
     int rc = vtabi_check_caller(host->db, "ringlet_changes", err);
     if (rc == BASE_OK)
         rc = vtabi_host_open_default_link(host, false, &link, err);

@@ -45,6 +45,7 @@ void vtabi_request_init(struct vtabi_request *request)
     base_buf_init(&request->values, VTABI_BUF_MAX);
     base_buf_init(&request->keys, VTABI_BUF_MAX);
     base_buf_init(&request->bounds, VTABI_BUF_MAX);
+    base_buf_init(&request->key_lists, VTABI_BUF_MAX);
 }
 
 void vtabi_request_fini(struct vtabi_request *request)
@@ -52,6 +53,7 @@ void vtabi_request_fini(struct vtabi_request *request)
     base_buf_fini(&request->values);
     base_buf_fini(&request->keys);
     base_buf_fini(&request->bounds);
+    base_buf_fini(&request->key_lists);
     vtabi_key_search_free(request->search);
     free(request->parts);
     free(request->ranges);
@@ -425,6 +427,27 @@ static void sort_parts(struct vtabi_request *request)
     request->part_count = kept;
 }
 
+int vtabi_request_list_partitions(struct vtabi_request *request, size_t first, size_t count,
+                                  struct base_slice *out)
+{
+    enum { ENTRY_OVERHEAD_MAX = 4 }; /* the key's length as a varint, and an empty clustering key */
+    struct base_buf *lists = &request->key_lists;
+    const size_t at = lists->len;
+    /* The first call reserves room for all keys, so that no list moves while it is being read. */
+    int rc =
+        at ? BASE_OK
+           : base_buf_reserve(lists, request->keys.len + ENTRY_OVERHEAD_MAX * request->part_count);
+    for (size_t i = first; rc == BASE_OK && i < first + count; i++) {
+        const struct vtabi_key_span *span = &request->parts[i];
+        rc = base_buf_put_bytes(lists, base_slice(request->keys.data + span->at, span->len));
+        if (rc == BASE_OK)
+            rc = base_buf_put_u8(lists, 0);
+    }
+    if (rc == BASE_OK)
+        *out = base_slice(lists->data + at, lists->len - at);
+    return rc;
+}
+
 /* Slices. */
 
 /* One encoded end of a range on the clustering column after the prefix. */
@@ -661,6 +684,7 @@ int vtabi_request_build(struct vtabi_request *request, const struct vtabi_table 
     base_buf_reset(&request->values);
     base_buf_reset(&request->keys);
     base_buf_reset(&request->bounds);
+    base_buf_reset(&request->key_lists);
     request->table = table;
     request->has_lists = plan->in;
     request->part_count = request->range_count = 0;

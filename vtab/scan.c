@@ -174,10 +174,6 @@ static int scan_filter(sqlite3_vtab_cursor *cursor, int idx_num, const char *idx
     struct base_err err = {0};
     (void)idx_str;
     scan_reset(c);
-    /* Abort a runahead, the second execution of a statement that predicts the lookups of a join
-     * (prefetch.h). The scan is too expensive to repeat. */
-    if (((struct scan_table *)cursor->pVtab)->host->runahead)
-        return SQLITE_INTERRUPT;
     if (argc == 0) {
         const int rc = base_err_set(&err, BASE_E_INVALID,
                                     "ringlet_scan('KEYSPACE.TABLE' [, 'count(*) AS n' [, "

@@ -353,7 +353,6 @@ int vtabi_txn_rollback(sqlite3_vtab *vtab)
 {
     struct vtabi_table *table = (struct vtabi_table *)vtab;
     struct vtabi_link *link = table->link;
-    table->host->write_count++;
     if (table->joined && link->session && !node_is_forked(link->node))
         node_txn_end(link->session);
     leave_ended_transaction(table, false);
@@ -393,7 +392,6 @@ int vtabi_txn_rollback_to(sqlite3_vtab *vtab, int level)
         return SQLITE_OK;
     if (link->savepoint_count > level + 1)
         link->savepoint_count = level + 1;
-    table->host->write_count++;
     node_txn_rollback_to(link->session, level);
     return SQLITE_OK;
 }

@@ -812,7 +812,6 @@ int vtabi_update(sqlite3_vtab *vtab, int argc, sqlite3_value **argv, sqlite3_int
     /* SQLite stores this as last_insert_rowid() after an INSERT, so keep the old value. */
     *rowid = sqlite3_last_insert_rowid(table->host->db);
     base_err_clear(&err);
-    table->host->write_count++;
     int rc = vtabi_table_bind(table, &err);
     if (rc == BASE_OK && !table->wrote)
         rc = vtabi_txn_check_cluster_alias(table, &err);

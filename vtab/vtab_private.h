@@ -130,17 +130,14 @@ struct vtabi_host {
     struct vtabi_txn_marker marker;
     /* the link that a write to the internal table ringlet_enlist is adding to the transaction */
     struct vtabi_link *enlisting_link;
-    bool allows_filtering;           /* set by ringlet_allow_filtering() */
-    bool prefetches_joins;           /* set by ringlet_join_prefetch() */
-    uint64_t random_id;              /* identifies the connection as an owner of tables */
-    int encoding;                    /* SQLITE_UTF8 or SQLITE_UTF16; 0 until it is needed */
-    uint64_t uuid_ticks;             /* timestamp of the last timeuuid, in 100 ns units */
-    int64_t interrupt_checked_us;    /* time of the last check for an interrupt */
-    uint64_t write_count;            /* counts operations that may have changed rows of any table */
-    uint64_t filter_count;           /* xFilter calls on all tables */
-    struct cursor *cursors;          /* the open cursors of all tables */
-    struct vtabi_grouping grouping;  /* whether GROUP BY and DISTINCT can do without sorting */
-    struct vtabi_runahead *runahead; /* set during runahead execution (prefetch.h) */
+    bool allows_filtering;          /* set by ringlet_allow_filtering() */
+    uint64_t random_id;             /* identifies the connection as an owner of tables */
+    int encoding;                   /* SQLITE_UTF8 or SQLITE_UTF16; 0 until it is needed */
+    uint64_t uuid_ticks;            /* timestamp of the last timeuuid, in 100 ns units */
+    int64_t interrupt_checked_us;   /* time of the last check for an interrupt */
+    uint64_t filter_count;          /* xFilter calls on all tables */
+    struct cursor *cursors;         /* the open cursors of all tables */
+    struct vtabi_grouping grouping; /* whether GROUP BY and DISTINCT can do without sorting */
 };
 
 struct vtabi_binding {
@@ -587,6 +584,7 @@ struct vtabi_request {
     /* Storage for the serialized operands, for the keys of `parts` and for the bounds of
      * `ranges`. */
     struct base_buf values, keys, bounds;
+    struct base_buf key_lists;    /* the results of vtabi_request_list_partitions() */
     struct vtabi_key_span *parts; /* partition keys (row keys in a KEY plan), ascending */
     size_t part_count, part_cap;
     struct base_range *ranges; /* PARTITION plan: the slices of every partition */
@@ -602,6 +600,11 @@ BASE_MUST int vtabi_request_build(struct vtabi_request *request, const struct vt
                                   const struct vtabi_binding *binding,
                                   const struct vtabi_plan *plan, sqlite3_value **argv, int *used,
                                   struct base_err *err);
+/* Sets *out to `count` of the request's partitions from `first` on, in the format of
+ * base_read.row_keys. Each partition may be listed once. The list is valid until the request is
+ * built again. Returns NOMEM or LIMIT on failure. */
+BASE_MUST int vtabi_request_list_partitions(struct vtabi_request *request, size_t first,
+                                            size_t count, struct base_slice *out);
 /* Returns INVALID if the statement may compare this operand under a collation that SQLite has not
  * reported, so that the plan could return the wrong rows. `in` is NULL for a whole IN list, and
  * `argument` is its index in xFilter's arguments. */

@@ -3,7 +3,7 @@
  *
  * Invariants:
  *  1. A client's reads are admitted in request order, and an admitted read never waits for memory
- *     again. This prevents a deadlock when a statement prefetches: its later reads, whose pages are
+ *     again. This prevents a deadlock when an IN reads ahead: its later reads, whose pages are
  *     not consumed yet, cannot take the memory for which its current read is waiting.
  *  2. A read always fits if no memory is held, so a page may be larger than the whole budget.
  *  3. `on_resume` is called only from the timer, never from within a call made by a read. */

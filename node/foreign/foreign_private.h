@@ -40,7 +40,6 @@ struct nodei_statement {
     struct nodei_value_ref *value_refs;
     size_t count, cap;
     size_t condition_count; /* conditions in the WHERE clause */
-    bool is_widened;        /* the conditions may match more rows than requested */
     size_t group;           /* write.c sends the statements of one group together */
     /* Routing information, from the table and the partition that were appended last. */
     struct base_slice keyspace;
@@ -75,7 +74,7 @@ BASE_MUST int nodei_put_partitions(struct nodei_statement *s, const struct base_
                                    struct base_reader *keys, size_t max, size_t *count,
                                    struct base_err *err);
 /* Appends conditions that select the clustering range. If CQL cannot express the range, returns
- * INVALID when `exact` is set, and otherwise selects a wider range and sets s->is_widened. */
+ * INVALID when `exact` is set, and otherwise selects a wider range. */
 BASE_MUST int nodei_put_range(struct nodei_statement *s, const struct base_table *table,
                               const struct base_range *range, bool exact, struct base_err *err);
 /* Appends an IN condition on the clustering key. Each of the `count` ranges must be a single

@@ -326,9 +326,6 @@ static int open_pages(struct node_session *session, const struct base_table *tab
         .consistency = consistency,
         .page_size = has_small_limit ? (int32_t)cmd->row_limit : PAGE_ROWS,
         .session = session};
-    if (cmd->row_keys.len &&
-        cmd->reversed) /* CQL cannot page a multi-partition query with ORDER BY. */
-        p->options.page_size = 0;
     int rc = request_first_page(p, err);
     if (rc == BASE_OK)
         nodei_pages_begin(&p->pages, cmd->reversed);

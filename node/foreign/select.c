@@ -288,15 +288,6 @@ static struct base_range get_covering_range(const struct base_table *table,
                : (struct base_range){0};
 }
 
-/* Returns true if the server may apply the command's limit per partition. Rows that are discarded
- * here, or hidden by the session's transaction, must not count towards it. */
-static bool can_push_limit(const struct nodei_statement *s, const struct base_read *cmd)
-{
-    return cmd->row_keys.len && cmd->partition_row_limit > 0 &&
-           cmd->partition_row_limit < INT32_MAX && !cmd->no_index && !cmd->filter_count &&
-           cmd->slices.count == 1 && !s->is_widened;
-}
-
 int nodei_put_select(struct nodei_statement *s, const struct base_table *table,
                      const struct base_read *cmd, const struct nodei_selection *selection,
                      const struct nodei_select_limits *limits,
@@ -350,10 +341,6 @@ int nodei_put_select(struct nodei_statement *s, const struct base_table *table,
         put_indexed_filters(s, table, cmd);
     if (cmd->reversed)
         put_reversed_order(s, table);
-    if (can_push_limit(s, cmd)) {
-        nodei_put_text(s, " PER PARTITION LIMIT ");
-        nodei_put_int(s, (int32_t)cmd->partition_row_limit);
-    }
     nodei_put_text(s, position->fetches_static_row ? " LIMIT 1" : "");
     nodei_put_text(s, filters ? " ALLOW FILTERING" : "");
     position->slice = done < slices ? done : 0;

@@ -149,7 +149,6 @@ static int put_bounds(struct nodei_statement *s, const struct base_table *table,
         widen_bound(lo, shared, true);
         widen_bound(hi, shared, false);
         tuple = false;
-        s->is_widened = true;
     }
     size_t from = tuple ? 0 : shared; /* tuples begin at the first column */
     for (size_t i = 0; i < from; i++) {

@@ -73,11 +73,10 @@ struct nodei_backend {
     /* Implements node_find_index(). NULL if the backend has Ringlet's own indexes. */
     const struct base_index *(*find_index)(const struct base_table *table,
                                            const struct base_filter *filter);
-    /* The number of reads that a join should keep in flight. */
+    /* The number of reads that an IN should keep in flight. */
     unsigned reads_ahead;
-    /* The number of partition keys that a join may fetch in one read (base_read.row_keys, with
-     * empty ckeys) if the partition key has one column. 0 means that rows are local, so a join does
-     * not prefetch them. */
+    /* The number of partition keys that one read may list (base_read.row_keys, with empty ckeys) if
+     * the partition key has one column, or 0 if such a read would save nothing. */
     unsigned keys_ahead;
     /* True if conditions are evaluated by the replicas, outside the session's transaction. */
     bool evaluates_remotely;

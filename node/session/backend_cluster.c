@@ -937,7 +937,6 @@ static int call_logs(struct node_session *session, struct nodei_log_call *calls,
 
 const struct nodei_backend nodei_backend_cluster = {
     .reads_ahead = READS_AHEAD,
-    .keys_ahead = 1,
     .evaluates_remotely = true,
     .wait = nodei_cluster_wait,
     .check_table = check_table,

@@ -817,7 +817,7 @@ static int call_logs(struct node_session *session, struct nodei_log_call *calls,
 }
 
 const struct nodei_backend nodei_backend_local = {
-    .reads_ahead = 1, /* local reads are synchronous, so a join issues one at a time */
+    .reads_ahead = 1, /* local reads are synchronous, so an IN issues one at a time */
     .wait = wait_ready,
     .check_table = check_table,
     .write = write_with_retry,

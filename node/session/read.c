@@ -288,12 +288,15 @@ unsigned node_max_grouped_reads(const struct node_session *session, const struct
                : node_max_concurrent_reads(session);
 }
 
-unsigned node_max_keys_per_read(const struct node_session *session, const struct base_table *table)
+size_t node_keys_per_read(const struct node_session *session, const struct base_table *table,
+                          size_t count)
 {
-    const struct node *node = session->node;
-    /* a member stores rows itself, so only a coordinator-only node prefetches by key */
-    unsigned ahead = node->coordinator_only ? node->backend->keys_ahead : 0;
-    return ahead && table->partition_key_count > 1 ? 1 : ahead;
+    const struct nodei_backend *backend = session->node->backend;
+    if (!backend->keys_ahead || table->partition_key_count > 1 || table->options.transactional)
+        return 1;
+    /* Spread the keys over all concurrent reads, because their partitions may be wide. */
+    const size_t share = (count + backend->reads_ahead - 1) / backend->reads_ahead;
+    return share < backend->keys_ahead ? share : backend->keys_ahead;
 }
 
 void node_read_close(struct node_read *read)

@@ -416,7 +416,7 @@ class QueryBuilder:
         rest = f"FROM {clause} WHERE {self.conjoin(required, extra)}"
         columns = ", ".join(source.list_columns(self.pick_some(source.table.columns, 2)) for source in scope)
         chance = self.random()
-        if chance < 0.15 and not self.schema.prefetches:  # The harness counts the calls of traced().
+        if chance < 0.15:  # The harness counts the calls of traced().
             return ROWS, f"SELECT traced({scope[-1].prefix}{scope[-1].table.key[0].name}), {columns} {rest}"
         if chance < 0.3 or len(scope) > 2 and chance < 0.7:
             return ROWS, f"SELECT count(*), count({scope[-1].prefix}{self.pick(scope[-1].table.columns).name}) {rest}"
@@ -503,10 +503,9 @@ class QueryBuilder:
                  f" JOIN {table.name} ON p = n) SELECT n FROM walk",
                  f"series(n) AS (SELECT {start} UNION ALL SELECT n + 1 FROM series WHERE n < 45)"
                  f" SELECT n, v FROM series LEFT JOIN {table.name} ON p = n"]
-        if not self.schema.prefetches:  # This recursion is endless if only its first join finds no rows.
-            join = f"FROM {local} JOIN {table.name} ON p = id"
-            forms.append(f"walk(n, stride) AS (SELECT 0, (SELECT count(*) {join}) UNION ALL SELECT n + stride, stride"
-                         f" FROM walk WHERE n < 100 AND EXISTS (SELECT 1 {join})) SELECT n FROM walk")
+        join = f"FROM {local} JOIN {table.name} ON p = id"
+        forms.append(f"walk(n, stride) AS (SELECT 0, (SELECT count(*) {join}) UNION ALL SELECT n + stride, stride"
+                     f" FROM walk WHERE n < 100 AND EXISTS (SELECT 1 {join})) SELECT n FROM walk")
         return ROWS, "WITH RECURSIVE " + self.pick(forms)
 
     QUERY_FORMS = ([select_rows] * 10 + [select_page] * 2 + [select_join] * 5 + [select_compound] * 2

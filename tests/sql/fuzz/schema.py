@@ -9,7 +9,7 @@ LOCAL, VIEW = "local", "view"
 
 LOCAL_DECLARATIONS = ["INTEGER", "TEXT", "TEXT", "", "", "REAL", "NUMERIC", "TEXT COLLATE NOCASE"]
 QUOTED = ['"{}"', "[{}]", "`{}`"]
-MANY_KEYS = list(range(40))  # Enough partitions for a join to prefetch.
+MANY_KEYS = list(range(40))  # Enough partitions for an IN to read several in one request.
 
 ANALYSIS_OPTIONS = ["'case_sensitive': 'false'", "'normalize': 'true'", "'ascii': 'true'"]
 # An SSTable gives a row with such a value its own block, which a query of other columns does not read.
@@ -171,10 +171,6 @@ class Schema:
         if self.has_owned_tables:
             self.steps.append(Step(DEFINE, ringlet_only(cql("CREATE TYPE place (room text, floor int)"))))
 
-        # A connection that enables prefetching accepts that parts of a query are evaluated twice.
-        self.prefetches = rng.random() < 0.5
-        if self.prefetches:
-            self.steps.append(Step(SESSION, ringlet_only("SELECT ringlet_join_prefetch(1)")))
 
         self.allows_filtering = rng.random() < 0.25
         if self.allows_filtering:

@@ -132,14 +132,13 @@ db.execute("SELECT ringlet_batch('unlogged')")
 db.execute('DELETE FROM t WHERE a >= 1000 AND allow_filtering = 1')
 db.execute("SELECT ringlet_batch('logged')")
 
-# Joins request many keys at once in any enclosing query, and return the same rows as native SQLite tables.
+# An IN requests many keys at once, and returns the same rows as native SQLite tables.
 def requests():
     metrics = urllib.request.urlopen(f'http://127.0.0.1:{PORT + 1}/metrics').read().decode()
     return int(float(re.search(r'^ringlet_native_requests_total(?:{.*})? (\S+)$', metrics, re.M)[1]))
 
 
 joins = connect(URL)
-joins.execute("SELECT ringlet_join_prefetch(1)")
 joins.execute("""SELECT ringlet_cql('CREATE KEYSPACE j WITH replication = {''class'': ''SimpleStrategy'', ''replication_factor'': 1}')""")
 joins.execute("CREATE VIRTUAL TABLE o USING ringlet(keyspace='j', c INT, id INT, v INT, PRIMARY KEY (c, id))")
 joins.execute("CREATE VIRTUAL TABLE p USING ringlet(keyspace='j', a INT, b TEXT, v INT, PRIMARY KEY ((a, b)))")
@@ -155,38 +154,26 @@ joins.execute('CREATE TABLE own_o AS SELECT * FROM o WHERE allow_filtering')
 joins.execute('CREATE TABLE own_p AS SELECT * FROM p WHERE allow_filtering')
 joins.execute('CREATE INDEX own_o_key ON own_o(c, id)')
 joins.execute('CREATE INDEX own_p_key ON own_p(a, b)')
-calls = []
-joins.create_function('heard', 1, lambda x: calls.append(x) or x)
+KEYS = 'IN (SELECT x FROM l)'
 for few, sql in (
-    (100, 'SELECT l.id, o.id, v FROM l JOIN {}o o ON o.c = l.x'),
-    (100, 'SELECT l.id, o.id, v FROM l LEFT JOIN {}o o ON o.c = l.x AND o.id > 3'),
-    (100, 'SELECT y, sum(v) FROM (SELECT x, y FROM l WHERE id > ? ORDER BY x DESC) JOIN {}o ON c = x GROUP BY y'),
-    (300, 'SELECT l.id, v FROM l JOIN {}o o ON o.c = l.x AND o.id = l.y'),
-    # Each batch requests several rows of the same two partitions.
-    (300, 'SELECT l.id, v FROM l JOIN {}o o ON o.c = 1 + l.id % 2 AND o.id = l.y'),
-    (100, 'SELECT x, (SELECT v FROM {}o WHERE c = x ORDER BY id DESC LIMIT 1) FROM l'),
-    (100, 'SELECT x, (SELECT v FROM {}o WHERE c = x ORDER BY id LIMIT 2 OFFSET 1) FROM l'),
-    (100, 'SELECT x FROM l WHERE EXISTS (SELECT 1 FROM {}o WHERE c = x)'),
-    (100, 'SELECT l.id, v FROM l JOIN {}o o ON o.c = 10 AND o.id = l.id'),
-    (500, 'SELECT l.id, a.v, b.v FROM l JOIN {0}o a ON a.c = l.x JOIN {0}o b ON b.c = a.id WHERE a.id < 3'),
-    (9999, "SELECT l.id, o.v, p.v FROM l JOIN {0}o o ON o.c = l.x AND o.id = 1 JOIN {0}p p ON p.a = o.v AND p.b = 'b' || o.v % 5"),
-    (9999, 'SELECT l.id, v FROM l JOIN {}o o ON o.c = heard(l.x) AND o.id = 1'),
+    (50, f'SELECT l.id, o.id, v FROM {{}}o o CROSS JOIN l ON o.c = l.x WHERE o.c {KEYS}'),
+    (50, f'SELECT c, v FROM {{}}o WHERE c {KEYS} AND id > 3 AND v > 100'),
+    (50, f'SELECT c, v FROM {{}}o WHERE c {KEYS} AND id = 2'),
+    (50, f'SELECT c, sum(v) FROM {{}}o WHERE c {KEYS} GROUP BY c'),
+    (9999, f'SELECT c, v FROM {{}}o WHERE c {KEYS} AND id IN (1, 5)'),
+    (9999, f"SELECT a, v FROM {{}}p WHERE a {KEYS} AND b = '0'"),
 ):
-    values = (40,) * sql.count('?')
     before = requests()
-    far = joins.execute(sql.format(''), values).fetchall()
+    far = joins.execute(sql.format('')).fetchall()
     asked = requests() - before
-    assert sorted(far, key=repr) == sorted(joins.execute(sql.format('own_'), values), key=repr), sql
+    assert far and sorted(far) == sorted(joins.execute(sql.format('own_'))), sql
     assert asked < few, f'{asked} requests: {sql}'
-    if 'heard' in sql:
-        assert len(calls) == 2 * 1500, 'a function that may do something runs once for each row'
-before = requests()
-rows = joins.execute('SELECT l.id, o.id, o.v FROM l JOIN o ON o.c = l.x')
-for _ in range(20):
-    last = rows.fetchone()
-assert requests() - before < 15, 'who reads a few rows does not fetch them all'
-joins.execute('UPDATE o SET v = -1 WHERE c = (SELECT x FROM l WHERE id = ? + 2) AND id = 1', (last[0],))
-assert -1 in [v for *_, v in rows], 'what was written meanwhile is seen'
+joins.execute('BEGIN')
+for prefix in '', 'own_':
+    joins.execute(f'DELETE FROM {prefix}o WHERE c IN (1, 2)')
+    joins.execute(f'INSERT INTO {prefix}o VALUES (3, 1, -1), (5000, 1, -1)')
+assert sorted(joins.execute(f'SELECT * FROM o WHERE c {KEYS}')) == sorted(joins.execute(f'SELECT * FROM own_o WHERE c {KEYS}'))
+joins.execute('ROLLBACK')
 joins.close()
 
 # The server is killed and restarted. An open transaction is unaffected.
