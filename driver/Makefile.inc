@@ -12,6 +12,8 @@ libdriver_la_SOURCES = \
 	driver/probes.h \
 	driver/retry.c \
 	driver/retry.h \
+	driver/server_error.c \
+	driver/server_error.h \
 	driver/token_map.c \
 	driver/token_map.h \
 	driver/token_map_load.c

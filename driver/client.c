@@ -192,10 +192,12 @@ static int read_once(struct driver_connection *c, struct base_err *err)
                             c->config.port);
     if (errno == EAGAIN || errno == EWOULDBLOCK)
         return BASE_E_BUSY;
-    if (c->tls && errno == EACCES)
+    if (c->tls && errno == EACCES) {
+        c->denial = DRIVER_DENIAL_CLIENT_CERTIFICATE;
         return base_err_set(err, BASE_E_UNAUTHORIZED,
                             "%s:%u: TLS: the server requires a trusted client certificate",
                             c->config.host, c->config.port);
+    }
     return base_err_set(err, BASE_E_CLOSED, "receive from %s:%u: %s", c->config.host,
                         c->config.port, strerror(errno));
 }
@@ -620,9 +622,16 @@ static int send_startup(struct driver_connection *c, struct base_arena *arena, b
 static int start_tls(struct driver_connection *c, int64_t until_ms, struct base_err *err)
 {
     int rc = net_tls_client_open(c->fd, c->config.host, &c->config.tls, &c->tls, err);
+    const bool is_configured = rc == BASE_OK;
     while (rc == BASE_OK && (rc = net_tls_client_handshake(c->tls, err)) == BASE_E_BUSY)
         rc = wait_for(c, c->fd, net_tls_client_wants_write(c->tls) ? POLLOUT : POLLIN, until_ms,
                       err);
+    if (rc == BASE_E_UNAUTHORIZED) {
+        c->denial = DRIVER_DENIAL_CLIENT_CERTIFICATE;
+    } else if (rc == BASE_E_CONFIG && is_configured) {
+        c->denial = DRIVER_DENIAL_SERVER_CERTIFICATE;
+        rc = BASE_E_UNAUTHORIZED;
+    }
     return rc == BASE_OK     ? rc
            : rc == BASE_E_IO ? base_err_wrap(err, rc, "%s:%u (check that the server uses TLS)",
                                              c->config.host, c->config.port)

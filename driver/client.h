@@ -39,6 +39,13 @@ bool driver_is_flagged(void *flag);
  * same connection. */
 #define DRIVER_CALL_STREAM_MAX 16383
 
+/* The reason for which driver_open() has returned UNAUTHORIZED. */
+enum driver_denial {
+    DRIVER_DENIAL_LOGIN,              /* the user name or password is missing or wrong */
+    DRIVER_DENIAL_CLIENT_CERTIFICATE, /* the server requires a trusted client certificate */
+    DRIVER_DENIAL_SERVER_CERTIFICATE, /* the server's certificate is not trusted */
+};
+
 struct driver_connection {
     struct driver_config config;
     int fd;                     /* -1 if closed */
@@ -52,10 +59,11 @@ struct driver_connection {
     size_t wanted;  /* bytes needed before decoding can make progress */
     size_t sent_at; /* bytes of out.bytes already sent */
     int16_t stream; /* stream id of the last blocking call */
+    enum driver_denial denial;
 };
 
 /* Connects, negotiates a protocol version and authenticates. Returns UNAVAILABLE if the node is
- * unreachable, UNAUTHORIZED if credentials are missing or wrong, INVALID if the server uses a
+ * unreachable, UNAUTHORIZED with the reason in c->denial, INVALID if the server uses a
  * different protocol, TIMEOUT, VERSION or IO. After a failure there is nothing to close. */
 BASE_MUST int driver_open(struct driver_connection *c, const struct driver_config *config,
                           struct base_err *err);

@@ -143,10 +143,10 @@ int net_tls_client_handshake(struct net_tls_client *c, struct base_err *err)
     gnutls_datum_t why = {0};
     if (gnutls_certificate_verification_status_print(
             gnutls_session_get_verify_cert_status(c->session), GNUTLS_CRT_X509, &why, 0) != 0)
-        return base_err_set(err, BASE_E_UNAUTHORIZED, "TLS: the certificate is not trusted");
-    base_err_set(err, BASE_E_UNAUTHORIZED, "TLS: %s", (const char *)why.data);
+        return base_err_set(err, BASE_E_CONFIG, "TLS: the certificate is not trusted");
+    base_err_set(err, BASE_E_CONFIG, "TLS: %s", (const char *)why.data);
     gnutls_free(why.data);
-    return BASE_E_UNAUTHORIZED;
+    return BASE_E_CONFIG;
 }
 
 bool net_tls_client_wants_write(const struct net_tls_client *c)

@@ -30,7 +30,8 @@ BASE_MUST int net_tls_client_open(int fd, const char *host, const struct net_tls
                                   struct net_tls_client **out, struct base_err *err);
 /* Advances the handshake, which must complete before data is transferred. Never blocks. Returns OK
  * when done, BUSY if it must be called again once the socket is ready (net_tls_client_wants_write()
- * gives the direction), UNAUTHORIZED if a certificate is not trusted, or IO. */
+ * gives the direction), UNAUTHORIZED if the server rejects the client's certificate, CONFIG if the
+ * server's certificate is not trusted, or IO. */
 BASE_MUST int net_tls_client_handshake(struct net_tls_client *client, struct base_err *err);
 bool net_tls_client_wants_write(const struct net_tls_client *client);
 /* Read and write like recv() and send(). They return the number of bytes, 0 at end of stream, or -1

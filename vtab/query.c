@@ -132,7 +132,8 @@ int vtabi_run_cql(struct vtabi_host *host, struct base_slice text, int argc, sql
         rc = vtabi_txn_prepare_cql_write(link, err);
     if (rc == BASE_OK) {
         rc = node_query_run(query, values.items, (size_t)argc, &options, &result, err);
-        rc = vtabi_suggest_connect(link, rc, err); /* DDL resolves its names only now */
+        if (rc == BASE_E_NOTFOUND) /* DDL resolves its names only now */
+            rc = vtabi_suggest_connect(link, rc, err);
     }
     if (rc == BASE_OK) {
         log_warnings(query);

@@ -10,10 +10,6 @@
 
 struct base_table;
 
-/* Part of the message of a write that is refused with NOSPACE because the change logs are full. It
- * distinguishes that error from a full disk, also when it comes from another process or node. */
-#define BASE_CHANGE_LOGS_FULL_TEXT "the change logs would exceed cdc_total_space"
-
 enum base_event_op {
     BASE_EVENT_INSERT, /* writes a row marker, and perhaps cells */
     BASE_EVENT_UPDATE, /* writes or deletes cells of a row or of the static row */

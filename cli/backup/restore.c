@@ -6,7 +6,6 @@
 #include <inttypes.h>
 #include <stdio.h>
 
-#include "base/change/event.h"
 #include "base/row/merge.h"
 #include "cli/backup/backup.h"
 #include "cli/backup/restore_private.h"
@@ -134,13 +133,15 @@ static int load_table(struct restore *r, struct cli_restore_table *t, struct bas
     }
     if (rc == BASE_OK && r->notes.has_lowered_timestamps)
         warn_of_timestamps(r, t);
-    /* The store's advice is meant for an application, which can write less or consume its feed. */
-    if (rc != BASE_OK && strstr(base_err_message(err, rc), BASE_CHANGE_LOGS_FULL_TEXT))
+    /* The store advises an application, which could write less or consume its feed. */
+    if (rc == BASE_E_NOSPACE && load.to->options.cdc)
         base_err_set(err, rc,
-                     "the rows of " CLI_RESTORE_NAME_FMT " do not fit in the change logs; raise "
-                     "cdc_total_space or set cdc_block_writes to false in the target's "
+                     "%s. If the change logs are full, trimming does not suffice, "
+                     "because " CLI_RESTORE_NAME_FMT
+                     " is loaded from its start: raise cdc_total_space or set cdc_block_writes to "
+                     "false in the target's "
                      "ringlet.yaml, and restart the processes that use the target",
-                     CLI_RESTORE_NAME_ARG(t));
+                     base_err_message(err, rc), CLI_RESTORE_NAME_ARG(t));
     base_schema_release(schema);
     return rc;
 }

@@ -219,15 +219,20 @@ void cli_cluster_status_report(const struct cli_cluster *cluster,
 
 /* Shutdown. */
 
+/* Returns true if a response of /readyz reports `state`, which is a JSON string with its quotes. */
+static bool has_state(const struct base_buf *response, const char *state)
+{
+    return base_slice_equal(base_json_member(base_buf_view(response), "state"),
+                            base_slice_str(state));
+}
+
 bool cli_cluster_is_stopping(const struct cli_cluster *cluster, const struct cli_cluster_node *node)
 {
     struct base_buf response_body;
     unsigned status = 0;
     base_buf_init(&response_body, RESPONSE_SIZE_MAX);
     int rc = http_get(cluster, node, "/readyz", &response_body, &status, NULL);
-    bool is_stopping =
-        rc != BASE_OK || (status != 200 && base_buf_put_u8(&response_body, 0) == BASE_OK &&
-                          strstr((const char *)response_body.data, "drained"));
+    bool is_stopping = rc != BASE_OK || has_state(&response_body, "\"drained\"");
     base_buf_fini(&response_body);
     return is_stopping;
 }
@@ -248,10 +253,7 @@ static bool is_ready(const struct cli_cluster *cluster, size_t at, const bool *i
     int rc = http_get(cluster, node, "/readyz", &response_body, &status, &err);
     /* The only running member of a larger cluster is isolated, and has nothing to wait for. If
      * others run, the check of their status below fails instead. */
-    bool ready =
-        rc == BASE_OK &&
-        (status == 200 ||
-         (response_body.len && memmem(response_body.data, response_body.len, "isolated: ", 10)));
+    bool ready = rc == BASE_OK && (status == 200 || has_state(&response_body, "\"isolated\""));
     if (rc != BASE_OK)
         snprintf(reason, size, "%s is not responding (%.300s)", node->name, err.text);
     else if (!ready)

@@ -170,7 +170,8 @@ int lsmi_changes_refuse_write(struct lsmi_changes *changes, const char *table_na
 {
     atomic_fetch_add(&changes->refused_writes, 1);
     return base_err_set(
-        err, BASE_E_NOSPACE, "cannot write to %s: " BASE_CHANGE_LOGS_FULL_TEXT " (%llu bytes); %s",
+        err, BASE_E_NOSPACE,
+        "cannot write to %s: the change logs would exceed cdc_total_space (%llu bytes); %s",
         table_name, (unsigned long long)changes->size_max,
         size_bytes > changes->size_max
             ? "write less in one transaction, or raise that option"

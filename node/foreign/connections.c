@@ -27,13 +27,14 @@ static bool is_interrupted(void *session)
 }
 
 /* Appends a remedy to a TLS or authentication error. */
-static int add_remedy(const struct nodei_foreign *f, int rc, struct base_err *err)
+static int add_remedy(const struct nodei_foreign *f, enum driver_denial denial, int rc,
+                      struct base_err *err)
 {
     const char *text = base_err_message(err, rc);
     const char *advice =
-        strstr(text, "TLS: the server requires")
+        denial == DRIVER_DENIAL_CLIENT_CERTIFICATE
             ? "specify a client certificate with 'cert=PATH' and 'key=PATH'"
-        : strstr(text, "TLS: ")
+        : denial == DRIVER_DENIAL_SERVER_CERTIFICATE
             ? "specify the CA that signed the nodes' certificates with 'cacert=PATH'"
         : f->location->user[0] ? "the password is read from the first line of 'secret_file=PATH', "
                                  "or else from RINGLET_PASSWORD"
@@ -68,7 +69,7 @@ static int connect_host(struct nodei_foreign *f, struct nodei_connection *conn, 
         .interrupted_ctx = (void *)(uintptr_t)session,
     };
     int rc = driver_open(&conn->c, &config, err);
-    return rc == BASE_E_UNAUTHORIZED ? add_remedy(f, rc, err) : rc;
+    return rc == BASE_E_UNAUTHORIZED ? add_remedy(f, conn->c.denial, rc, err) : rc;
 }
 
 static struct nodei_connection *connection_of(struct nodei_pool_entry *one)

@@ -2,19 +2,8 @@
  * sizes, IN lists or ALLOW FILTERING, so a refusal of those must not fail the query. The limits are
  * learned from the error messages, which Apache Cassandra and Ringlet share. The settings would not
  * do, because they may be unreadable and do not show whether the role is exempt. */
-#include <stdlib.h>
-
+#include "driver/server_error.h"
 #include "node/foreign/foreign_private.h"
-
-/* Returns the failure threshold in the message, or UINT32_MAX if it is not about `guardrail`. */
-static uint32_t parse_threshold(const char *message, const char *guardrail)
-{
-    static const char prefix[] = "exceeds fail threshold of ";
-    const char *start = strstr(message, guardrail);
-    const char *at = start ? strstr(start, prefix) : NULL;
-    const long threshold = at ? strtol(at + strlen(prefix), NULL, 10) : 0;
-    return threshold > 0 && threshold <= INT32_MAX ? (uint32_t)threshold : UINT32_MAX;
-}
 
 /* Lowers *limit to `value`. Returns true if that changed it. */
 static bool lower(uint32_t *limit, uint32_t value)
@@ -39,15 +28,18 @@ struct nodei_select_limits nodei_foreign_get_select_limits(struct nodei_foreign 
 bool nodei_foreign_learn_guardrail(struct nodei_foreign *f, const char *text,
                                    struct nodei_select_limits *limits)
 {
-    uint32_t in_values = parse_threshold(text, "Guardrail partition_keys_in_select violated");
-    (void)lower(&in_values,
-                parse_threshold(text, "Guardrail in_select_cartesian_product violated"));
-    while (in_values & (in_values - 1)) /* IN lists are padded to a power of two. */
-        in_values &= in_values - 1;
-    bool has_changed = lower(&limits->in_values, in_values);
-    has_changed |= lower(&limits->page_rows, parse_threshold(text, "Guardrail page_size violated"));
-    if (!limits->forbids_filtering && strstr(text, "Guardrail allow_filtering violated"))
+    uint32_t limit;
+    const enum driver_server_error error = driver_classify_error(text, &limit);
+    bool has_changed = false;
+    if (error == DRIVER_ERROR_IN_VALUES) {
+        while (limit & (limit - 1)) /* IN lists are padded to a power of two. */
+            limit &= limit - 1;
+        has_changed = lower(&limits->in_values, limit);
+    } else if (error == DRIVER_ERROR_PAGE_SIZE) {
+        has_changed = lower(&limits->page_rows, limit);
+    } else if (error == DRIVER_ERROR_FILTERING && !limits->forbids_filtering) {
         has_changed = limits->forbids_filtering = true;
+    }
     if (!has_changed)
         return false;
     /* This may overwrite what another thread has just learned, which is then learned again. */

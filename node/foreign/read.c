@@ -6,6 +6,7 @@
 #include <stdlib.h>
 
 #include "base/type/key.h"
+#include "driver/server_error.h"
 #include "node/client.h"
 #include "node/foreign/foreign_private.h"
 #include "node/session/session.h"
@@ -289,7 +290,7 @@ static int request_first_page(struct foreign_pages *p, struct base_err *err)
     if (rc == BASE_OK)
         return rc;
     if (rc != BASE_E_INVALID || !element_times ||
-        !strstr(failure.text, "Cannot use selection function")) {
+        driver_classify_error(failure.text, NULL) != DRIVER_ERROR_ELEMENT_TIMES) {
         base_err_copy(err, &failure);
         return rc;
     }

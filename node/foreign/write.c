@@ -17,6 +17,7 @@
 #include "base/row/multicell.h"
 #include "base/row/mutation.h"
 #include "base/type/type.h"
+#include "driver/server_error.h"
 #include "node/client.h"
 #include "node/foreign/foreign_private.h"
 #include "node/session/session.h"
@@ -441,7 +442,8 @@ static int send_batch(struct write_state *w, size_t from, size_t upto, bool logg
                                                logged, w->consistency, w->session, w->err);
     if (rc == BASE_OK)
         w->stored_count += upto - from;
-    if (rc != BASE_E_INVALID || !strstr(base_err_text(w->err), "Batch too large"))
+    if (rc != BASE_E_INVALID ||
+        driver_classify_error(base_err_text(w->err), NULL) != DRIVER_ERROR_BATCH_SIZE)
         return rc;
     if (node_session_is_batch_unlogged(w->session))
         return base_err_wrap(

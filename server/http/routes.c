@@ -7,6 +7,7 @@
 #include <stdlib.h>
 
 #include "base/health/degraded.h"
+#include "base/json.h"
 #include "node/backup/checkpoint.h"
 #include "node/client.h"
 #include "node/cluster/cluster.h"
@@ -19,6 +20,21 @@ enum { PIECE_SIZE_MAX = 4 << 20 };
 
 /* Handlers on the event loop. */
 
+/* Responds with 503 and {"error": …, "state": …}, so that programs need not parse the message. */
+static void respond_with_state(struct serveri_call *call, const char *state,
+                               const struct base_err *err)
+{
+    struct base_buf body;
+    base_buf_init(&body, 16384);
+    if (base_buf_put_str(&body, "{\"error\": ") == BASE_OK &&
+        base_json_put_string(&body, base_slice_str(base_err_text(err))) == BASE_OK &&
+        base_buf_printf(&body, ", \"state\": \"%s\"}\n", state) == BASE_OK)
+        net_http_respond(call->request, 503, "application/json", base_buf_view(&body));
+    else
+        net_http_respond_error(call->request, err);
+    base_buf_fini(&body);
+}
+
 /* Handles the health checks. /healthz succeeds if the store accepts writes. /readyz (`ready` is
  * true) succeeds if this node is a member of its cluster, none of its reported health problems
  * (base/health/degraded.h) makes it unready, and its peers have marked it UP. */
@@ -26,17 +42,27 @@ static void respond_to_health(struct serveri_call *call, bool ready)
 {
     struct base_err err = {0};
     struct base_degraded report;
+    const char *state = NULL;
     int rc =
         ready ? nodei_cluster_check_ready(call->node, &err) : nodei_check_health(call->node, &err);
+    if (rc != BASE_OK && call->node->cluster &&
+        atomic_load(&call->node->cluster->stage) == REPL_DRAINED)
+        state = "drained";
     if (rc == BASE_OK && ready) {
         repl_get_degraded(call->node->cluster->repl, &report);
         rc = base_degraded_check_ready(&report, &err);
+        for (enum base_degraded_state s = 0; !state && s < BASE_DEGRADED_COUNT; s++)
+            if (base_degraded_has(report.states, s) &&
+                base_degraded_states[s].ready_code != BASE_OK)
+                state = base_degraded_states[s].name;
     }
     if (rc == BASE_OK && ready && !repl_is_seen_by_peers(call->node->cluster->repl))
         rc = base_err_set(&err, BASE_E_STOPPED,
                           "this node has started, and other members have not marked it UP yet");
     if (rc == BASE_OK)
         net_http_respond(call->request, 200, "text/plain", BASE_SLICE_LIT("ok\n"));
+    else if (state && rc == BASE_E_STOPPED)
+        respond_with_state(call, state, &err);
     else
         net_http_respond_error(call->request, &err);
 }
