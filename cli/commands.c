@@ -297,6 +297,9 @@ static const struct {
           "keyspaces, types, tables and indexes. Values and collection elements keep their "
           "write times and TTLs, and newer values at TO are preserved. To resume an "
           "interrupted copy, run the same command again.\n"
+          "A new keyspace keeps a replication that a user has chosen. Otherwise, as for the "
+          "keyspace public of an embedded store, it gets up to three replicas in each data "
+          "centre.\n"
           "Each of FROM and TO is " LOCATION_HELP
           " A directory may be in use. A cluster may need credentials: the cluster secret for "
           "http://, or a password for cassandra://, which can also be given in "

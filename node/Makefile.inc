@@ -66,6 +66,8 @@ libnode_la_SOURCES = \
 	node/backup/load.c \
 	node/backup/load.h \
 	node/backup/load_tables.c \
+	node/backup/replication.c \
+	node/backup/replication.h \
 	node/backup/snapshot_files.c \
 	node/backup/snapshot_files.h \
 	node/backup/snapshots.c \
@@ -185,6 +187,8 @@ libnode_la_SOURCES = \
 	node/ipc/transact.c \
 	node/node_private.h \
 	node/open.c \
+	node/topology.c \
+	node/topology.h \
 	node/os/dirlock.c \
 	node/os/executor.c \
 	node/os/file_cache.c \

@@ -5,8 +5,10 @@
  * destination. The file is renamed last, so that it never exists without its data directory. */
 #include "node/copy.h"
 
+#include <arpa/inet.h>
 #include <errno.h>
 #include <fcntl.h>
+#include <fnmatch.h>
 #include <stdio.h>
 #include <sys/file.h>
 #include <unistd.h>
@@ -113,6 +115,30 @@ int node_check_backup_path(const char *path, struct base_err *err)
                                 prefix);
     }
     return rc;
+}
+
+int node_check_directory_name(const char *name, const char *path, struct base_err *err)
+{
+    /* These match the first component, so "./" before a name avoids them. */
+    static const char *const addresses[] = {"*:",        "*:80",    "*:[1-9][0-9][0-9]*", "*:*@*",
+                                            "http:*",    "https:*", "cassandra:*",        "s3:*",
+                                            "localhost", "[[]*:*]"};
+    char first[PATH_SIZE];
+    struct in_addr ip;
+    if (access(path, F_OK) == 0)
+        return BASE_OK;
+    snprintf(first, sizeof first, "%.*s", (int)strcspn(name, "/,?"), name);
+    bool is_address = strstr(name, "://") ||
+                      (first[0] && strncmp(name + strlen(first), "//", 2) == 0) ||
+                      inet_pton(AF_INET, first, &ip) == 1;
+    for (size_t i = 0; !is_address && i < BASE_COUNT(addresses); i++)
+        is_address = fnmatch(addresses[i], first, FNM_CASEFOLD) == 0;
+    if (!is_address || (first[0] && access(first, F_OK) == 0))
+        return BASE_OK;
+    return base_err_set(err, BASE_E_INVALID,
+                        "the directory does not exist, and its name looks like an address; name a "
+                        "cluster as http://HOST:PORT or cassandra://HOST:PORT (in SQL, with "
+                        "ringlet_connect or node=), or put ./ before the name of a directory");
 }
 
 /* The checkpoint. */

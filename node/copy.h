@@ -18,6 +18,10 @@ struct node_session;
  * of an existing file followed by SQLite's suffix -journal, -wal or -shm. Symbolic links are
  * resolved. This function is independent of the others, and thread-safe. */
 BASE_MUST int node_check_backup_path(const char *path, struct base_err *err);
+/* Checks the `name` that a user gave for the directory at `path`. Returns INVALID if `path` does
+ * not exist and `name` is plainly a mistaken address, such as "host:7000" or "http:/host". The
+ * message does not quote the name, which may contain a password. */
+BASE_MUST int node_check_directory_name(const char *name, const char *path, struct base_err *err);
 
 /* Opens a copy to the path `file`, whose data directory has that path followed by `dir_suffix`.
  * Returns EXISTS if either exists, and BUSY if another copy is being written there. Removes what a

@@ -17,6 +17,7 @@
 #include "base/type/key.h"
 #include "cql/cql.h"
 #include "node/cdc/events.h"
+#include "node/copy.h"
 
 /* The user data of a registered function. It holds a reference to the host. */
 struct registration {
@@ -164,6 +165,8 @@ static void open_function(sqlite3_context *context, int argc, sqlite3_value **ar
     if (rc == BASE_OK && argc - 1 > OPTIONS_MAX)
         rc = base_err_set(&err, BASE_E_INVALID, "ringlet_open: too many options (limit %d)",
                           OPTIONS_MAX);
+    if (rc == BASE_OK)
+        rc = node_check_directory_name(path, dir, &err);
     int count = rc == BASE_OK ? argc - 1 : 0;
     for (int i = 0; rc == BASE_OK && i < count; i++) {
         texts[i] = vtabi_strdup(vtabi_value_get_text(argv[i + 1]));

@@ -11,6 +11,8 @@
  * 3. Links live as long as the host. Only their nodes are opened and closed. */
 #include "base/consistency.h"
 #include "base/schema/schema.h"
+#include "node/copy.h"
+#include "node/topology.h"
 #include "server/server.h"
 #include "vtab/sqlite/statement.h"
 #include "vtab/vtab_private.h"
@@ -277,7 +279,12 @@ int vtabi_host_resolve_link(struct vtabi_host *host, const char *schema,
     if (node_spec.len == 0 && !file)
         return find_temporary_link(host, out, err);
     char *path = build_path(file, node_spec);
-    const int rc = path ? find_directory_link(host, path, out, err) : base_err_no_memory(err, NULL);
+    char *name = vtabi_strdup(node_spec);
+    int rc =
+        path && name ? node_check_directory_name(name, path, err) : base_err_no_memory(err, NULL);
+    if (rc == BASE_OK)
+        rc = find_directory_link(host, path, out, err);
+    sqlite3_free(name);
     sqlite3_free(path);
     return rc;
 }
@@ -479,6 +486,7 @@ static int open_session(struct vtabi_link *link, const struct node_config *confi
     node_session_on_transactional_access(session, vtabi_txn_prepare_access, link);
     node_session_on_write(session, check_write, link);
     node_session_use_default_keyspace(session);
+    node_session_suggest_default_keyspace(session);
     rc = wait_until_ready(link, session, err);
     if (rc != BASE_OK) {
         *is_replaced = node_is_cluster_replaced(node);
@@ -665,8 +673,8 @@ static bool is_store_empty(const struct vtabi_link *link)
 
 int vtabi_suggest_connect(const struct vtabi_link *link, int rc, struct base_err *err)
 {
-    if (rc == BASE_OK || !err || link->location || link->host->default_link ||
-        !strstr(base_err_message(err, rc), " does not exist") || !is_store_empty(link))
+    if ((rc != BASE_E_NOTFOUND && rc != BASE_E_INVALID) || !err || link->location ||
+        link->host->default_link || !is_store_empty(link))
         return rc;
     return base_err_set(err, rc,
                         "%s (the embedded store is empty; to use a cluster, run SELECT "

@@ -309,8 +309,9 @@ BASE_MUST int vtabi_host_close(struct vtabi_host *host, struct base_err *err);
  * vtabi_link_open. */
 BASE_MUST int vtabi_host_open_default_link(struct vtabi_host *host, bool create,
                                            struct vtabi_link **out, struct base_err *err);
-/* Returns `rc`. If the error is that a keyspace or table does not exist, and the open `link` is an
- * empty store that the user did not choose, appends the advice to call ringlet_connect. */
+/* Returns `rc`. If it is NOTFOUND, or INVALID as when CQL is prepared for a missing table, and the
+ * open `link` is an empty store that the user did not choose, appends the advice to call
+ * ringlet_connect. */
 BASE_MUST int vtabi_suggest_connect(const struct vtabi_link *link, int rc, struct base_err *err);
 
 /* access.c: what table definitions may reach. */

@@ -76,7 +76,7 @@ struct cli_store {
     bool is_database;
 };
 /* Parses a data directory, a database file, or an http:// or https:// URL. Returns INVALID for any
- * other URL. */
+ * other URL or file, and for a mistaken address. */
 BASE_MUST int cli_store_parse(const char *name, struct cli_store *out, struct base_err *err);
 /* Opens the store with the credentials in `options`, and waits until it is ready. A missing
  * directory is created. The session is interrupted when the command is cancelled, and holds the

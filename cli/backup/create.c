@@ -342,8 +342,12 @@ int cli_backup_create(const struct cli_backup_request *request, struct base_json
                                      .ctx = &job,
                                      .is_full = request->is_full};
     int rc = cli_store_parse(request->source, &store, err);
-    if (rc == BASE_OK && !strstr(request->dest, "://"))
-        rc = node_check_backup_path(request->dest, err);
+    if (rc == BASE_OK && !node_is_url(base_slice_str(request->dest)) &&
+        strncmp(request->dest, "s3:", 3) != 0) {
+        rc = node_check_directory_name(request->dest, request->dest, err);
+        if (rc == BASE_OK)
+            rc = node_check_backup_path(request->dest, err);
+    }
     if (rc == BASE_OK)
         rc = cli_source_open(&store, request->options, &job.source, err);
     if (rc != BASE_OK)

@@ -6,6 +6,7 @@
 #include "cli/backup/backup_private.h"
 #include "cql/core/context.h"
 #include "node/backup/load.h"
+#include "node/topology.h"
 #include "tools/restore/restore.h"
 
 #define CLI_RESTORE_AUTH_KEYSPACE BASE_SLICE_LIT("system_auth")
@@ -106,23 +107,20 @@ void cli_restore_warn_of_uncommitted(const struct cli_store *source,
 
 /* Replication (restore_replication.c). */
 
-/* The data centres of the target. A standalone store has none. */
-struct cli_restore_topology {
-    struct cql_datacenter *dcs;
-    unsigned *down_counts; /* for each data centre, the number of members that are down */
-    size_t dc_count;
-};
-BASE_MUST int cli_restore_get_topology(struct node_session *session, struct base_arena *arena,
-                                       struct cli_restore_topology *out, struct base_err *err);
 /* Sets *out to the replication options that come closest to `from` and that the target can satisfy.
  * Returns OK or NOMEM. */
 BASE_MUST int cli_restore_fit_replication(const struct base_options *from,
-                                          const struct cli_restore_topology *topology,
+                                          const struct node_topology *topology,
                                           struct base_arena *arena, struct base_options *out);
+/* Calls `warn` if the replication of the new keyspace `to` differs from that of `from`, and if it
+ * has a single replica. */
+void cli_restore_report_replication(const struct base_keyspace *from,
+                                    const struct base_keyspace *to,
+                                    const struct node_topology *topology,
+                                    void (*warn)(void *ctx, const char *text), void *ctx);
 /* Returns UNAVAILABLE if the members that are down may keep a token range from its quorum. */
 BASE_MUST int cli_restore_check_quorum(const struct base_options *replication,
-                                       const struct cli_restore_topology *topology,
-                                       struct base_err *err);
+                                       const struct node_topology *topology, struct base_err *err);
 
 /* The schema of the target (restore_schema.c). */
 

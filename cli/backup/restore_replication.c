@@ -3,71 +3,11 @@
 #include <stdio.h>
 
 #include "cli/backup/restore_private.h"
+#include "cql/ddl/describe.h"
 
 #define CLASS_KEY BASE_SLICE_LIT("class")
 #define FACTOR_KEY BASE_SLICE_LIT("replication_factor")
-enum { STATUS_SIZE_MAX = 64 << 20 };
-
-static struct cql_datacenter *find_dc(const struct cli_restore_topology *topology,
-                                      struct base_slice name)
-{
-    for (size_t i = 0; i < topology->dc_count; i++)
-        if (base_slice_equal(topology->dcs[i].name, name))
-            return &topology->dcs[i];
-    return NULL;
-}
-
-/* Counts an element of `nodes` in the result of `status`. */
-static int add_member(struct cli_restore_topology *topology, struct base_slice member,
-                      struct base_arena *arena)
-{
-    struct base_buf name;
-    base_buf_init_in_arena(&name, arena, STATUS_SIZE_MAX);
-    const int rc = base_json_get_string(member, "datacenter", &name);
-    if (rc != BASE_OK ||
-        base_slice_equal(base_json_member(member, "state"), BASE_SLICE_LIT("\"Leaving\"")))
-        return rc;
-    struct cql_datacenter *dc = find_dc(topology, base_buf_view(&name));
-    if (!dc) {
-        dc = &topology->dcs[topology->dc_count++];
-        *dc = (struct cql_datacenter){.name = base_buf_view(&name)};
-    }
-    dc->members++;
-    topology->down_counts[dc - topology->dcs] +=
-        base_slice_equal(base_json_member(member, "status"), BASE_SLICE_LIT("\"Down\""));
-    return BASE_OK;
-}
-
-int cli_restore_get_topology(struct node_session *session, struct base_arena *arena,
-                             struct cli_restore_topology *out, struct base_err *err)
-{
-    struct base_buf status;
-    struct base_json_walk walk;
-    bool has_more;
-    size_t count = 0;
-    *out = (struct cli_restore_topology){0};
-    if (node_is_standalone(node_session_node(session)))
-        return BASE_OK;
-    base_buf_init(&status, STATUS_SIZE_MAX);
-    int rc = node_session_admin(session, "status", NULL, 0, &status, err);
-    const struct base_slice nodes = base_json_member(base_buf_view(&status), "nodes");
-    base_json_walk_begin(&walk, nodes);
-    while (rc == BASE_OK && (rc = base_json_walk_next(&walk, &has_more, err)) == BASE_OK &&
-           has_more)
-        count++;
-    out->dcs = base_arena_alloc(arena, (count + 1) * sizeof *out->dcs);
-    out->down_counts = base_arena_zalloc(arena, (count + 1) * sizeof *out->down_counts);
-    if (rc == BASE_OK && (!out->dcs || !out->down_counts))
-        rc = BASE_E_NOMEM;
-    base_json_walk_begin(&walk, nodes);
-    for (size_t i = 0; rc == BASE_OK && i < count; i++)
-        if ((rc = base_json_walk_next(&walk, &has_more, err)) == BASE_OK)
-            rc = add_member(out, walk.value, arena);
-    base_buf_fini(&status);
-    return rc == BASE_OK ? rc
-                         : base_err_set(err, rc, "list the members of the target: %s",
-                                        base_err_message(err, rc));
-}
+enum { TEXT_SIZE_MAX = 1 << 20 };
 
 static unsigned parse_factor(struct base_slice text)
 {
@@ -93,8 +33,8 @@ static int compare_options(const void *a, const void *b)
 }
 
 int cli_restore_fit_replication(const struct base_options *from,
-                                const struct cli_restore_topology *topology,
-                                struct base_arena *arena, struct base_options *out)
+                                const struct node_topology *topology, struct base_arena *arena,
+                                struct base_options *out)
 {
     struct base_option *items = base_arena_alloc(arena, (topology->dc_count + 2) * sizeof *items);
     const struct base_slice class = base_options_get(from, "class");
@@ -108,7 +48,7 @@ int cli_restore_fit_replication(const struct base_options *from,
     for (const struct base_option *o = from->items; o < from->items + from->count; o++) {
         const unsigned factor = base_slice_equal(o->key, CLASS_KEY) ? 0 : parse_factor(o->value);
         factor_max = factor > factor_max ? factor : factor_max;
-        has_all_dcs &= factor == 0 || find_dc(topology, o->key);
+        has_all_dcs &= factor == 0 || node_topology_find(topology, o->key);
     }
     items[count++] =
         (struct base_option){CLASS_KEY, is_simple ? BASE_SLICE_LIT("SimpleStrategy") : class};
@@ -130,8 +70,30 @@ int cli_restore_fit_replication(const struct base_options *from,
     return rc;
 }
 
+void cli_restore_report_replication(const struct base_keyspace *from,
+                                    const struct base_keyspace *to,
+                                    const struct node_topology *topology,
+                                    void (*warn)(void *ctx, const char *text), void *ctx)
+{
+    struct base_buf text;
+    base_buf_init(&text, TEXT_SIZE_MAX);
+    if (!base_options_equal(&to->replication, &from->replication) &&
+        base_buf_printf(&text, "keyspace %.*s has the replication ", BASE_SLICE_ARG(to->name)) ==
+            BASE_OK &&
+        cql_describe_map(&to->replication, &text) == BASE_OK &&
+        base_buf_printf(&text, " instead of ") == BASE_OK &&
+        cql_describe_map(&from->replication, &text) == BASE_OK &&
+        base_buf_put(&text, NODE_REPLICATION_ADVICE, sizeof NODE_REPLICATION_ADVICE) == BASE_OK)
+        warn(ctx, (const char *)text.data);
+    base_buf_reset(&text);
+    if (node_replication_put_warning(to, topology, &text) == BASE_OK && text.len &&
+        base_buf_put(&text, "", 1) == BASE_OK)
+        warn(ctx, (const char *)text.data);
+    base_buf_fini(&text);
+}
+
 int cli_restore_check_quorum(const struct base_options *replication,
-                             const struct cli_restore_topology *topology, struct base_err *err)
+                             const struct node_topology *topology, struct base_err *err)
 {
     unsigned replica_count = 0, down_count = 0; /* of the token range that is affected most */
     for (size_t k = 0; k < replication->count; k++) {
@@ -140,7 +102,7 @@ int cli_restore_check_quorum(const struct base_options *replication,
         unsigned down_members = 0;
         for (size_t i = 0; i < topology->dc_count; i++)
             if (base_slice_equal(key, FACTOR_KEY) || base_slice_equal(key, topology->dcs[i].name))
-                down_members += topology->down_counts[i];
+                down_members += topology->dcs[i].down;
         replica_count += factor;
         down_count += down_members < factor ? down_members : factor;
     }

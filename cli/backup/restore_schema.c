@@ -45,7 +45,7 @@ struct editor {
     bool is_staging; /* never in a dry run, which checks the final state */
     bool ignores_cancellation;
     struct base_schema *schema; /* of the target; each statement replaces it */
-    struct cli_restore_topology topology;
+    struct node_topology topology;
     struct base_arena arena;
     struct base_buf text;                      /* the next statement */
     void (*warn)(void *ctx, const char *text); /* may be NULL */
@@ -417,21 +417,6 @@ static int create_types(struct editor *e, struct base_slice keyspace, const stru
         e, cql_describe_type(&(struct base_user_type){keyspace, type->name, type}, &e->text));
 }
 
-static void warn_of_replication(struct editor *e, const struct base_keyspace *from,
-                                const struct base_keyspace *to)
-{
-    struct base_buf text;
-    base_buf_init(&text, TEXT_SIZE_MAX);
-    if (base_buf_printf(&text, "keyspace %.*s has the replication ", BASE_SLICE_ARG(to->name)) ==
-            BASE_OK &&
-        cql_describe_map(&to->replication, &text) == BASE_OK &&
-        base_buf_printf(&text, " instead of ") == BASE_OK &&
-        cql_describe_map(&from->replication, &text) == BASE_OK &&
-        base_buf_put(&text, "", 1) == BASE_OK)
-        e->warn(e->ctx, (const char *)text.data);
-    base_buf_fini(&text);
-}
-
 /* Replaces the second half of `id` by a checksum of its first half and of the ID of `from`. */
 static struct base_uuid make_successor_id(struct base_uuid id, const struct base_keyspace *from)
 {
@@ -450,10 +435,11 @@ bool cli_restore_is_successor(struct base_uuid id, const struct base_keyspace *f
 static int add_keyspace(struct editor *e, const struct cli_restore_keyspace *k,
                         struct base_keyspace keyspace)
 {
-    if (e->is_dry_run || !e->selection->grants || !k->is_whole || base_uuid_is_zero(k->from->id))
+    const bool needs_id = e->selection->grants && k->is_whole && !base_uuid_is_zero(k->from->id);
+    if (e->is_dry_run || (!needs_id && !keyspace.grows)) /* CQL can express neither. */
         return run_statement(e, cql_describe_keyspace(&keyspace, &e->text));
     node_random(&keyspace.id, sizeof keyspace.id);
-    keyspace.id = make_successor_id(keyspace.id, k->from);
+    keyspace.id = needs_id ? make_successor_id(keyspace.id, k->from) : (struct base_uuid){{0}};
     int rc = cli_backup_check_cancelled(e->err);
     if (rc == BASE_OK)
         rc = node_load_create_keyspace(e->session, &keyspace, e->err);
@@ -466,12 +452,14 @@ static int create_keyspace(struct editor *e, const struct cli_restore_keyspace *
     if (!base_schema_keyspace(e->schema, k->name)) {
         struct base_keyspace keyspace = *k->from;
         keyspace.name = k->name;
-        rc = cli_restore_fit_replication(&k->from->replication, &e->topology, &e->arena,
-                                         &keyspace.replication);
+        keyspace.grows = node_replication_is_default(k->from, e->selection->backup->member_count);
+        rc = keyspace.grows
+                 ? node_replication_get_default(&e->topology, &e->arena, &keyspace.replication)
+                 : cli_restore_fit_replication(&k->from->replication, &e->topology, &e->arena,
+                                               &keyspace.replication);
         rc = rc == BASE_OK ? add_keyspace(e, k, keyspace) : base_err_no_memory(e->err, NULL);
-        if (rc == BASE_OK && e->warn &&
-            !base_options_equal(&keyspace.replication, &k->from->replication))
-            warn_of_replication(e, k->from, &keyspace);
+        if (rc == BASE_OK && e->warn)
+            cli_restore_report_replication(k->from, &keyspace, &e->topology, e->warn, e->ctx);
     }
     if (rc == BASE_OK && e->is_dry_run)
         rc = cli_restore_check_quorum(&base_schema_keyspace(e->schema, k->name)->replication,
@@ -745,7 +733,7 @@ static int clear_tables(struct editor *e)
 static int create_schema(struct editor *e)
 {
     const struct cli_restore_selection *s = e->selection;
-    int rc = cli_restore_get_topology(e->session, &e->arena, &e->topology, e->err);
+    int rc = node_topology_get(e->session, &e->arena, &e->topology, e->err);
     /* What a guardrail can refuse comes first. So do all drops, because one table's index may have
      * the name of another's. */
     if (rc == BASE_OK && e->is_staging)

@@ -3,6 +3,7 @@
 #include <sys/stat.h>
 
 #include "cli/backup/backup_private.h"
+#include "node/copy.h"
 #include "server/server.h"
 
 #define LOCK_RETRY_NS UINT64_C(500000000)
@@ -53,12 +54,15 @@ int cli_store_parse(const char *name, struct cli_store *out, struct base_err *er
                                 "or https:// URL, or `ringlet copy` for Apache Cassandra");
         return rc;
     }
-    out->is_database = stat(name, &st) == 0 && S_ISREG(st.st_mode);
+    out->is_database = cli_is_database_file(name);
+    if (!out->is_database && stat(name, &st) == 0 && !S_ISDIR(st.st_mode))
+        return base_err_set(err, BASE_E_INVALID,
+                            "%s is neither a data directory nor a SQLite database file", name);
     if (!name[0] || snprintf(out->dir, sizeof out->dir, "%s%s", name,
                              out->is_database ? CLI_STORE_SUFFIX : "") >= (int)sizeof out->dir)
         return base_err_set(err, BASE_E_INVALID,
                             "the path of the data directory is empty or too long");
-    return BASE_OK;
+    return node_check_directory_name(name, out->dir, err);
 }
 
 static bool is_cancelled(void *ctx)

@@ -5,9 +5,9 @@
  * that an interrupted run can resume. The file is deleted when the copy is complete. */
 #include <errno.h>
 #include <getopt.h>
+#include <limits.h>
 #include <stdlib.h>
 #include <string.h>
-#include <sys/stat.h>
 #include <unistd.h>
 
 #include "base/checksum.h"
@@ -18,6 +18,7 @@
 #include "cli/core/command.h"
 #include "cli/core/wait.h"
 #include "node/client.h"
+#include "node/copy.h"
 #include "server/server.h"
 
 #define PAUSE_US 200000 /* between two passes */
@@ -51,13 +52,30 @@ static void handle_interrupt(int signal)
 
 /* Source and target. */
 
+/* Returns an error unless `name` can be that of a data directory, which must hold a store if
+ * `must_exist` is set. */
+static int check_directory(const char *name, bool must_exist, struct base_err *err)
+{
+    char store[PATH_MAX];
+    const int rc = node_check_directory_name(name, name, err);
+    if (rc != BASE_OK)
+        return rc;
+    if (cli_is_database_file(name))
+        return base_err_set(
+            err, BASE_E_INVALID,
+            "%s names a SQLite database file; specify its data directory, %s-ringlet", name, name);
+    snprintf(store, sizeof store, "%s/store", name);
+    if (must_exist && access(store, F_OK) != 0 && errno != EACCES) /* opening would create it */
+        return base_err_set(err, BASE_E_NOTFOUND, "%s: no such data directory", name);
+    return BASE_OK;
+}
+
 /* Opens a cluster or data directory and waits until it is ready. A missing directory is created
  * unless `must_exist` is set. */
 static int open_side(const struct job *job, struct cli_side *side, const char *secret,
                      bool must_exist, struct base_err *err)
 {
     struct node_location location;
-    struct stat st;
     struct node_config config = {
         .dir = side->name,
         .services = server_services,
@@ -67,12 +85,12 @@ static int open_side(const struct job *job, struct cli_side *side, const char *s
                         .key = job->options->key,
                         .uses_environment = true},
     };
-    int rc = BASE_OK;
+    int rc;
     if (node_is_url(base_slice_str(side->name))) {
         rc = node_location_parse(base_slice_str(side->name), &location, err);
         config.location = &location;
-    } else if (must_exist && stat(side->name, &st) != 0) {
-        rc = base_err_set(err, BASE_E_NOTFOUND, "%s: no such data directory", side->name);
+    } else {
+        rc = check_directory(side->name, must_exist, err);
     }
     if (rc == BASE_OK)
         rc = node_open(&config, &side->node, err);

@@ -4,7 +4,9 @@
 #include "cli/copy/copy_private.h"
 #include "cql/cql.h"
 #include "cql/ddl/describe.h"
+#include "node/backup/load.h"
 #include "node/client.h"
+#include "node/topology.h"
 
 /* a cassandra:// client refreshes its schema once a second (node/foreign/schema.c) */
 #define SCHEMA_REFRESH_US 1100000
@@ -63,20 +65,18 @@ static int check_names(const struct cli_side *from, const struct base_schema *sc
 }
 
 /* Executes the statement in `text` at the target and clears `text`. `describe_rc` is the result of
- * generating the statement. If the object already exists, it was created in the meantime, perhaps
- * by an earlier run that was killed, and the function waits for the schema to be refreshed. */
+ * generating the statement. If a keyspace, table or view exists, it was created in the meantime,
+ * perhaps by an earlier run that was killed, and the function waits for the schema to be
+ * refreshed. */
 static int execute_ddl(const struct cli_side *to, int describe_rc, struct base_buf *text,
                        struct base_err *err)
 {
-    struct base_err own = {0};
-    err = err ? err : &own; /* the error text is inspected below */
     struct base_buf result;
     base_buf_init(&result, 1u << 20);
     int rc = describe_rc == BASE_OK
                  ? node_cql(to->session, base_buf_view(text), &result, err)
                  : base_err_set(err, describe_rc, "%s", base_err_describe(describe_rc));
-    if (rc == BASE_E_EXISTS ||
-        (rc == BASE_E_INVALID && strstr(base_err_text(err), "already exists"))) {
+    if (rc == BASE_E_EXISTS) {
         usleep(SCHEMA_REFRESH_US);
         rc = node_wait_ready(to->session, err);
     }
@@ -105,6 +105,10 @@ static int create_types(const struct cli_side *to, const struct base_keyspace *k
             if (has_type(to, &keyspace->types[i]))
                 continue;
             int one = execute_ddl(to, cql_describe_type(&keyspace->types[i], text), text, err);
+            /* The protocol has no code for a type that exists. */
+            if (one == BASE_E_INVALID && node_wait_ready(to->session, NULL) == BASE_OK &&
+                has_type(to, &keyspace->types[i]))
+                one = BASE_OK;
             made += one == BASE_OK;
             missing += one != BASE_OK;
             rc = one == BASE_OK ? rc : one;
@@ -114,19 +118,61 @@ static int create_types(const struct cli_side *to, const struct base_keyspace *k
     return rc;
 }
 
+/* Tells the user which replication a new keyspace of a cluster has. */
+static void report_replication(const struct base_keyspace *keyspace,
+                               const struct node_topology *topology, struct base_buf *text)
+{
+    if (topology->dc_count && cql_describe_map(&keyspace->replication, text) == BASE_OK)
+        fprintf(stderr,
+                "created keyspace %.*s with the replication %.*s" NODE_REPLICATION_ADVICE "\n",
+                BASE_SLICE_ARG(keyspace->name), BASE_SLICE_ARG(base_buf_view(text)));
+    base_buf_reset(text);
+    if (node_replication_put_warning(keyspace, topology, text) == BASE_OK && text->len)
+        fprintf(stderr, "warning: %.*s\n", BASE_SLICE_ARG(base_buf_view(text)));
+    base_buf_reset(text);
+}
+
+/* Creates an empty keyspace like `source`. It keeps a replication that a user has chosen, and
+ * otherwise gets the target's default. */
+static int add_keyspace(const struct cli_side *from, const struct cli_side *to,
+                        const struct base_keyspace *source, struct base_buf *text,
+                        struct base_err *err)
+{
+    struct base_keyspace keyspace = *source;
+    struct node_topology origin, topology;
+    struct base_arena arena;
+    base_arena_init(&arena);
+    int rc = node_topology_get(from->session, &arena, &origin, err);
+    if (rc == BASE_OK)
+        rc = node_topology_get(to->session, &arena, &topology, err);
+    keyspace.id = (struct base_uuid){{0}};
+    keyspace.grows = node_replication_is_default(source, node_topology_count_members(&origin));
+    if (rc == BASE_OK && keyspace.grows &&
+        node_replication_get_default(&topology, &arena, &keyspace.replication) != BASE_OK)
+        rc = base_err_no_memory(err, NULL);
+    if (rc == BASE_OK) /* CQL cannot create a keyspace that grows. */
+        rc = keyspace.grows && !node_is_foreign(to->node)
+                 ? node_load_create_keyspace(to->session, &keyspace, err)
+                 : execute_ddl(to, cql_describe_keyspace(&keyspace, text), text, err);
+    if (rc == BASE_OK)
+        report_replication(&keyspace, &topology, text);
+    base_arena_fini(&arena);
+    return rc;
+}
+
 /* Creates the keyspace, its types and its selected tables, where the target lacks them. */
-static int create_keyspace(const struct cli_side *to, const struct base_keyspace *keyspace,
-                           const struct cli_names *names, struct base_buf *text,
-                           struct base_err *err)
+static int create_keyspace(const struct cli_side *from, const struct cli_side *to,
+                           const struct base_keyspace *keyspace, const struct cli_names *names,
+                           struct base_buf *text, struct base_err *err)
 {
     struct base_schema *existing = node_schema(to->node);
     const struct base_keyspace *found = base_schema_keyspace(existing, keyspace->name);
     int rc = BASE_OK;
     if (!found) {
-        rc = execute_ddl(to, cql_describe_keyspace(keyspace, text), text, err);
+        rc = add_keyspace(from, to, keyspace, text, err);
         if (rc != BASE_OK)
             rc = base_err_wrap(err, rc,
-                               "cannot create keyspace %.*s in %s with the same definition (create "
+                               "cannot create keyspace %.*s in %s (create "
                                "it there with suitable replication, then copy again)",
                                BASE_SLICE_ARG(keyspace->name), to->name);
     }
@@ -153,7 +199,7 @@ int cli_copy_schema(const struct cli_side *from, const struct cli_side *to,
     int rc = check_names(from, schema, names, err);
     for (size_t i = 0; rc == BASE_OK && i < schema->keyspace_count; i++)
         if (is_selected(names, schema->keyspaces[i].name, (struct base_slice){0}))
-            rc = create_keyspace(to, &schema->keyspaces[i], names, &text, err);
+            rc = create_keyspace(from, to, &schema->keyspaces[i], names, &text, err);
     base_buf_fini(&text);
     base_schema_release(schema);
     return rc;

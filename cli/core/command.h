@@ -78,6 +78,10 @@ const char *cli_get_client_secret_file(const struct cli_options *options);
 #define CLI_NO_ROLE_IN_DIRECTORY                                                                   \
     "--username does not apply to a data directory, which is opened with all rights"
 
+/* Returns true if `path` is a SQLite database file, or if it does not exist and ends as the name of
+ * one does, in .db, .sqlite or .sqlite3. */
+bool cli_is_database_file(const char *path);
+
 /* Returns the argument for sqlite3's .load: the path of the extension next to this program or in
  * its installation, stored in `path`, or "ringlet" if it is in neither. */
 const char *cli_find_extension(char path[4096]);

@@ -36,3 +36,24 @@ int cli_prepare_state_file(const char *name, char path[CLI_STATE_PATH_MAX], stru
         close(fd);
     return rc;
 }
+
+bool cli_is_database_file(const char *path)
+{
+    static const char magic[] = "SQLite format 3";
+    struct stat st;
+    if (stat(path, &st) != 0) {
+        const char *dot = strrchr(path, '.');
+        return dot && (strcmp(dot, ".db") == 0 || strcmp(dot, ".sqlite") == 0 ||
+                       strcmp(dot, ".sqlite3") == 0);
+    }
+    if (!S_ISREG(st.st_mode) ||
+        st.st_size == 0) /* SQLite writes the header with the first table. */
+        return S_ISREG(st.st_mode);
+    char header[sizeof magic] = "";
+    FILE *file = fopen(path, "re");
+    const bool has_magic = file && fread(header, sizeof header, 1, file) == 1 &&
+                           memcmp(header, magic, sizeof magic) == 0;
+    if (file)
+        fclose(file);
+    return has_magic;
+}

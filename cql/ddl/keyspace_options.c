@@ -229,7 +229,8 @@ int cqli_apply_keyspace_options(struct cqli_analysis *a, struct base_keyspace *k
                 return rc;
             has_replication = true;
             keyspace->grows = a->context->internal &&
-                              base_slice_equal(keyspace->name, BASE_SLICE_LIT("system_auth"));
+                              (keyspace->grows ||
+                               base_slice_equal(keyspace->name, BASE_SLICE_LIT("system_auth")));
         } else if (base_slice_equal(p->name, BASE_SLICE_LIT("durable_writes"))) {
             if (p->value->kind == CQL_TERM_MAP ||
                 !cqli_slice_to_bool(p->value->text, &keyspace->durable_writes))

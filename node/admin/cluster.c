@@ -12,6 +12,7 @@
 #include "config.h"
 #include "lsm/lsm.h"
 #include "node/admin/admin_private.h"
+#include "node/backup/replication.h"
 #include "node/client.h"
 #include "node/cluster/cluster.h"
 #include "node/config/snitch.h"
@@ -455,6 +456,40 @@ static void put_repair_blockers(struct nodei_admin *call, const struct nodei_sna
     base_json_close_array(&call->json);
 }
 
+/* Writes a warning for each keyspace with one replica, or only for the named one. */
+static int put_warnings(struct nodei_admin *call, const struct nodei_snapshot *snapshot)
+{
+    struct node_topology topology = {.dcs =
+                                         calloc(snapshot->member_count + 1, sizeof *topology.dcs)};
+    struct base_buf text;
+    if (!topology.dcs)
+        return base_err_no_memory(call->err, NULL);
+    for (size_t i = 0; i < snapshot->member_count; i++)
+        if (!snapshot->members[i].leaving)
+            node_topology_add(&topology, snapshot->members[i].dc, false);
+    base_buf_init(&text, SIZE_MAX / 2);
+    base_json_key(&call->json, "warnings");
+    base_json_open_array(&call->json);
+    int rc = BASE_OK;
+    for (size_t i = 0; rc == BASE_OK && i < call->schema->keyspace_count; i++) {
+        const struct base_keyspace *keyspace = &call->schema->keyspaces[i];
+        if (call->arg_count && !base_slice_equal(keyspace->name, base_slice_str(call->args[0])))
+            continue;
+        base_buf_reset(&text);
+        rc = node_replication_put_warning(keyspace, &topology, &text);
+        if (rc != BASE_OK || !text.len)
+            continue;
+        base_json_open_object(&call->json);
+        nodei_admin_put_slice(call, "keyspace", keyspace->name);
+        nodei_admin_put_slice(call, "message", base_buf_view(&text));
+        base_json_close_object(&call->json);
+    }
+    base_json_close_array(&call->json);
+    base_buf_fini(&text);
+    free(topology.dcs);
+    return rc == BASE_OK ? rc : base_err_no_memory(call->err, NULL);
+}
+
 int nodei_admin_status(struct nodei_admin *call)
 {
     struct nodei_snapshot snapshot;
@@ -463,6 +498,7 @@ int nodei_admin_status(struct nodei_admin *call)
         rc = put_members(call, &snapshot);
     if (rc == BASE_OK) {
         put_repair_blockers(call, &snapshot);
+        rc = put_warnings(call, &snapshot);
         base_json_close_object(&call->json);
     }
     nodei_snapshot_close(&snapshot);

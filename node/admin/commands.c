@@ -840,7 +840,8 @@ const struct nodei_command nodei_commands[] = {
       .description =
           "Lists the members of each data centre as this node sees them. The first letter of a "
           "line is U (up) or D (down), and the second is N (normal), J (joining) or L "
-          "(leaving).\n" OWNS_HELP,
+          "(leaving). Warnings follow the table, such as for a keyspace with one "
+          "replica.\n" OWNS_HELP,
       .examples = "ringlet status\n"
                   "ringlet --host 127.0.0.2 status lab"},
      FOR_ANYONE,

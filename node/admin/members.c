@@ -48,15 +48,22 @@ static unsigned get_replication_factor(const struct nodei_snapshot *snapshot,
     return rf;
 }
 
+/* Returns true if the keyspace holds no rows of a user, so that their loss prevents no removal. */
+static bool is_loss_tolerated(const struct base_keyspace *keyspace)
+{
+    return base_keyspace_is_diagnostic(keyspace->name) ||
+           (keyspace->grows && base_slice_equal(keyspace->name, BASE_SLICE_LIT("system_auth")));
+}
+
 /* Returns BASE_E_INVALID if removing `leaving` would leave a keyspace with fewer members than its
- * replication factor. Diagnostic keyspaces are ignored, as are those whose replication follows the
- * size of the cluster (`grows`). */
+ * replication factor. A keyspace whose replication follows the size of the cluster (`grows`) needs
+ * only one. */
 static int check_enough_replicas(struct nodei_admin *call, const struct nodei_snapshot *snapshot,
                                  const struct ring_member *leaving)
 {
     for (size_t k = 0; k < call->schema->keyspace_count; k++) {
         const struct base_keyspace *keyspace = &call->schema->keyspaces[k];
-        if (keyspace->grows || base_keyspace_is_diagnostic(keyspace->name))
+        if (is_loss_tolerated(keyspace))
             continue;
         bool simple = base_slice_equal(base_options_get(&keyspace->replication, "class"),
                                        BASE_SLICE_LIT("SimpleStrategy"));
@@ -66,7 +73,7 @@ static int check_enough_replicas(struct nodei_admin *call, const struct nodei_sn
             remaining +=
                 m != leaving && m->token_count && (simple || base_slice_equal(m->dc, leaving->dc));
         }
-        if (remaining < rf)
+        if (remaining < rf && !(keyspace->grows && remaining > 0))
             return base_err_set(
                 call->err, BASE_E_INVALID,
                 "keyspace %.*s requires %u replicas, but only %u members would remain to hold "
@@ -192,7 +199,7 @@ static int check_no_data_loss(struct nodei_admin *call, const struct nodei_snaps
     for (size_t k = 0; k < call->schema->keyspace_count; k++) {
         const struct base_keyspace *keyspace = &call->schema->keyspaces[k];
         double share = nodei_estimate_loss(snapshot->ring, keyspace, &host_id, 1).share;
-        if (share > 0 && !keyspace->grows && !base_keyspace_is_diagnostic(keyspace->name))
+        if (share > 0 && !is_loss_tolerated(keyspace))
             return base_err_set(call->err, BASE_E_INVALID,
                                 "%.1f%% of the rows of keyspace %.*s have no replica other than %s "
                                 "and would be lost; restart that node, or use --force",
@@ -212,8 +219,7 @@ static void format_removal_message(const struct nodei_admin *call,
     for (size_t k = 0; rc == BASE_OK && k < call->schema->keyspace_count; k++) {
         const struct base_keyspace *keyspace = &call->schema->keyspaces[k];
         struct nodei_loss loss = nodei_estimate_loss(snapshot->ring, keyspace, &host_id, 1);
-        if ((!loss.one && loss.share <= 0) || keyspace->grows ||
-            base_keyspace_is_diagnostic(keyspace->name))
+        if ((!loss.one && loss.share <= 0) || is_loss_tolerated(keyspace))
             continue;
         rc = base_buf_printf(text, "%s%.*s%s",
                              any ? ", "

@@ -50,6 +50,7 @@ int node_load_create_keyspace(struct node_session *session, const struct base_ke
     struct base_keyspace empty = {.name = keyspace->name,
                                   .replication = keyspace->replication,
                                   .durable_writes = keyspace->durable_writes,
+                                  .grows = keyspace->grows,
                                   .id = keyspace->id};
     return nodei_run_ddl(session, create_keyspace, &empty, err);
 }

@@ -51,6 +51,15 @@ static bool has_failed_member(const struct nodei_survey *survey)
     return false;
 }
 
+/* Returns whether the cursor has positions, all of which are in logs that do not exist. */
+static bool is_of_other_logs(const struct nodei_survey *survey, const struct nodei_cursor *cursor)
+{
+    for (size_t i = 0; i < survey->log_count; i++)
+        if (nodei_cursor_find(cursor, nodei_cursor_get_key(survey->logs[i].info.id)))
+            return false;
+    return cursor->log_count > 0;
+}
+
 int nodei_trim_logs(struct nodei_feed_port *port, struct base_uuid table_id, struct base_slice text,
                     struct base_err *err)
 {
@@ -67,6 +76,10 @@ int nodei_trim_logs(struct nodei_feed_port *port, struct base_uuid table_id, str
         rc = nodei_survey_report_unreachable(
             &survey, "some nodes have not released their changes; repeat this when they are back",
             err);
+    if (rc == BASE_OK && is_of_other_logs(&survey, &cursor))
+        rc = base_err_set(err, BASE_E_INVALID,
+                          "the cursor belongs to change logs that no longer exist, or to another "
+                          "copy of the store; trim at a cursor that this feed has returned");
     nodei_survey_fini(&survey);
     nodei_cursor_fini(&cursor);
     return rc;

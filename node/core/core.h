@@ -409,6 +409,8 @@ struct node_session {
     struct node_session *prev, *next;     /* links in node->sessions */
     char keyspace[BASE_NAME_LEN_MAX + 1]; /* set by USE */
     bool uses_default_keyspace;           /* applies while `keyspace` is empty */
+    /* Returns the error for a cluster that lacks the default keyspace; may be NULL. */
+    int (*explain_missing_keyspace)(struct node_session *session, struct base_err *err);
     bool (*interrupted)(void *ctx); /* returns true to cancel the current operation; may be NULL */
     void *interrupt_ctx;
     int (*check_write)(void *ctx, struct base_err *err); /* may be NULL */

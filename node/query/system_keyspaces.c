@@ -5,9 +5,10 @@
  * Invariants:
  *  1. One statement runs at a time. Each CREATE has IF NOT EXISTS, so any node can repeat it at any
  *     time.
- *  2. system_auth has one replica per member, up to three, until an operator sets its replication
- *     (base_keyspace.grows). The count is per data centre if there are several or if any keyspace
- *     uses NetworkTopologyStrategy. All nodes maintain this. The first members act at once, and the
+ *  2. system_auth, and the default keyspace of a store that has reached a cluster, have one replica
+ *     per member, up to three, until a user sets their replication (base_keyspace.grows). The count
+ *     is per data centre if there are several, and for system_auth also if any keyspace uses
+ *     NetworkTopologyStrategy. All nodes maintain this. The first members act at once, and the
  *     others later if the change is still needed.
  *  3. The work runs in the background. A statement that fails, for example without a majority, is
  *     retried with exponential backoff for as long as the node runs. */
@@ -101,21 +102,20 @@ static const char *const statements[] = {
     "which have been denied access'",
 };
 
-enum { AUTH_REPLICAS_MAX = 3, AUTH_TEXT_MAX = 8192 };
+enum { REPLICAS_MAX = 3, ALTER_TEXT_MAX = 8192 };
 
 /* The creator: the background task that runs `statements` and then maintains the replication of
- * system_auth. */
+ * the keyspaces that grow. */
 struct nodei_system_keyspaces {
     struct nodei_client client;
     struct cql_admin admin;
     struct cql_result result;
     struct base_arena arena;
     struct net_timer timer;
-    /* Index into `statements`. At the end of the list, only the replication of system_auth is
-     * maintained. */
+    /* Index into `statements`. At the end of the list, only the replication is maintained. */
     size_t next;
-    char alter_text[AUTH_TEXT_MAX]; /* the ALTER KEYSPACE in progress */
-    uint64_t wait_ns;               /* Delay before the next retry. */
+    char alter_text[ALTER_TEXT_MAX]; /* the ALTER KEYSPACE in progress */
+    uint64_t wait_ns;                /* Delay before the next retry. */
     bool in_flight, stopping;
 };
 
@@ -135,7 +135,7 @@ static void keyspaces_free(struct nodei_system_keyspaces *k)
 
 static void ready(struct cql_admin *admin);
 
-/* Replication of system_auth. */
+/* Replication of the keyspaces that grow. */
 
 static bool uses_network_topology(const struct base_keyspace *keyspace)
 {
@@ -154,67 +154,82 @@ static bool is_first_of_dc(const struct ring_state *ring, size_t member)
 }
 
 /* Returns the number of members with tokens in `dc`, or in the cluster if it is NULL, up to
- * AUTH_REPLICAS_MAX. */
-static unsigned count_auth_replicas(const struct ring_state *ring, const struct base_slice *dc)
+ * REPLICAS_MAX. */
+static unsigned count_replicas(const struct ring_state *ring, const struct base_slice *dc)
 {
     unsigned n = 0;
-    for (size_t i = 0; i < ring->member_count && n < AUTH_REPLICAS_MAX; i++)
+    for (size_t i = 0; i < ring->member_count && n < REPLICAS_MAX; i++)
         n += ring->members[i].token_count && (!dc || base_slice_equal(ring->members[i].dc, *dc));
     return n;
 }
 
 /* Returns true if the replication option `key` already has the value `replicas`. */
-static bool has_replication_factor(const struct base_keyspace *auth, struct base_slice key,
+static bool has_replication_factor(const struct base_keyspace *keyspace, struct base_slice key,
                                    unsigned replicas)
 {
-    for (size_t i = 0; i < auth->replication.count; i++) {
+    for (size_t i = 0; i < keyspace->replication.count; i++) {
         char text[12];
         snprintf(text, sizeof text, "%u", replicas);
-        if (base_slice_equal(auth->replication.items[i].key, key))
-            return base_slice_equal(auth->replication.items[i].value, base_slice_str(text));
+        if (base_slice_equal(keyspace->replication.items[i].key, key))
+            return base_slice_equal(keyspace->replication.items[i].value, base_slice_str(text));
     }
     return false;
 }
 
-/* Writes the ALTER KEYSPACE that system_auth needs to `text`. Returns false if there is none. */
-static bool format_auth_alter(const struct repl *repl, char *text, size_t size)
+/* Writes the ALTER KEYSPACE that a keyspace that grows needs to `text`. Returns false if there is
+ * none. */
+static bool format_alter(const struct repl *repl, const struct base_keyspace *keyspace, char *text,
+                         size_t size)
 {
     const struct base_schema *schema = repl_schema(repl);
     const struct ring_state *ring = repl_ring(repl);
-    const struct base_keyspace *auth = base_schema_keyspace(schema, BASE_SLICE_LIT("system_auth"));
-    if (!auth || !auth->grows)
-        return false;
-    bool by_dc = uses_network_topology(auth), was_by_dc = by_dc, differs = false;
-    for (size_t i = 0; i < schema->keyspace_count; i++)
+    const bool is_auth = base_slice_equal(keyspace->name, BASE_SLICE_LIT("system_auth"));
+    bool by_dc = uses_network_topology(keyspace), was_by_dc = by_dc, differs = false;
+    for (size_t i = 0; is_auth && i < schema->keyspace_count; i++)
         by_dc |= uses_network_topology(&schema->keyspaces[i]);
-    /* With several data centres, each gets its own replicas, so that a login does not depend on a
+    /* An application's quorum must not depend on a node whose join may still fail. */
+    for (size_t i = 0; !is_auth && i < ring->member_count; i++)
+        if (ring->members[i].state == RING_MEMBER_JOINING)
+            return false;
+    /* With several data centres, each gets its own replicas, so that a request does not depend on a
      * remote one. */
     for (size_t i = 1; i < ring->member_count; i++)
         by_dc |= !base_slice_equal(ring->members[i].dc, ring->members[0].dc);
-    int len = snprintf(text, size, "ALTER KEYSPACE system_auth WITH replication = {'class': '%s'",
+    int len = snprintf(text, size, "ALTER KEYSPACE \"%.*s\" WITH replication = {'class': '%s'",
+                       BASE_SLICE_ARG(keyspace->name),
                        by_dc ? "NetworkTopologyStrategy" : "SimpleStrategy");
     size_t dcs = 0;
     for (size_t i = 0; by_dc && i < ring->member_count && len > 0 && (size_t)len < size; i++) {
         if (!is_first_of_dc(ring, i))
             continue;
         struct base_slice dc = ring->members[i].dc;
-        unsigned n = count_auth_replicas(ring, &dc);
-        differs |= !has_replication_factor(auth, dc, n);
+        unsigned n = count_replicas(ring, &dc);
+        differs |= !has_replication_factor(keyspace, dc, n);
         dcs++;
         len += snprintf(text + len, size - (size_t)len, ", '%.*s': %u", BASE_SLICE_ARG(dc), n);
     }
     if (!by_dc && len > 0) {
-        unsigned n = count_auth_replicas(ring, NULL);
-        differs = n && !has_replication_factor(auth, BASE_SLICE_LIT("replication_factor"), n);
+        unsigned n = count_replicas(ring, NULL);
+        differs = n && !has_replication_factor(keyspace, BASE_SLICE_LIT("replication_factor"), n);
         len += snprintf(text + len, size - (size_t)len, ", 'replication_factor': %u", n);
     }
-    differs |= by_dc && (!was_by_dc || auth->replication.count != dcs + 1);
+    differs |= by_dc && (!was_by_dc || keyspace->replication.count != dcs + 1);
     if (len <= 0 || (size_t)len + 2 > size)
         /* The statement does not fit, which takes hundreds of data centres. The operator then has
          * to set the replication. */
         return false;
     memcpy(text + len, "}", 2);
     return differs;
+}
+
+/* Calls format_alter() for the keyspaces that grow, until one needs a change. */
+static bool format_next_alter(const struct repl *repl, char *text, size_t size)
+{
+    const struct base_schema *schema = repl_schema(repl);
+    for (size_t i = 0; i < schema->keyspace_count; i++)
+        if (schema->keyspaces[i].grows && format_alter(repl, &schema->keyspaces[i], text, size))
+            return true;
+    return false;
 }
 
 /* Starts the next statement. Returns true if it has already finished. */
@@ -245,15 +260,16 @@ static bool handle_statement_result(struct nodei_system_keyspaces *k)
         k->wait_ns = SECOND;
         return true;
     }
-    base_logf(k->client.node->log, BASE_LOG_WARN,
-              "cannot create all system keyspaces yet, retrying in %u s: %s",
+    base_logf(k->client.node->log, BASE_LOG_WARN, "cannot %s yet, retrying in %u s: %s",
+              k->next < BASE_COUNT(statements) ? "create all system keyspaces"
+                                               : "adjust the replication",
               (unsigned)(k->wait_ns / SECOND), k->admin.err.text);
     net_loop_arm(cluster_of(k)->loop, &k->timer, k->wait_ns);
     k->wait_ns = k->wait_ns < RETRY_WAIT_MAX_NS / 2 ? k->wait_ns * 2 : RETRY_WAIT_MAX_NS;
     return false;
 }
 
-/* Runs the remaining statements, and then any ALTER KEYSPACE of system_auth, until one is pending
+/* Runs the remaining statements, and then any ALTER KEYSPACE, until one is pending
  * or fails. */
 static void run_statements(struct nodei_system_keyspaces *k)
 {
@@ -261,21 +277,24 @@ static void run_statements(struct nodei_system_keyspaces *k)
         if (!start_statement(k) || !handle_statement_result(k))
             return;
     }
-    if (format_auth_alter(cluster_of(k)->repl, k->alter_text, sizeof k->alter_text) &&
-        start_statement(k))
-        (void)handle_statement_result(k);
+    if (format_next_alter(cluster_of(k)->repl, k->alter_text, sizeof k->alter_text)) {
+        base_logf(k->client.node->log, BASE_LOG_INFO,
+                  "adjusting a default replication to the members: %s", k->alter_text);
+        if (start_statement(k))
+            (void)handle_statement_result(k);
+    }
 }
 
-/* Schedules a change of the replication of system_auth if the members or the schema require one.
+/* Schedules a change of replication if the members or the schema require one.
  * The delay grows with the node's position among the members, so that they do not all act at
  * once. */
-static void check_auth_replication(struct nodei_cluster *cluster)
+static void check_replication(struct nodei_cluster *cluster)
 {
     struct node *node = cluster->node;
     struct nodei_system_keyspaces *k = nodei_system_keyspaces_get_state(cluster)->creator;
-    char text[AUTH_TEXT_MAX];
+    char text[ALTER_TEXT_MAX];
     if (!k || k->stopping || k->in_flight || k->next < BASE_COUNT(statements) || k->timer.armed ||
-        !format_auth_alter(cluster->repl, text, sizeof text))
+        !format_next_alter(cluster->repl, text, sizeof text))
         return;
     int self = ring_member_find(repl_ring(cluster->repl), node->identity.host_id);
     net_loop_arm(cluster->loop, &k->timer,
@@ -393,7 +412,7 @@ static bool is_done(struct nodei_cluster *cluster, bool late)
 
 const struct nodei_service nodei_system_keyspaces_service = {
     .init = init_state,
-    .on_state_change = check_auth_replication,
+    .on_state_change = check_replication,
     .on_member = start_creator,
     .repaired = on_repaired,
     .view_built = on_view_built,

@@ -9,23 +9,22 @@
 #define DDL_TRIES_MAX 1000 /* limit on retries after concurrent schema changes */
 
 /* Creates the default keyspace, and returns STALE so that the change that needs it is analyzed
- * again. The replication of a cluster is for its operator to choose. */
+ * again. It gains replicas if the store becomes part of a cluster. In a cluster, the operator
+ * creates it instead. */
 static int create_default_keyspace(struct node_session *session, const struct base_schema *schema,
                                    struct base_err *err)
 {
     struct node *node = session->node;
     if (!node_is_standalone(node))
-        return base_err_set(err, BASE_E_NOTFOUND,
-                            "Keyspace '" NODE_DEFAULT_KEYSPACE "' doesn't exist in this cluster; "
-                            "name another keyspace, or create it: SELECT ringlet_cql('CREATE "
-                            "KEYSPACE " NODE_DEFAULT_KEYSPACE " WITH replication = {''class'': "
-                            "''NetworkTopologyStrategy'', ''replication_factor'': 3}')");
+        return session->explain_missing_keyspace ? session->explain_missing_keyspace(session, err)
+                                                 : BASE_E_NOTFOUND;
     const struct base_option replication[] = {
         {BASE_SLICE_LIT("class"), BASE_SLICE_LIT("SimpleStrategy")},
         {BASE_SLICE_LIT("replication_factor"), BASE_SLICE_LIT("1")}};
     const struct base_keyspace keyspace = {.name = BASE_SLICE_LIT(NODE_DEFAULT_KEYSPACE),
                                            .replication = {replication, BASE_COUNT(replication)},
-                                           .durable_writes = true};
+                                           .durable_writes = true,
+                                           .grows = true};
     const struct base_change change = {.kind = BASE_CHANGE_KEYSPACE_CREATE,
                                        .expected_epoch = schema->epoch,
                                        .keyspace = keyspace.name,

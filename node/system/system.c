@@ -17,6 +17,7 @@
 #include "cql/cql.h"
 #include "lsm/lsm.h"
 #include "node/client.h"
+#include "node/core/core.h"
 #include "node/system/system.h"
 #include "replication/replication.h"
 #include "ring/members.h"
@@ -175,6 +176,11 @@ int nodei_system_read(struct node *node, struct repl *repl, const struct base_ta
     const struct nodei_system_table *def = find_definition(table);
     BASE_ASSERT(def);
     *out = NULL;
+    if (node->coordinator_only && base_slice_equal(table->keyspace, BASE_SLICE_LIT("system_views")))
+        return base_err_set(
+            err, BASE_E_INVALID,
+            "system_views describes one node, and a connection over http:// belongs to none; query "
+            "the node over cassandra:// or with `ringlet shell`");
     struct base_schema *schema = repl ? base_schema_acquire(repl_schema(repl)) : node_schema(node);
     struct nodei_fill fill = {
         .node = node,

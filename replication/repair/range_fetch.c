@@ -164,7 +164,8 @@ static int choose_sources(struct repli_range_fetch *fetch, struct base_err *err)
                             "keyspace %.*s: all replicas that could supply a range are down; see "
                             "`ringlet status`",
                             BASE_SLICE_ARG(keyspace->name));
-    if (rebuild->dc_count && !keyspace->grows)
+    if (rebuild->dc_count &&
+        !(keyspace->grows && base_slice_equal(keyspace->name, BASE_SLICE_LIT("system_auth"))))
         return base_err_set(err, BASE_E_INVALID,
                             "keyspace %.*s: a range has no other replica in data centre %.*s; "
                             "name another data centre, or select a keyspace with -ks",

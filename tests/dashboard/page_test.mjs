@@ -441,6 +441,16 @@ const tests = {
         });
     },
 
+    async 'the overview shows the warnings of status'() {
+        const page = await newPage();
+        const status = await (await fetch(`${url}/api/v1/status`)).json();
+        const warnings = [{ keyspace: 'solo', message: 'keyspace solo has one replica' }];
+        await page.route(/api\/v1\/status$/, route => route.fulfill({ json: { ...status, warnings } }));
+        await page.goto(url);
+        await sees(page, 'Warning: keyspace solo has one replica');
+        await sees(page, 'All 3 nodes are up.');
+    },
+
     async 'who leaves while nobody answers does not end the page'() {
         const page = await newPage();
         await page.goto(url);

@@ -232,6 +232,20 @@ static void put_repair_blockers(struct nodei_renderer *l, struct base_slice json
     }
 }
 
+static void put_warnings(struct nodei_renderer *l, struct base_slice json)
+{
+    struct base_json_walk warning;
+    struct base_slice warnings = base_json_member(json, "warnings");
+    if (warnings.len == 0) /* older nodes do not report this */
+        return;
+    base_json_walk_begin(&warning, warnings);
+    while (nodei_next_member(l, &warning)) {
+        nodei_put(l, "Warning: ");
+        nodei_put_scalar(l, base_json_member(warning.value, "message"));
+        nodei_put(l, "\n");
+    }
+}
+
 void nodei_show_status(struct nodei_renderer *l, struct base_slice json)
 {
     struct table t = make_table(l, json);
@@ -242,6 +256,7 @@ void nodei_show_status(struct nodei_renderer *l, struct base_slice json)
     put_excluded_members(l, t.nodes);
     put_down_leaving_members(l, t.nodes);
     put_repair_blockers(l, json);
+    put_warnings(l, json);
 }
 
 static void put_ring_row(struct nodei_renderer *l, const struct table *t, struct base_slice node,

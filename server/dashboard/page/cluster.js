@@ -53,16 +53,16 @@ function problems() {
 }
 
 function showProblems(list) {
-    const found = problems().slice(0, 8);
-    const rendered = JSON.stringify(found);
+    const found = problems();
+    const all = cluster.nodes.length === 1 ? 'The node is up.' : `All ${cluster.nodes.length} nodes are up.`;
+    const items = [
+        ...(found.length ? found : [['good', all]]),
+        ...cluster.warnings.map(({ message }) => ['bad', `Warning: ${message}`]),
+    ].slice(0, 8);
+    const rendered = JSON.stringify(items);
     if (list.dataset.rendered === rendered) return;
     list.dataset.rendered = rendered;
-    const all = cluster.nodes.length === 1 ? 'The node is up.' : `All ${cluster.nodes.length} nodes are up.`;
-    list.replaceChildren(
-        ...(found.length
-            ? found.map(([kind, text]) => el('li', { class: kind }, text))
-            : [el('li.good', all)]),
-    );
+    list.replaceChildren(...items.map(([kind, text]) => el('li', { class: kind }, text)));
 }
 
 function statistics() {

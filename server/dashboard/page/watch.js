@@ -19,6 +19,7 @@ export const cluster = {
     nodes: [],
     ring: [],
     repairWaitsFor: [],
+    warnings: [],
     /* address → that member's latest {reads, writes, errors, p50, p99 …} */
     requests: new Map(),
     /* The combined history of all responding members, and each member's history by address. */
@@ -79,6 +80,7 @@ async function pollMembers() {
     if (status.epoch !== cluster.epoch) await pollRing(); /* the ring's tokens refer to nodes by index */
     else updateNodes(status.nodes, gossip);
     cluster.repairWaitsFor = status.repair_waits_for;
+    cluster.warnings = status.warnings ?? []; /* older nodes report none */
 }
 
 /* Backups. */
