@@ -54,6 +54,7 @@ libvtab_la_SOURCES = \
 	vtab/table.c \
 	vtab/txn.c \
 	vtab/update.c \
+	vtab/write_times.c \
 	vtab/sqlite/value.c \
 	vtab/sqlite/value.h \
 	vtab/vtab_private.h

@@ -1,7 +1,6 @@
 /* Builds the rows and cells of a write from xUpdate's arguments (update.c).
  *
- * ringlet_key is the hidden column that holds a row's encoded partition key and clustering key. A
- * declared index is a column's position in the table as it is declared to SQLite.
+ * A declared index is a column's position in the table as it is declared to SQLite.
  *
  * A non-frozen collection or UDT is stored as one cell per element, but appears to SQL as one
  * serialized value (base/row/multicell.h converts both ways). An assignment replaces the whole
@@ -9,10 +8,9 @@
  * empty collection is the same as NULL.
  *
  * For a counter, `SET hits = hits + 1` must add one regardless of concurrent increments, but SQLite
- * passes only the result of the expression. Therefore ringlet_key, which SQLite reads for each row
- * that it is about to change, ends with the counter values that were read, and the write is an
- * increment by the difference. Assigning a constant likewise adds the difference between that
- * constant and the value that the statement read. */
+ * passes only the result of the expression. Therefore the scan passes on the counter values that it
+ * read (vtabi_row_put_state()), and the write is an increment by the difference. Assigning a
+ * constant likewise adds the difference between that constant and the value that was read. */
 #include "vtab/vtab_private.h"
 
 #include "base/row/index_terms.h"
@@ -20,6 +18,40 @@
 #include "base/row/row.h"
 #include "base/schema/schema.h"
 #include "base/type/type.h"
+
+/* Expiry. */
+
+int64_t vtabi_write_get_now_s(struct vtabi_write *w)
+{
+    if (w->now_s == 0)
+        w->now_s = node_now_s(w->table->link->node);
+    return w->now_s;
+}
+
+/* Returns the TTL to store with an expiry time, or 0 for none. An inherited time may have passed
+ * since the scan. It is still written, so that the value does not outlive its row. */
+static int32_t get_ttl(struct vtabi_write *w, int64_t expires_s)
+{
+    if (expires_s == VTABI_EXPIRY_NEVER)
+        return 0;
+    const int64_t left_s = expires_s - vtabi_write_get_now_s(w);
+    return left_s < 1 ? 1 : left_s > BASE_TTL_MAX ? BASE_TTL_MAX : (int32_t)left_s;
+}
+
+static void set_cell_expiry(struct vtabi_write *w, struct base_cell *cell, int64_t expires_s)
+{
+    cell->ttl = get_ttl(w, expires_s);
+    cell->local_s = cell->ttl ? expires_s : 0;
+    cell->flags = cell->ttl ? BASE_CELL_EXPIRING : 0;
+}
+
+static int fail_unknown_expiry(const struct vtabi_write *w)
+{
+    return base_err_set(w->err, BASE_E_INVALID,
+                        "CQL does not report when this row expires, because it has no value with a "
+                        "known TTL: also SET ringlet_ttl to its lifetime in seconds, or to 0 to "
+                        "keep it");
+}
 
 /* Collections. */
 
@@ -50,53 +82,59 @@ static int put_elements(const struct vtabi_write *w, struct base_row_builder *ro
     }
 }
 
-/* Replaces a collection with a serialized value by writing a tombstone and then the elements.
- * `prototype` supplies the column and timestamp. If it is EXPIRING it also supplies the TTL and
- * expiry time; otherwise its local_s is the current time. */
-static int put_collection(const struct vtabi_write *w, struct base_row_builder *row,
-                          const struct base_type *type, struct base_slice value,
-                          const struct base_cell *prototype)
+/* Writes the tombstone that precedes the elements of a collection that is replaced. */
+static int put_collection_deletion(struct vtabi_write *w, struct base_row_builder *row,
+                                   const struct base_column *column)
 {
-    bool expires = (prototype->flags & BASE_CELL_EXPIRING) != 0;
-    struct base_cell deletion = {.column = prototype->column,
-                                 .ts = prototype->ts - 1,
-                                 .flags = BASE_CELL_COMPLEX_DELETION,
-                                 .local_s = expires ? prototype->local_s - prototype->ttl
-                                                    : prototype->local_s};
-    struct base_cell cell = *prototype;
+    const struct base_cell deletion = {.column = column->id,
+                                       .ts = w->ts - 1,
+                                       .flags = BASE_CELL_COMPLEX_DELETION,
+                                       .local_s = vtabi_write_get_now_s(w)};
+    return base_row_put_cell(row, &deletion);
+}
+
+/* Replaces a collection with the serialized value of `whole`, which also supplies the timestamp and
+ * the expiry of the elements. */
+static int put_collection(struct vtabi_write *w, struct base_row_builder *row,
+                          const struct base_column *column, struct base_cell whole)
+{
     struct base_cell_splitter it = {0};
-    if (!expires)
-        cell.local_s = 0;
-    int rc = base_row_put_cell(row, &deletion);
+    int rc = put_collection_deletion(w, row, column);
     if (rc == BASE_OK)
-        rc = base_cell_splitter_begin(&it, type, value, w->err);
+        rc = base_cell_splitter_begin(&it, column->type, whole.value, w->err);
+    whole.value = (struct base_slice){0};
     if (rc == BASE_OK)
-        rc = put_elements(w, row, &it, &cell);
+        rc = put_elements(w, row, &it, &whole);
     base_cell_splitter_fini(&it);
     return rc;
 }
 
-/* Copies the live cells of a column from the encoded row `from`, keeping their expiry times and
- * giving them the timestamp `ts`. Returns CORRUPT, NOMEM or LIMIT. */
-static int copy_cells(struct base_row_builder *row, struct base_slice from,
-                      const struct base_column *column, int64_t ts, int64_t now_s)
+/* Copies the live cells of a column from w->old, with the write's timestamp. If the statement sets
+ * ttl, the cells take the row's new expiry time, except that static cells, which other rows share,
+ * never take an earlier one. Otherwise they keep theirs. Returns CORRUPT, NOMEM or LIMIT. */
+static int copy_cells(struct vtabi_write *w, struct base_row_builder *row,
+                      const struct base_column *column, bool *wrote)
 {
-    const struct base_cell deletion = {
-        .column = column->id, .ts = ts - 1, .flags = BASE_CELL_COMPLEX_DELETION, .local_s = now_s};
+    const struct base_live_row *old = &w->old->live;
+    const bool is_static = column->kind == BASE_COLUMN_STATIC;
     bool needs_deletion = base_type_is_multicell(column->type); /* as in an assignment */
     struct base_row head;
     struct base_cell cell;
     int rc = BASE_OK, n = 0;
-    if (!base_row_decode(from, &head))
+    if (!base_row_decode(is_static ? old->static_row : old->row, &head))
         return BASE_E_CORRUPT;
     struct base_cells it = base_cells_begin(&head);
     while (rc == BASE_OK && (n = base_cells_next(&it, &cell)) > 0 && cell.column <= column->id) {
         if (cell.column < column->id || cell.flags & (BASE_CELL_DEAD | BASE_CELL_COMPLEX_DELETION))
             continue;
         if (needs_deletion)
-            rc = base_row_put_cell(row, &deletion);
+            rc = put_collection_deletion(w, row, column);
         needs_deletion = false;
-        cell.ts = ts;
+        const bool lives_longer = !(cell.flags & BASE_CELL_EXPIRING) || cell.local_s > w->expires_s;
+        if (is_static && old->ckey.len ? !lives_longer : w->has_ttl || lives_longer)
+            set_cell_expiry(w, &cell, w->expires_s);
+        cell.ts = w->ts;
+        *wrote = true;
         if (rc == BASE_OK)
             rc = base_row_put_cell(row, &cell);
     }
@@ -105,39 +143,12 @@ static int copy_cells(struct base_row_builder *row, struct base_slice from,
 
 /* Counters. */
 
-#define COUNTER_VALUE_LEN 8
-
-size_t vtabi_counters_len(const struct vtabi_binding *binding)
-{
-    return base_table_has_counters(binding->table) ? (size_t)binding->cell_count * COUNTER_VALUE_LEN
-                                                   : 0;
-}
-
-int vtabi_counters_put(struct vtabi_row *row, const struct vtabi_table *table, struct base_buf *out,
-                       struct base_err *err)
-{
-    static const uint8_t zero[COUNTER_VALUE_LEN];
-    const struct vtabi_binding *binding = row->binding;
-    int rc = BASE_OK;
-    for (int i = 0; rc == BASE_OK && i < binding->cell_count; i++) {
-        struct base_slice value;
-        bool present;
-        rc =
-            vtabi_row_get_value(row, binding->columns[binding->cells[i] - table->first_user_column],
-                                &value, &present, err);
-        if (rc == BASE_OK)
-            rc = base_buf_put(out, value.len == COUNTER_VALUE_LEN ? value.data : zero,
-                              COUNTER_VALUE_LEN);
-    }
-    return rc;
-}
-
 /* Returns the value that the statement read from a counter: 0 for NULL, and in an INSERT. */
 static uint64_t get_old_counter_value(const struct vtabi_write *w, int column)
 {
-    for (int i = 0; i < w->binding->cell_count && w->counters.len; i++)
+    for (int i = 0; i < w->binding->cell_count && w->state.len; i++)
         if (w->binding->cells[i] == column)
-            return base_get_be64(w->counters.data + (size_t)i * COUNTER_VALUE_LEN);
+            return base_get_be64(w->state.data + (size_t)i * sizeof(int64_t));
     return 0;
 }
 
@@ -240,54 +251,30 @@ int vtabi_wrap_write_error(const struct vtabi_write *w, int column, int rc)
                          BASE_SLICE_ARG(vtabi_column_name(w->table, column)));
 }
 
-/* Returns the write's current time in seconds. Only tombstones and TTLs need it, so the clock is
- * read on demand. */
-static int64_t get_now_s(struct vtabi_write *w)
-{
-    if (w->now_s == 0)
-        w->now_s = node_now_s(w->table->link->node);
-    return w->now_s;
-}
-
-/* Returns the time at which the write's cells expire, in seconds, capped at BASE_EXPIRES_MAX. */
-static int64_t expires_s(struct vtabi_write *w)
-{
-    int64_t at = get_now_s(w) + w->ttl;
-    return at < BASE_EXPIRES_MAX ? at : BASE_EXPIRES_MAX;
-}
-
 /* Writes a tombstone for the column. */
 static int put_null(struct vtabi_write *w, struct base_row_builder *row,
                     const struct base_column *c)
 {
     struct base_cell cell = {
-        .column = c->id, .ts = w->ts, .local_s = get_now_s(w), .flags = BASE_CELL_DEAD};
+        .column = c->id, .ts = w->ts, .local_s = vtabi_write_get_now_s(w), .flags = BASE_CELL_DEAD};
     if (base_type_is_multicell(c->type))
         cell.flags = BASE_CELL_COMPLEX_DELETION;
     return base_row_put_cell(row, &cell);
 }
 
-/* Writes a non-NULL value with the write's timestamp and TTL. */
+/* Writes a non-NULL value with the write's timestamp and expiry time. */
 static int put_value(struct vtabi_write *w, struct base_row_builder *row,
                      const struct base_column *c, struct base_slice value)
 {
-    if (base_type_is_multicell(c->type)) {
-        struct base_cell prototype = {.column = c->id,
-                                      .ts = w->ts,
-                                      .ttl = w->ttl,
-                                      .local_s = w->ttl ? expires_s(w) : get_now_s(w),
-                                      .flags = w->ttl ? BASE_CELL_EXPIRING : 0};
-        return put_collection(w, row, c->type, value, &prototype);
-    }
-    if (w->ttl == 0)
+    const int64_t expires_s = c->kind == BASE_COLUMN_STATIC ? w->static_expires_s : w->expires_s;
+    const bool is_multicell = base_type_is_multicell(c->type);
+    if (expires_s == VTABI_EXPIRY_NEVER && !is_multicell)
         return base_row_put_value(row, c->id, value);
-    struct base_cell cell = {.column = c->id,
-                             .ts = w->ts,
-                             .ttl = w->ttl,
-                             .local_s = expires_s(w),
-                             .flags = BASE_CELL_EXPIRING,
-                             .value = value};
-    return base_row_put_cell(row, &cell);
+    if (expires_s == VTABI_EXPIRY_UNKNOWN)
+        return fail_unknown_expiry(w);
+    struct base_cell cell = {.column = c->id, .ts = w->ts, .value = value};
+    set_cell_expiry(w, &cell, expires_s);
+    return is_multicell ? put_collection(w, row, c, cell) : base_row_put_cell(row, &cell);
 }
 
 /* Writes the increment that changes a counter from the value that the statement read to `count`. */
@@ -314,26 +301,8 @@ static int put_counter(struct vtabi_write *w, struct base_row_builder *row, int 
     return rc == BASE_OK ? base_row_put_cell(row, &cell) : rc;
 }
 
-/* Writes a tombstone for a counter that the statement sets to NULL. */
-static int delete_counter(struct vtabi_write *w, struct base_row_builder *row, int column)
-{
-    /* Record that the counter has dropped to zero, so that a later row of the statement computes
-     * its increment of a static counter from there. */
-    uint64_t increment = 0 - get_old_counter_value(w, column);
-    int rc = deduct_earlier_increments(w, column, &increment);
-    return rc == BASE_OK ? put_null(w, row, vtabi_write_get_column(w, column)) : rc;
-}
-
-/* Returns true if the write must remove the values of the row that it replaces column by column.
- * A row tombstone would also erase the columns that were added after the connection declared the
- * table, which even `REPLACE ... SELECT *` cannot supply. */
-static bool replaces_by_column(const struct vtabi_write *w)
-{
-    return w->insert && w->conflict == SQLITE_REPLACE && w->binding->has_undeclared;
-}
-
-/* Writes one column if the statement assigns it. INSERT normally skips a NULL. Sets *wrote if it
- * wrote something. */
+/* Writes one column if the statement assigns it. INSERT skips a NULL. Sets *wrote if it wrote
+ * something. */
 static int put_column(struct vtabi_write *w, struct base_row_builder *row, int column, bool *wrote)
 {
     const struct base_column *c = vtabi_write_get_column(w, column);
@@ -355,8 +324,7 @@ static int put_column(struct vtabi_write *w, struct base_row_builder *row, int c
     }
     base_buf_reset(&w->w->value);
     vtabi_get_new_value(w, column, &sql);
-    if (sql.kind == BASE_SQL_NULL && w->insert &&
-        !(replaces_by_column(w) && c->kind == BASE_COLUMN_REGULAR))
+    if (sql.kind == BASE_SQL_NULL && w->insert)
         return BASE_OK;
     if (sql.kind != BASE_SQL_NULL) {
         int rc = base_value_from_sql(c->type, &sql, &w->w->value, w->err);
@@ -366,9 +334,13 @@ static int put_column(struct vtabi_write *w, struct base_row_builder *row, int c
     }
     if (is_counter && sql.kind != BASE_SQL_NULL)
         return put_counter(w, row, column, base_get_be64(value.data), wrote);
-    *wrote = true;
     if (is_counter)
-        return delete_counter(w, row, column);
+        return vtabi_wrap_write_error(
+            w, column,
+            base_err_set(w->err, BASE_E_INVALID,
+                         "cannot set a counter to NULL, because it would ignore later increments: "
+                         "set it to 0, or add to coalesce(counter, 0)"));
+    *wrote = true;
     int rc = sql.kind == BASE_SQL_NULL ? put_null(w, row, c) : put_value(w, row, c, value);
     return rc == BASE_OK ? rc : vtabi_wrap_write_error(w, column, rc);
 }
@@ -384,71 +356,37 @@ static int put_columns(struct vtabi_write *w, struct base_row_builder *row,
     return rc;
 }
 
-/* Writes the regular columns of a row that moves, that is, whose primary key the UPDATE changes.
- * Those that the statement does not assign are copied, even if they were added after the virtual
- * table was declared. */
-static int put_moved_columns(struct vtabi_write *w, struct base_row_builder *row, bool *wrote)
+/* Writes all columns of one kind. Those that the statement does not assign are copied from w->old,
+ * even if they were added after the virtual table was declared. */
+static int put_all_columns(struct vtabi_write *w, struct base_row_builder *row,
+                           enum base_column_kind kind, bool *wrote)
 {
     int rc = BASE_OK;
     for (uint32_t id = 0; rc == BASE_OK && id < w->binding->id_count; id++) {
         const struct base_column *c = base_table_column_by_id(w->schema, id);
         const int column = w->binding->declared_by_id[id];
-        if (!c || c->kind != BASE_COLUMN_REGULAR)
+        if (!c || c->kind != kind)
             continue;
-        rc = column >= 0 && vtabi_is_assigned(w, column)
-                 ? put_column(w, row, column, wrote)
-                 : copy_cells(row, w->old->live.row, c, w->ts, get_now_s(w));
+        rc = column >= 0 && vtabi_is_assigned(w, column) ? put_column(w, row, column, wrote)
+                                                         : copy_cells(w, row, c, wrote);
     }
     return rc;
 }
 
-/* Returns true if the backend did not report the row marker (the liveness of the primary key, with
- * its TTL) of the row being moved. Rows that come from Apache Cassandra lack it, because a CQL
- * query cannot select it. */
-static bool has_unknown_marker(const struct vtabi_write *w)
-{
-    struct base_row head;
-    return base_row_decode(w->old->live.row, &head) &&
-           base_row_liveness_ts(&head) == BASE_TS_UNKNOWN;
-}
-
-/* Returns INVALID if a row whose primary key changes cannot be given the right lifetime. If the old
- * row marker's expiry is unknown, the new marker never expires. That is right if some cell is
- * permanent too, but could otherwise keep a row that should have expired. */
-int vtabi_check_moved_lifetime(const struct vtabi_write *w)
-{
-    struct base_row head;
-    struct base_cell cell;
-    int n;
-    if (w->has_ttl || !has_unknown_marker(w))
-        return BASE_OK;
-    if (!base_row_decode(base_buf_view(&w->w->row), &head))
-        return BASE_E_CORRUPT;
-    struct base_cells it = base_cells_begin(&head);
-    while ((n = base_cells_next(&it, &cell)) > 0)
-        if (!(cell.flags & (BASE_CELL_DEAD | BASE_CELL_COMPLEX_DELETION | BASE_CELL_EXPIRING)))
-            return BASE_OK; /* this value keeps the row alive, whatever its marker was */
-    if (n < 0)
-        return BASE_E_CORRUPT;
-    return base_err_set(w->err, BASE_E_INVALID,
-                        "%s: cannot change the key of a row that has no permanent value, because "
-                        "CQL does not report when the row itself expires: also SET ringlet_ttl to "
-                        "its lifetime in seconds, or to 0 to keep it",
-                        w->table->name);
-}
-
-/* Writes the row marker. That of a moved row expires when the old one would have, or never if that
- * is unknown, unless the statement assigns a TTL. */
 static int put_row_marker(struct vtabi_write *w, struct base_row_builder *row)
 {
-    int64_t ttl_s = w->ttl ? w->ttl : -1, writetime_us;
-    if (!w->insert && !w->has_ttl &&
-        !vtabi_row_get_ttl_writetime(w->old, get_now_s(w), &ttl_s, &writetime_us))
-        return BASE_E_CORRUPT;
-    if (ttl_s < 0 || (!w->insert && !w->has_ttl && has_unknown_marker(w)))
-        return base_row_put_liveness(row, 0, 0);
-    const int32_t ttl = ttl_s < 1 ? 1 : ttl_s > BASE_TTL_MAX ? BASE_TTL_MAX : (int32_t)ttl_s;
-    return base_row_put_liveness(row, ttl, get_now_s(w) + ttl_s); /* the builder caps the time */
+    if (w->expires_s == VTABI_EXPIRY_UNKNOWN)
+        return base_err_wrap(w->err, fail_unknown_expiry(w), "%s", w->table->name);
+    return base_row_put_liveness(row, get_ttl(w, w->expires_s), w->expires_s);
+}
+
+/* Returns true if the UPDATE sets ttl and may thereby change the expiry of unassigned static
+ * values. Permanent ones can change only if the partition has no rows. */
+static bool renews_static_row(const struct vtabi_write *w)
+{
+    const struct base_live_row *old = w->old && w->has_ttl ? &w->old->live : NULL;
+    return old && old->static_row.len &&
+           (!old->ckey.len || old->static_row.data[0] & BASE_ROW_MORTAL);
 }
 
 int vtabi_build_static_row(struct vtabi_write *w, bool *wrote)
@@ -460,7 +398,8 @@ int vtabi_build_static_row(struct vtabi_write *w, bool *wrote)
         return BASE_OK;
     int rc = base_row_begin(&row, &w->w->static_row, w->ts);
     if (rc == BASE_OK)
-        rc = put_columns(w, &row, BASE_COLUMN_STATIC, wrote);
+        rc = renews_static_row(w) ? put_all_columns(w, &row, BASE_COLUMN_STATIC, wrote)
+                                  : put_columns(w, &row, BASE_COLUMN_STATIC, wrote);
     if (rc == BASE_OK)
         base_row_end(&row);
     if (rc == BASE_OK)
@@ -470,21 +409,23 @@ int vtabi_build_static_row(struct vtabi_write *w, bool *wrote)
     return rc;
 }
 
-int vtabi_build_row(struct vtabi_write *w, bool marker, bool *wrote)
+int vtabi_build_row(struct vtabi_write *w, enum vtabi_extent extent, bool *wrote)
 {
+    const bool is_whole = extent != VTABI_ASSIGNED_COLUMNS;
     struct base_row_builder row;
-    *wrote = marker;
+    *wrote = is_whole;
     base_buf_reset(&w->w->row);
     int rc = base_row_begin(&row, &w->w->row, w->ts);
-    if (rc == BASE_OK && marker && !base_table_has_counters(w->schema))
+    if (rc == BASE_OK && is_whole && !base_table_has_counters(w->schema))
         rc = put_row_marker(w, &row);
-    if (rc == BASE_OK && marker && w->conflict == SQLITE_REPLACE && !replaces_by_column(w))
-        rc = base_row_put_deletion(&row, (struct base_deletion){w->ts - 1, get_now_s(w)});
+    if (rc == BASE_OK && extent == VTABI_REPLACING_ROW)
+        rc = base_row_put_deletion(&row,
+                                   (struct base_deletion){w->ts - 1, vtabi_write_get_now_s(w)});
     if (rc == BASE_OK && w->w->originals.len)
         rc = base_row_put_originals(&row, base_buf_view(&w->w->originals));
     if (rc == BASE_OK)
-        rc = marker && !w->insert ? put_moved_columns(w, &row, wrote)
-                                  : put_columns(w, &row, BASE_COLUMN_REGULAR, wrote);
+        rc = is_whole && w->old ? put_all_columns(w, &row, BASE_COLUMN_REGULAR, wrote)
+                                : put_columns(w, &row, BASE_COLUMN_REGULAR, wrote);
     if (rc == BASE_OK)
         base_row_end(&row);
     if (rc == BASE_OK)
@@ -501,7 +442,7 @@ int vtabi_build_row_deletion(struct vtabi_write *w)
     base_buf_reset(&w->w->static_row);
     int rc = base_row_begin(&row, &w->w->row, w->ts);
     if (rc == BASE_OK)
-        rc = base_row_put_deletion(&row, (struct base_deletion){w->ts, get_now_s(w)});
+        rc = base_row_put_deletion(&row, (struct base_deletion){w->ts, vtabi_write_get_now_s(w)});
     if (rc == BASE_OK)
         base_row_end(&row);
     return rc;

@@ -70,6 +70,7 @@ struct cursor {
     uint64_t visited_rows_max;  /* the scan fails beyond this; UINT64_MAX if there is no bound */
     const char *idx_str;        /* the plan's description, which the statement owns */
     struct base_buf resume_key; /* if not empty, skip rows up to and including this key */
+    struct base_buf image;      /* storage for result_row_image() */
     int64_t now_s;              /* 0 until the clock is first read */
     bool eof;
     bool accepts_batches;  /* batches provide all that the statement reads */
@@ -97,6 +98,7 @@ int vtabi_cursor_open(sqlite3_vtab *vtab, sqlite3_vtab_cursor **out)
         memset(c, 0, sizeof *c);
         vtabi_request_init(&c->request);
         base_buf_init(&c->resume_key, VTABI_BUF_MAX);
+        base_buf_init(&c->image, VTABI_BUF_MAX);
     }
     const struct cursor *other = table->host->cursors;
     while (other && get_table(other) != table)
@@ -180,6 +182,7 @@ void vtabi_cursor_free(struct cursor *c)
     cursor_unbind(c);
     vtabi_request_fini(&c->request);
     base_buf_fini(&c->resume_key);
+    base_buf_fini(&c->image);
     sqlite3_free(c->reads);
     sqlite3_free(c);
 }
@@ -761,11 +764,11 @@ static int advance(struct cursor *c, struct base_err *err)
 
 /* Restricts the read to the columns that the statement uses. All columns are read if the
  * statement needs a row's TTL or write time, which are computed from all cells, or if the table has
- * counters, whose values are part of ringlet_key. */
+ * counters. */
 static void choose_columns(struct cursor *c)
 {
     uint64_t used = c->request.notes.columns_used;
-    if (c->plan.times || used == UINT64_MAX || vtabi_counters_len(c->binding))
+    if (c->plan.times || used == UINT64_MAX || base_table_has_counters(c->binding->table))
         return;
     if (used != c->row.projection.columns_used)
         vtabi_row_set_projection(&c->row, get_table(c), used);
@@ -874,12 +877,17 @@ int vtabi_cursor_rowid(sqlite3_vtab_cursor *cursor, sqlite3_int64 *rowid)
 static int get_ttl_or_writetime(struct cursor *c, bool want_ttl, struct base_sql_value *out,
                                 struct base_err *err)
 {
-    int64_t ttl_s, writetime_us;
+    const struct base_live_row *live = &c->row.live;
+    int64_t expires_s, writetime_us;
     if (c->now_s == 0)
         c->now_s = node_now_s(c->link->node);
-    if (!vtabi_row_get_ttl_writetime(&c->row, c->now_s, &ttl_s, &writetime_us))
+    if (!vtabi_get_row_times(live->ckey.len ? live->row : live->static_row, &expires_s,
+                             &writetime_us))
         return base_err_set(err, BASE_E_CORRUPT, "%s: corrupt row", get_table(c)->name);
-    const bool is_known = want_ttl ? ttl_s >= 0 : writetime_us > BASE_TS_UNKNOWN;
+    /* A visible row has at least one second left. Assigning 0 would make it permanent. */
+    const int64_t ttl_s = expires_s > c->now_s ? expires_s - c->now_s : 1;
+    const bool is_known =
+        writetime_us > BASE_TS_UNKNOWN && !(want_ttl && expires_s == VTABI_EXPIRY_NEVER);
     *out = (struct base_sql_value){.kind = is_known ? BASE_SQL_INTEGER : BASE_SQL_NULL,
                                    .integer = want_ttl ? ttl_s : writetime_us};
     return BASE_OK;
@@ -912,29 +920,31 @@ static int get_value(struct cursor *c, int column, struct base_sql_value *out, s
     }
 }
 
-/* Sets SQLite's result to the row image: a digest of each value that SQLite has fetched from this
- * row. In UPDATE ... FROM, older versions of SQLite pass every column to xUpdate as if SET had
- * assigned it, and xUpdate uses the image to recognize the unchanged ones
+/* Sets SQLite's result to the row's state, which reaches xUpdate even though SET does not name this
+ * column. In UPDATE ... FROM, older versions of SQLite pass every column to xUpdate as if SET had
+ * assigned it. The state is then followed by the row image, a digest of each value that SQLite has
+ * fetched from this row, by which xUpdate recognizes the unchanged ones
  * (vtab/sqlite/update_from.h). SQLite fetches this column after all the columns that it
  * describes. */
 static int result_row_image(struct cursor *c, sqlite3_context *context, struct base_err *err)
 {
-    if (!get_table(c)->joined)
+    const struct vtabi_table *table = get_table(c);
+    if (!table->joined)
         return BASE_OK; /* no UPDATE is running, and a host that lists hidden columns shows NULL */
-    const int count = get_table(c)->row_image_column;
-    const size_t size = (size_t)count * VTABI_IMAGE_ENTRY_LEN;
-    uint8_t *image = sqlite3_malloc64(size);
-    int rc = BASE_OK;
-    if (!image)
-        return base_err_no_memory(err, NULL);
-    memset(image, 0, size);
+    struct base_buf *image = &c->image;
+    const int count = sqlite3_vtab_nochange(context) ? 0 : table->row_image_column;
+    base_buf_reset(image);
+    int rc = vtabi_row_put_state(&c->row, table, image, err);
     for (int column = 0; rc == BASE_OK && column < count; column++) {
+        uint8_t entry[VTABI_IMAGE_ENTRY_LEN] = {0};
         struct base_sql_value value;
         if (c->fetched_row_numbers[column] == c->row.number &&
             (rc = get_value(c, column, &value, err)) == BASE_OK)
-            vtabi_image_put_entry(&value, image + (size_t)column * VTABI_IMAGE_ENTRY_LEN);
+            vtabi_image_put_entry(&value, entry);
+        if (rc == BASE_OK)
+            rc = base_buf_put(image, entry, sizeof entry);
     }
-    sqlite3_result_blob64(context, image, size, sqlite3_free);
+    sqlite3_result_blob64(context, image->data, image->len, SQLITE_TRANSIENT);
     return rc;
 }
 
@@ -948,7 +958,7 @@ __attribute__((noinline)) static int result_column_slow(struct cursor *c, sqlite
     base_err_clear(&err);
     int rc;
     if (column == table->row_key_column || column == table->hex_key_column)
-        rc = vtabi_row_result_key(&c->row, table, context, column == table->hex_key_column, &err);
+        rc = vtabi_row_result_key(&c->row, context, column == table->hex_key_column, &err);
     else if (column == table->row_image_column)
         rc = result_row_image(c, context, &err);
     else if ((rc = get_value(c, column, &value, &err)) == BASE_OK)
@@ -987,7 +997,7 @@ __attribute__((noinline)) static int result_column(struct cursor *c, sqlite3_con
     const int index = column - table->first_user_column;
     const bool is_hidden = index < 0 || index >= table->column_count;
     if (table->joined) {
-        if (sqlite3_vtab_nochange(context))
+        if (sqlite3_vtab_nochange(context) && column != table->row_image_column)
             return SQLITE_OK; /* UPDATE will not write it */
         c->fetched_row_numbers[column] = c->row.number;
         if (!is_hidden && !c->binding->columns[index])

@@ -88,10 +88,6 @@ static int add_row_key(struct vtabi_request *request, bool is_hex, sqlite3_value
         key = base_slice(sqlite3_value_blob(in), (size_t)sqlite3_value_bytes(in));
     }
     size_t pkey_len = key.len ? base_pkey_len(key) : 0;
-    size_t counters = vtabi_counters_len(request->table->binding);
-    if (key.len < pkey_len + counters)
-        return BASE_OK;
-    key.len -= counters;
     if (pkey_len == 0 || (pkey_len < key.len && key.data[key.len - 1] != BASE_KEY_AT))
         return BASE_OK;
     size_t at = request->keys.len;

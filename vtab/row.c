@@ -535,23 +535,19 @@ int vtabi_row_check_past_key(struct vtabi_row *row, struct base_slice key, bool 
     return rc;
 }
 
-int vtabi_row_result_key(struct vtabi_row *row, const struct vtabi_table *table,
-                         sqlite3_context *context, bool as_hex, struct base_err *err)
+int vtabi_row_result_key(struct vtabi_row *row, sqlite3_context *context, bool as_hex,
+                         struct base_err *err)
 {
     struct base_live_row *live = &row->live;
-    const bool has_counters = vtabi_counters_len(row->binding) != 0;
     struct base_slice key;
-    if (!has_counters && live->ckey.len && live->pkey.data + live->pkey.len == live->ckey.data) {
+    if (live->ckey.len && live->pkey.data + live->pkey.len == live->ckey.data) {
         key = base_slice(live->pkey.data, live->pkey.len + live->ckey.len); /* already contiguous */
     } else {
-        struct base_buf *scratch = &row->scratch;
-        base_buf_reset(scratch);
-        int rc = vtabi_row_put_key(row, scratch, err);
-        if (rc == BASE_OK && has_counters)
-            rc = vtabi_counters_put(row, table, scratch, err);
+        base_buf_reset(&row->scratch);
+        const int rc = vtabi_row_put_key(row, &row->scratch, err);
         if (rc != BASE_OK)
             return rc;
-        key = base_buf_view(scratch);
+        key = base_buf_view(&row->scratch);
     }
     if (as_hex)
         vtabi_set_hex_result(context, key);
@@ -560,39 +556,62 @@ int vtabi_row_result_key(struct vtabi_row *row, const struct vtabi_table *table,
     return BASE_OK;
 }
 
-/* The TTL is that of the row marker. A row that only UPDATE created has no marker, and uses the TTL
- * of its longest-lived cell. The write time is the latest among the marker and the live cells. */
-bool vtabi_row_get_ttl_writetime(struct vtabi_row *row, int64_t now_s, int64_t *ttl_s,
-                                 int64_t *writetime_us)
+bool vtabi_get_row_times(struct base_slice encoded, int64_t *expires_s, int64_t *writetime_us)
 {
-    struct base_slice encoded = row->live.ckey.len ? row->live.row : row->live.static_row;
     struct base_row head;
     struct base_cell cell;
-    bool has_expiry = true;
-    int64_t expires_s = 0;
-    int n = 0;
-    *ttl_s = -1;
-    *writetime_us = BASE_TS_NONE;
+    int n;
+    *expires_s = VTABI_EXPIRY_UNKNOWN;
+    *writetime_us = BASE_TS_UNKNOWN;
     if (encoded.len == 0 || !base_row_decode(encoded, &head))
         return encoded.len == 0;
-    *writetime_us = base_row_liveness_ts(&head);
-    bool marker = *writetime_us > BASE_TS_UNKNOWN;
-    if (marker) {
-        has_expiry = (head.flags & BASE_ROW_LIVENESS_TTL) != 0;
-        expires_s = head.expires_s;
+    if (base_row_liveness_ts(&head) > BASE_TS_UNKNOWN) {
+        *expires_s = head.flags & BASE_ROW_LIVENESS_TTL ? head.expires_s : VTABI_EXPIRY_NEVER;
+        *writetime_us = head.row_ts;
+        if (head.flags == BASE_ROW_LIVENESS)
+            return true; /* no cell expires or has another timestamp */
     }
     struct base_cells it = base_cells_begin(&head);
     while ((n = base_cells_next(&it, &cell)) > 0) {
-        if (cell.flags & (BASE_CELL_DEAD | BASE_CELL_COMPLEX_DELETION))
+        if (cell.flags & (BASE_CELL_DEAD | BASE_CELL_COMPLEX_DELETION) ||
+            cell.ts == BASE_TS_UNKNOWN)
             continue;
-        if (cell.ts > *writetime_us)
-            *writetime_us = cell.ts;
-        if (marker)
-            continue;
-        has_expiry = has_expiry && (cell.flags & BASE_CELL_EXPIRING);
-        expires_s = cell.local_s > expires_s ? cell.local_s : expires_s;
+        const int64_t until_s = cell.flags & BASE_CELL_EXPIRING ? cell.local_s : VTABI_EXPIRY_NEVER;
+        *expires_s = until_s > *expires_s ? until_s : *expires_s;
+        *writetime_us = cell.ts > *writetime_us ? cell.ts : *writetime_us;
     }
-    if (has_expiry && expires_s)
-        *ttl_s = expires_s > now_s ? expires_s - now_s : 0;
     return n == 0;
+}
+
+static int put_counter_values(struct vtabi_row *row, const struct vtabi_table *table,
+                              struct base_buf *out, struct base_err *err)
+{
+    static const uint8_t zero[sizeof(int64_t)];
+    const struct vtabi_binding *binding = row->binding;
+    int rc = BASE_OK;
+    for (int i = 0; rc == BASE_OK && i < binding->cell_count; i++) {
+        struct base_slice value;
+        bool present;
+        rc =
+            vtabi_row_get_value(row, binding->columns[binding->cells[i] - table->first_user_column],
+                                &value, &present, err);
+        if (rc == BASE_OK)
+            rc = base_buf_put(out, value.len == sizeof zero ? value.data : zero, sizeof zero);
+    }
+    return rc;
+}
+
+int vtabi_row_put_state(struct vtabi_row *row, const struct vtabi_table *table,
+                        struct base_buf *out, struct base_err *err)
+{
+    uint8_t state[2 * sizeof(int64_t)];
+    int64_t expires_s, static_expires_s, writetime_us;
+    if (base_table_has_counters(row->binding->table))
+        return put_counter_values(row, table, out, err);
+    if (!vtabi_get_row_times(row->live.row, &expires_s, &writetime_us) ||
+        !vtabi_get_row_times(row->live.static_row, &static_expires_s, &writetime_us))
+        return fail_corrupt(row, "row", err);
+    base_put_be64(state, (uint64_t)expires_s);
+    base_put_be64(state + sizeof(int64_t), (uint64_t)static_expires_s);
+    return base_buf_put(out, state, sizeof state);
 }

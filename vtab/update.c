@@ -7,8 +7,9 @@
  * 1. Everything is converted and built before anything is written, so a row that fails has no
  *    effect. This is necessary because SQLite opens no savepoint around single-row statements.
  * 2. INSERT writes the row marker and the non-NULL values. UPDATE writes only the cells that SET
- *    names. An UPDATE of the key deletes the old row and writes a new one, in which the other cells
- *    keep their values and expiry times.
+ *    names, with the expiry time of the row that the scan found. An UPDATE that sets ttl reads the
+ *    row again and writes all of it. So does an UPDATE of the key, which also deletes the old row
+ *    (docs/decisions/0082).
  * 3. UPDATE ... FROM is recognized by the new key argument, which a plain UPDATE leaves unchanged.
  *    It needs the help of vtab/sqlite/update_from.h, and a savepoint of our own, because SQLite
  *    opens none for it. If SQLite knows a user column as the primary key, a plain UPDATE of that
@@ -58,56 +59,7 @@ static int check_not_null(struct vtabi_write *w)
     return BASE_OK;
 }
 
-/* Hidden columns. */
-
-/* Returns true if the statement assigns the hidden column under its long (`name` is 0) or short
- * name. In UPDATE ... FROM, a column counts as assigned only if its value differs from the one read
- * (`w->image`). `SET ttl = ttl` would be missed, although it determines the lifetime of the other
- * assigned columns. For ttl and writetime, the statement's text is therefore searched too. */
-static bool assigns_hidden(const struct vtabi_write *w, enum vtabi_hidden_column kind, int name)
-{
-    return vtabi_is_assigned(w, w->table->hidden[kind][name]) ||
-           (w->image.len && (kind == VTABI_TTL || kind == VTABI_WRITETIME) &&
-            vtabi_is_in_set_list(w->table->host->db, w->table->name,
-                                 vtabi_hidden_names[kind][name]));
-}
-
-/* Calls `set` for each name of the hidden column to which the statement assigns a non-NULL value.
- * If both names are assigned, the last one wins. */
-static inline int apply_hidden_column(struct vtabi_write *w, enum vtabi_hidden_column kind,
-                                      int (*set)(struct vtabi_write *w, sqlite3_value *value))
-{
-    int rc = BASE_OK;
-    for (int i = 0; rc == BASE_OK && w->argv && i < VTABI_HIDDEN_NAMES; i++) {
-        int column = w->table->hidden[kind][i];
-        sqlite3_value *value = column < 0 ? NULL : w->argv[column];
-        if (value && sqlite3_value_type(value) != SQLITE_NULL && assigns_hidden(w, kind, i))
-            rc = set(w, value);
-    }
-    return rc;
-}
-
-static int set_ttl(struct vtabi_write *w, sqlite3_value *value)
-{
-    int64_t ttl = sqlite3_value_int64(value);
-    if (sqlite3_value_type(value) != SQLITE_INTEGER || ttl < 0 || ttl > BASE_TTL_MAX)
-        return base_err_set(w->err, BASE_E_INVALID, "%s.ttl: must be between 0 and %d seconds",
-                            w->table->name, BASE_TTL_MAX);
-    w->has_ttl = true;
-    w->ttl = (int32_t)ttl;
-    return BASE_OK;
-}
-
-static int set_writetime(struct vtabi_write *w, sqlite3_value *value)
-{
-    int64_t ts = sqlite3_value_int64(value);
-    if (sqlite3_value_type(value) != SQLITE_INTEGER || ts == BASE_TS_NONE)
-        return base_err_set(w->err, BASE_E_INVALID, "%s.writetime: must be microseconds since 1970",
-                            w->table->name);
-    w->has_writetime = true;
-    w->ts = ts;
-    return node_timestamp_check(w->table->link->node, w->binding->table, ts, w->err);
-}
+/* Consistency levels. */
 
 static bool is_serial(int consistency)
 {
@@ -142,7 +94,10 @@ static int set_consistency(struct vtabi_write *w)
     int scan = w->insert ? -1 : w->table->scan_consistency;
     w->consistency = scan >= 0 ? scan : w->table->host->consistency;
     w->local_serial = w->table->host->serial_consistency == BASE_CL_LOCAL_SERIAL;
-    int rc = apply_hidden_column(w, VTABI_CONSISTENCY, set_explicit_consistency);
+    sqlite3_value *value = vtabi_get_hidden_value(w, VTABI_CONSISTENCY);
+    const int rc = value && sqlite3_value_type(value) != SQLITE_NULL
+                       ? set_explicit_consistency(w, value)
+                       : BASE_OK;
     /* A serial level chooses the Paxos quorum, and the row is committed to the same quorum. */
     if (is_serial(w->consistency) && is_conditional_insert(w)) {
         w->local_serial = w->consistency == BASE_CL_LOCAL_SERIAL;
@@ -151,35 +106,20 @@ static int set_consistency(struct vtabi_write *w)
     return rc;
 }
 
-/* Sets the write's timestamp, TTL and consistency level from their defaults and the hidden
- * columns. */
-static int set_write_options(struct vtabi_write *w)
-{
-    w->ts = node_timestamp(w->table->link->node);
-    w->ttl = w->schema->options.default_time_to_live_s;
-    int rc = set_consistency(w);
-    if (rc == BASE_OK)
-        rc = apply_hidden_column(w, VTABI_WRITETIME, set_writetime);
-    if (rc == BASE_OK)
-        rc = apply_hidden_column(w, VTABI_TTL, set_ttl);
-    if (rc == BASE_OK && (w->has_writetime || w->ttl) && base_table_has_counters(w->schema))
-        rc = base_err_set(w->err, BASE_E_INVALID,
-                          "%s: cannot set ttl or writetime on a counter table", w->table->name);
-    return rc;
-}
-
 /* Reading the existing row. */
 
 /* Reads the live row with this key, or the partition's static row if `ckey` is empty, and sets
- * *found. The caller must call close_probe_read() when it has finished with the row. */
+ * *found. Expiry is evaluated at `now_s`, or at the current time if that is 0. The caller must call
+ * close_probe_read() when it has finished with the row. */
 static int probe(struct vtabi_write *w, struct base_slice pkey, struct base_slice ckey,
-                 struct base_live_row *live, bool *found)
+                 int64_t now_s, struct base_live_row *live, bool *found)
 {
     struct vtabi_link *link = w->table->link;
     struct base_read *cmd = &link->probe_cmd; /* the command and range must outlive this call */
     link->probe_range = (struct base_range){ckey, ckey};
     *cmd = BASE_READ_INIT;
     cmd->times = true; /* if the row moves, its cells keep their expiry times */
+    cmd->now_s = now_s;
     cmd->table_id = w->schema->id;
     cmd->epoch = w->binding->schema->epoch;
     cmd->pkey = pkey;
@@ -350,7 +290,7 @@ static int check_absent(struct vtabi_write *w, struct base_slice pkey, struct ba
 {
     struct base_live_row live;
     bool found = false;
-    int rc = probe(w, pkey, ckey, &live, &found);
+    int rc = probe(w, pkey, ckey, 0, &live, &found);
     close_probe_read(w);
     return rc == BASE_OK && found ? fail_unique_constraint(w) : rc;
 }
@@ -400,6 +340,37 @@ static int check_no_dropped_column_assigned(const struct vtabi_write *w)
     return BASE_OK;
 }
 
+/* Returns INVALID if INSERT OR REPLACE would erase the value of a column that was added after the
+ * connection declared the table. Even `REPLACE ... SELECT *` cannot supply such a value. */
+static int check_replaceable(struct vtabi_write *w)
+{
+    struct base_live_row live;
+    struct base_row head;
+    struct base_cell cell;
+    bool found;
+    int rc = probe(w, base_buf_view(&w->w->pkey), base_buf_view(&w->w->ckey), 0, &live, &found);
+    if (found && base_row_decode(live.row, &head))
+        for (struct base_cells it = base_cells_begin(&head);
+             rc == BASE_OK && base_cells_next(&it, &cell) > 0;) {
+            const struct base_column *c = base_table_column_by_id(w->schema, cell.column);
+            if (c && w->binding->declared_by_id[c->id] < 0 &&
+                !(cell.flags & (BASE_CELL_DEAD | BASE_CELL_COMPLEX_DELETION)))
+                rc = base_err_set(w->err, BASE_E_INVALID,
+                                  "%s: INSERT OR REPLACE would erase the column %.*s, which was "
+                                  "added after this connection opened the table; open the database "
+                                  "again",
+                                  w->table->name, BASE_SLICE_ARG(c->name));
+        }
+    close_probe_read(w);
+    return rc;
+}
+
+/* Returns the extent of a row that an INSERT writes, or an UPDATE under a new key. */
+static enum vtabi_extent get_new_row_extent(const struct vtabi_write *w)
+{
+    return w->conflict == SQLITE_REPLACE ? VTABI_REPLACING_ROW : VTABI_WHOLE_ROW;
+}
+
 static int insert(struct vtabi_write *w)
 {
     struct vtabi_writer *b = w->w;
@@ -418,7 +389,9 @@ static int insert(struct vtabi_write *w)
     if (rc == BASE_OK)
         rc = check_not_null(w);
     if (rc == BASE_OK)
-        rc = set_write_options(w);
+        rc = set_consistency(w);
+    if (rc == BASE_OK)
+        rc = vtabi_set_write_times(w);
     if (rc == BASE_OK)
         rc = build_pkey(w);
     base_buf_reset(&b->ckey);
@@ -429,7 +402,9 @@ static int insert(struct vtabi_write *w)
     if (rc == BASE_OK)
         rc = vtabi_build_static_row(w, &wrote_static);
     if (rc == BASE_OK && !standalone)
-        rc = vtabi_build_row(w, true, &wrote);
+        rc = vtabi_build_row(w, get_new_row_extent(w), &wrote);
+    if (rc == BASE_OK && w->binding->has_undeclared && w->conflict == SQLITE_REPLACE && !standalone)
+        rc = check_replaceable(w);
     if (rc != BASE_OK)
         return rc;
     if (standalone && !wrote_static)
@@ -497,8 +472,8 @@ static int get_old_key(struct vtabi_write *w, sqlite3_value *key_argument, struc
     return rc == BASE_E_INVALID ? fail_invalid_key(w) : rc;
 }
 
-/* Splits the key of the row to change into the partition key, the clustering key and w->counters,
- * which are contiguous. Returns INVALID if it is malformed. */
+/* Splits the key of the row to change into the partition key and the clustering key, which are
+ * contiguous. Returns INVALID if it is malformed. */
 static int split_key(struct vtabi_write *w, sqlite3_value *key_argument, struct base_slice *pkey,
                      struct base_slice *ckey)
 {
@@ -509,18 +484,20 @@ static int split_key(struct vtabi_write *w, sqlite3_value *key_argument, struct 
     size_t len = key.len ? base_pkey_len(key) : 0;
     if (len == 0)
         return fail_invalid_key(w);
-    size_t counters = vtabi_counters_len(w->binding);
-    if (key.len - len < counters)
-        return fail_invalid_key(w);
     *pkey = base_slice(key.data, len);
-    *ckey = base_slice(key.data + len, key.len - len - counters);
-    w->counters = base_slice(key.data + key.len - counters, counters);
+    *ckey = base_slice(key.data + len, key.len - len);
     return BASE_OK;
 }
 
 static int delete_row(struct vtabi_write *w, sqlite3_value *key_argument)
 {
     struct base_slice pkey, ckey;
+    if (base_table_has_counters(w->schema))
+        return base_err_set(w->err, BASE_E_INVALID,
+                            "%s: cannot delete counters, because later increments would give wrong "
+                            "totals: set them to 0, or use ringlet_cql('DELETE …') for keys that "
+                            "will never be used again",
+                            w->table->name);
     int rc = split_key(w, key_argument, &pkey, &ckey);
     if (rc == BASE_OK)
         rc = set_consistency(w);
@@ -561,7 +538,7 @@ static bool has_lossy_clustering(const struct base_table *schema)
 static int check_movable(const struct vtabi_write *w, struct base_slice old_pkey)
 {
     const char *reason = NULL;
-    if (w->counters.len)
+    if (base_table_has_counters(w->schema))
         reason = "cannot change the key of a row with counters";
     else if (w->has_writetime)
         reason = "an UPDATE of the primary key cannot set writetime";
@@ -613,9 +590,7 @@ static int move_row(struct vtabi_write *w, struct base_slice old_pkey, struct ba
     if (rc == BASE_OK)
         rc = vtabi_build_static_row(w, &wrote);
     if (rc == BASE_OK)
-        rc = vtabi_build_row(w, true, &wrote);
-    if (rc == BASE_OK)
-        rc = vtabi_check_moved_lifetime(w);
+        rc = vtabi_build_row(w, get_new_row_extent(w), &wrote);
     if (rc == BASE_OK)
         rc = put_mutation(w, base_buf_view(&b->pkey), base_buf_view(&b->ckey));
     close_probe_read(w); /* the old row is no longer needed */
@@ -630,26 +605,24 @@ static int move_row(struct vtabi_write *w, struct base_slice old_pkey, struct ba
     return rc == BASE_OK ? submit_mutations(w, 2) : rc;
 }
 
-/* Executes an UPDATE that keeps the primary key, by writing only the assigned cells. */
-static int update_cells(struct vtabi_write *w, struct base_slice pkey, struct base_slice ckey)
+/* Executes an UPDATE that keeps the primary key. */
+static int update_in_place(struct vtabi_write *w, struct base_slice pkey, struct base_slice ckey,
+                           enum vtabi_extent extent)
 {
     bool wrote_static, wrote = false;
+    if (!ckey.len)
+        w->expires_s = w->static_expires_s;
     int rc = vtabi_build_static_row(w, &wrote_static);
-    base_buf_reset(&w->w->row);
     if (rc == BASE_OK)
-        rc = vtabi_build_row(w, false, &wrote);
+        rc = vtabi_build_row(w, extent, &wrote);
     if (rc == BASE_OK && wrote && !ckey.len)
         rc = base_err_set(w->err, BASE_E_INVALID,
                           "%s: cannot set regular columns of a row that has only static values",
                           w->table->name);
-    /* The statement sets a TTL or write time, but no column seems to be assigned. Older versions of
-     * SQLite pass every column to UPDATE ... FROM, so `SET v = v, ttl = 60` does not reveal which
-     * column is to be rewritten. */
-    if (rc == BASE_OK && !wrote && !wrote_static && w->image.len &&
-        (w->has_ttl || w->has_writetime))
+    if (rc == BASE_OK && w->has_writetime && (w->has_ttl || !(wrote || wrote_static)))
         rc = base_err_set(w->err, BASE_E_INVALID,
-                          "%s: with this version of SQLite, UPDATE ... FROM cannot set the ttl or "
-                          "writetime of an unchanged value: use a subquery instead of FROM",
+                          "%s: an UPDATE can set writetime only for the values that it changes, "
+                          "and not together with ttl; use INSERT",
                           w->table->name);
     if (rc == BASE_OK && (wrote || wrote_static)) {
         rc = put_mutation(w, pkey, ckey);
@@ -674,39 +647,89 @@ static int check_static_row_keeps_key(struct vtabi_write *w, struct base_slice p
                         w->table->name);
 }
 
-/* Executes an UPDATE that must first read the existing row, either to move it or to preserve its
- * original clustering values. */
-static int update_after_read(struct vtabi_write *w, struct base_slice pkey, struct base_slice ckey)
+/* Executes an UPDATE of w->old, which has this key. */
+static int update_old_row(struct vtabi_write *w, struct base_slice pkey, struct base_slice ckey)
 {
     struct vtabi_writer *b = w->w;
-    struct base_live_row live;
+    struct base_row head;
+    int rc = vtabi_set_write_times(w);
+    if (rc == BASE_OK && !ckey.len) {
+        rc = check_static_row_keeps_key(w, pkey);
+        return rc == BASE_OK ? update_in_place(w, pkey, ckey, VTABI_ASSIGNED_COLUMNS) : rc;
+    }
+    if (rc == BASE_OK)
+        rc = build_pkey(w);
+    if (rc == BASE_OK)
+        rc = build_ckey(w);
+    if (rc != BASE_OK)
+        return rc;
+    if (!base_slice_equal(base_buf_view(&b->pkey), pkey) ||
+        !base_slice_equal(base_buf_view(&b->ckey), ckey))
+        return move_row(w, pkey, ckey);
+    /* A row has the scale of its latest write, so a decimal key that goes from 1.5 to 1.50 needs a
+     * write even if nothing else changes. */
+    const bool changes_scale = base_row_decode(w->old->live.row, &head) &&
+                               !base_slice_equal(head.originals, base_buf_view(&b->originals));
+    const bool is_whole = (w->has_ttl || changes_scale) && !base_table_has_counters(w->schema);
+    return update_in_place(w, pkey, ckey, is_whole ? VTABI_WHOLE_ROW : VTABI_ASSIGNED_COLUMNS);
+}
+
+/* Returns the current time, or the last second of the row that the scan found if it has expired
+ * since. The statement still updates such a row, as it would have a moment earlier. */
+static int64_t get_last_live_s(struct vtabi_write *w, struct base_slice ckey)
+{
+    if (base_table_has_counters(w->schema))
+        return 0;
+    const int64_t expires_s =
+        (int64_t)base_get_be64(w->state.data + (ckey.len ? 0 : sizeof(int64_t)));
+    const int64_t now_s = vtabi_write_get_now_s(w);
+    return expires_s == VTABI_EXPIRY_UNKNOWN || expires_s > now_s ? now_s : expires_s - 1;
+}
+
+/* Executes an UPDATE that must first read the existing row, either to write all of it again or to
+ * preserve its original clustering values. */
+static int update_after_read(struct vtabi_write *w, struct base_slice pkey, struct base_slice ckey)
+{
     struct vtabi_row old;
-    bool found, moved = false;
+    bool found;
     int rc = vtabi_row_init(&old, w->binding);
     if (rc != BASE_OK)
         return rc;
-    rc = probe(w, pkey, ckey, &live, &found);
-    if (rc == BASE_OK && found) {
-        old.live = live;
-        vtabi_row_invalidate(&old);
-        w->old = &old;
-        rc = set_write_options(w);
-        if (rc == BASE_OK && ckey.len) {
-            rc = build_pkey(w);
-            if (rc == BASE_OK)
-                rc = build_ckey(w);
-            moved = rc == BASE_OK && !(base_slice_equal(base_buf_view(&b->pkey), pkey) &&
-                                       base_slice_equal(base_buf_view(&b->ckey), ckey));
-        } else if (rc == BASE_OK) {
-            rc = check_static_row_keeps_key(w, pkey);
-        }
-        if (rc == BASE_OK)
-            rc = moved ? move_row(w, pkey, ckey) : update_cells(w, pkey, ckey);
-    }
+    rc = probe(w, pkey, ckey, get_last_live_s(w, ckey), &old.live, &found);
+    w->old = &old;
+    if (rc == BASE_OK && found)
+        rc = update_old_row(w, pkey, ckey);
+    else if (rc == BASE_OK && w->has_ttl)
+        rc = base_err_set(w->err, BASE_E_CONFLICT,
+                          "%s: a row was deleted or has expired since the statement read it; run "
+                          "the statement again",
+                          w->table->name);
     close_probe_read(w);
     w->old = NULL;
     vtabi_row_fini(&old);
     return rc;
+}
+
+/* Splits ringlet_row_image into w->state and w->image. Returns INVALID if it is malformed. */
+static int split_row_image(struct vtabi_write *w)
+{
+    sqlite3_value *value = w->argv[w->table->row_image_column];
+    const bool has_counters = base_table_has_counters(w->schema);
+    const size_t state_len = (has_counters ? (size_t)w->binding->cell_count : 2) * sizeof(int64_t);
+    const uint8_t *data = sqlite3_value_blob(value);
+    const size_t len = (size_t)sqlite3_value_bytes(value);
+    bool is_valid = len == state_len ||
+                    len == state_len + (size_t)w->table->row_image_column * VTABI_IMAGE_ENTRY_LEN;
+    for (size_t at = 0; is_valid && !has_counters && at < state_len; at += sizeof(int64_t)) {
+        const uint64_t expires_s = base_get_be64(data + at);
+        is_valid = expires_s <= BASE_EXPIRES_MAX || expires_s == VTABI_EXPIRY_NEVER;
+    }
+    if (!is_valid)
+        return base_err_set(w->err, BASE_E_INVALID, "%s: cannot update ringlet_row_image",
+                            w->table->name);
+    w->state = base_slice(data, state_len);
+    w->image = base_slice(len ? data + state_len : NULL, len - state_len);
+    return BASE_OK;
 }
 
 /* Returns true if the statement gives ringlet_key or ringlet_key_hex another value than `key`. */
@@ -726,14 +749,13 @@ static bool changes_hidden_key(struct vtabi_write *w, struct base_slice key)
            !base_slice_equal(base_buf_view(&w->w->value), key);
 }
 
-/* Prepares one row of an UPDATE ... FROM: sets `w->image`, the digest of the row as the scan read
- * it, and opens the statement's savepoint at the first row. SQLite passes a row once for each row
- * that it joins with. Incrementing its counters or changing its key twice would be wrong, so in
- * those cases *is_repeated is set if the row has been passed before. */
+/* Prepares one row of an UPDATE ... FROM, and opens the statement's savepoint at the first row.
+ * SQLite passes a row once for each row that it joins with. Incrementing its counters or changing
+ * its key twice would be wrong, so in those cases *is_repeated is set if the row has been passed
+ * before. */
 static int prepare_update_from(struct vtabi_write *w, struct base_slice key, bool *is_repeated)
 {
     struct vtabi_table *table = w->table;
-    sqlite3_value *image = w->argv[table->row_image_column];
     bool is_new = true;
     int rc = BASE_OK;
     if (changes_hidden_key(w, base_buf_view(&w->w->old_key)))
@@ -741,13 +763,12 @@ static int prepare_update_from(struct vtabi_write *w, struct base_slice key, boo
                             "%s: cannot update ringlet_key: it is derived from the primary key; "
                             "set the primary key columns instead",
                             table->name);
-    w->image = base_slice(sqlite3_value_blob(image), (size_t)sqlite3_value_bytes(image));
     if (!table->in_update_from) {
         vtabi_key_set_clear(&table->updated_keys);
         rc = node_txn_savepoint(table->link->session, STATEMENT_SAVEPOINT, w->err);
         table->in_update_from = rc == BASE_OK;
     }
-    if (rc == BASE_OK && (w->counters.len || assigns_key_column(w)))
+    if (rc == BASE_OK && (base_table_has_counters(w->schema) || assigns_key_column(w)))
         rc = vtabi_key_set_add(&table->updated_keys, key, &is_new);
     *is_repeated = !is_new;
     return rc;
@@ -758,8 +779,10 @@ static int update_row(struct vtabi_write *w, sqlite3_value *old_key, sqlite3_val
     struct base_slice pkey, ckey;
     bool is_repeated = false;
     int rc = split_key(w, old_key, &pkey, &ckey);
-    if (rc == BASE_OK)
+    if (rc == BASE_OK) {
         w->old_pkey = pkey;
+        rc = split_row_image(w);
+    }
     if (rc == BASE_OK && (!sqlite3_value_nochange(new_key) ||
                           !sqlite3_value_nochange(w->argv[w->table->row_key_column])))
         rc = prepare_update_from(w, base_slice(pkey.data, pkey.len + ckey.len), &is_repeated);
@@ -774,10 +797,11 @@ static int update_row(struct vtabi_write *w, sqlite3_value *old_key, sqlite3_val
     base_buf_reset(&w->w->originals);
     if (rc != BASE_OK || is_repeated)
         return rc;
-    if (assigns_key_column(w) || has_lossy_clustering(w->schema))
+    w->has_ttl = vtabi_get_hidden_value(w, VTABI_TTL) != NULL;
+    if (w->has_ttl || assigns_key_column(w) || has_lossy_clustering(w->schema))
         return update_after_read(w, pkey, ckey);
-    rc = set_write_options(w);
-    return rc == BASE_OK ? update_cells(w, pkey, ckey) : rc;
+    rc = vtabi_set_write_times(w);
+    return rc == BASE_OK ? update_in_place(w, pkey, ckey, VTABI_ASSIGNED_COLUMNS) : rc;
 }
 
 /* Undoes the earlier rows of an UPDATE ... FROM that has failed, unless its conflict clause keeps

@@ -217,8 +217,8 @@ struct vtabi_table {
         *declared;         /* the same columns with their types and collations */
     int column_count;      /* number of user columns */
     int first_user_column; /* declared index of the first user column */
-    /* declared index of the hidden column that tells UPDATE ... FROM what the scan read
-     * (vtab/sqlite/update_from.h) */
+    /* declared index of the hidden column that tells an UPDATE what the scan read: the row's state
+     * (vtabi_row_put_state()), followed in UPDATE ... FROM by its image (sqlite/update_from.h) */
     int row_image_column;
     /* declared index of the user column that SQLite knows as the primary key, or -1 */
     int sql_key_column;
@@ -774,14 +774,25 @@ BASE_MUST int vtabi_row_put_key(struct vtabi_row *row, struct base_buf *out, str
  * the read. */
 BASE_MUST int vtabi_row_check_past_key(struct vtabi_row *row, struct base_slice key, bool reversed,
                                        bool *is_new, struct base_err *err);
-/* Sets SQLite's result to the row's ringlet_key or ringlet_key_hex. In a counter table, the
- * counters' values follow the key. */
-BASE_MUST int vtabi_row_result_key(struct vtabi_row *row, const struct vtabi_table *table,
-                                   sqlite3_context *context, bool as_hex, struct base_err *err);
-/* Computes the row's remaining TTL in seconds (-1 if it does not expire) and its latest write
- * timestamp. Returns false if the row is corrupt. */
-BASE_MUST bool vtabi_row_get_ttl_writetime(struct vtabi_row *row, int64_t now_s, int64_t *ttl_s,
-                                           int64_t *writetime_us);
+/* Sets SQLite's result to the row's ringlet_key or ringlet_key_hex. */
+BASE_MUST int vtabi_row_result_key(struct vtabi_row *row, sqlite3_context *context, bool as_hex,
+                                   struct base_err *err);
+
+/* An expiry time is in seconds since 1970, or one of these. */
+#define VTABI_EXPIRY_NEVER INT64_MAX
+#define VTABI_EXPIRY_UNKNOWN 0
+/* Sets *expires_s to the time at which the last live part of an encoded row expires, and
+ * *writetime_us to the latest timestamp among those parts. They are VTABI_EXPIRY_UNKNOWN and
+ * BASE_TS_UNKNOWN if `encoded` is empty or was read without any times, as a row without values is
+ * over cassandra://. Returns false if the row is corrupt. */
+BASE_MUST bool vtabi_get_row_times(struct base_slice encoded, int64_t *expires_s,
+                                   int64_t *writetime_us);
+/* Appends the row's state, which is what an UPDATE needs to know about the row that its scan found:
+ * the value of each counter (0 for NULL) in the order of binding->cells, or in other tables the
+ * expiry times of the row and of the static row. Each is a big-endian 64-bit integer. The state
+ * reaches xUpdate at the start of ringlet_row_image. Returns CORRUPT or NOMEM on failure. */
+BASE_MUST int vtabi_row_put_state(struct vtabi_row *row, const struct vtabi_table *table,
+                                  struct base_buf *out, struct base_err *err);
 
 /* cells.c. */
 
@@ -793,17 +804,19 @@ struct vtabi_write {
     struct vtabi_writer *w; /* the table's scratch buffers */
     sqlite3_value **argv;   /* the new row's values by declared column; NULL for DELETE */
     bool insert;
-    struct base_slice image;     /* UPDATE ... FROM: the row as the statement read it, or empty */
-    bool has_ttl, has_writetime; /* the statement assigns the hidden column */
-    int conflict;                /* SQLite's conflict mode, such as SQLITE_REPLACE */
-    int64_t ts;                  /* the write timestamp, in microseconds */
-    int64_t now_s;               /* the current time in seconds, or 0 until a cell needs it */
-    int32_t ttl;                 /* in seconds; 0 if the cells do not expire */
+    struct base_slice image; /* UPDATE ... FROM: the row as the statement read it, or empty */
+    bool has_ttl;            /* an UPDATE assigns the hidden column */
+    bool has_writetime;      /* the statement gives the hidden column a value */
+    int conflict;            /* SQLite's conflict mode, such as SQLITE_REPLACE */
+    int64_t ts;              /* the write timestamp, in microseconds */
+    int64_t now_s;           /* the current time in seconds, or 0 until a cell needs it */
+    /* the expiry times of the regular and the static values that are written */
+    int64_t expires_s, static_expires_s;
     int consistency;
-    bool local_serial;          /* a conditional insert (LWT) uses LOCAL_SERIAL */
-    struct vtabi_row *old;      /* the existing row, if it was read */
-    struct base_slice old_pkey; /* UPDATE: the partition of the row */
-    struct base_slice counters; /* counter values that the scan read; empty for INSERT */
+    bool local_serial;                      /* a conditional insert (LWT) uses LOCAL_SERIAL */
+    struct vtabi_row *old;                  /* the existing row, if it was read */
+    struct base_slice old_pkey;             /* UPDATE: the partition of the row */
+    struct base_slice state;                /* UPDATE: see vtabi_row_put_state() */
     struct vtabi_current_time current_time; /* for DEFAULT CURRENT_TIMESTAMP */
     struct base_err *err;
     int sqlite_rc; /* if not 0, overrides the SQLite result code derived from the error */
@@ -826,29 +839,35 @@ void vtabi_get_new_value(struct vtabi_write *w, int column, struct base_sql_valu
 bool vtabi_is_new_value_null(struct vtabi_write *w, int column);
 /* Prefixes the error's text with "table.column: " and returns rc. */
 int vtabi_wrap_write_error(const struct vtabi_write *w, int column, int rc);
-/* These build w->w->row or w->w->static_row from the assigned columns. They set *wrote, and leave
- * the buffer empty if there is nothing to write. If `marker` is set, the row is a whole new one
- * with a row marker (its primary key liveness): that of an INSERT, or w->old under a new key. */
-BASE_MUST int vtabi_build_row(struct vtabi_write *w, bool marker, bool *wrote);
+/* Returns the write's current time in seconds. The clock is read at the first call. */
+int64_t vtabi_write_get_now_s(struct vtabi_write *w);
+/* How much of a row a write contains. A whole row has a row marker (its primary key liveness), and
+ * in an UPDATE also the unassigned values of w->old. */
+enum vtabi_extent {
+    VTABI_ASSIGNED_COLUMNS,
+    VTABI_WHOLE_ROW,
+    VTABI_REPLACING_ROW, /* a whole row, with a tombstone for the one that has its key */
+};
+/* These build w->w->row or w->w->static_row. They set *wrote, and leave the buffer empty if there
+ * is nothing to write. They return INVALID if a value is invalid or its expiry time is unknown. */
+BASE_MUST int vtabi_build_row(struct vtabi_write *w, enum vtabi_extent extent, bool *wrote);
 BASE_MUST int vtabi_build_static_row(struct vtabi_write *w, bool *wrote);
-/* Checks the row that vtabi_build_row() has built from w->old for an UPDATE of the primary key. The
- * new row must expire when the old one would have. Returns INVALID if that depends on the expiry
- * time of the row marker, which an Apache Cassandra backend cannot report, and CORRUPT if the row
- * is malformed. */
-BASE_MUST int vtabi_check_moved_lifetime(const struct vtabi_write *w);
 /* These build the tombstones for a row, and for a partition's static values. */
 BASE_MUST int vtabi_build_row_deletion(struct vtabi_write *w);
 BASE_MUST int vtabi_build_static_deletion(struct vtabi_write *w);
 
-/* Returns the length of the counter values that follow the key in ringlet_key, or 0 if the table
- * has no counters. */
-size_t vtabi_counters_len(const struct vtabi_binding *binding);
-/* Appends the row's counter values to `out`, 8 bytes each. NULL is written as 0. */
-BASE_MUST int vtabi_counters_put(struct vtabi_row *row, const struct vtabi_table *table,
-                                 struct base_buf *out, struct base_err *err);
 /* Checks an INSERT into a counter table. Returns INVALID if its conflict mode is not ABORT or if
  * all its counters are NULL. Other tables always pass. */
 BASE_MUST int vtabi_check_counter_insert(struct vtabi_write *w);
+
+/* write_times.c. */
+
+/* Returns the value that the statement assigns to a hidden column, or NULL if it assigns none. In
+ * an INSERT, SQL's NULL counts as none. If both names are assigned, the short one wins. */
+sqlite3_value *vtabi_get_hidden_value(const struct vtabi_write *w, enum vtabi_hidden_column kind);
+/* Sets the write's timestamp and expiry times. If w->has_ttl is set, w->old must be too. Returns
+ * INVALID if the statement gives ttl or writetime a value that is not allowed. */
+BASE_MUST int vtabi_set_write_times(struct vtabi_write *w);
 
 /* update.c: implements xUpdate. */
 

@@ -165,10 +165,6 @@ static void update_statement(struct test *t)
             diff_both(&p, ", ");
             set_clause(t, &p);
         }
-        /* Over cassandra://, a row without values moves only if it is given a TTL. */
-        const char *url = getenv("RINGLET_CONNECT");
-        if (url && strstr(url, "cassandra://") == url)
-            diff_put(&p, ", ttl = 0", "");
         diff_both(&p, " WHERE ");
         diff_whole_key(t, &p);
     } else { /* With UPDATE FROM, SQLite passes every column as if it were assigned. */

@@ -143,8 +143,13 @@ void diff_check_same(struct test *t, const struct pair *p, bool ordered, bool ch
 {
     struct outcome a, b;
     diff_run(t, p->ringlet, &a);
-    diff_run(t, p->mirror, &b);
     t->errors += a.rc != 0;
+    /* Over cassandra://, an UPDATE of a row without values needs a TTL. */
+    if (a.rc != 0 && strstr(a.message, "also SET ringlet_ttl")) {
+        free(a.rows);
+        return;
+    }
+    diff_run(t, p->mirror, &b);
     if ((a.rc != 0) != (b.rc != 0) || ((a.rc == SQLITE_CONSTRAINT) != (b.rc == SQLITE_CONSTRAINT)))
         diff_fail(t, "%s\n  ringlet: %d %s\n%s\n  mirror: %d %s", p->ringlet, a.rc, a.message,
                   p->mirror, b.rc, b.message);

@@ -212,6 +212,7 @@ static void run_statement(struct session *s, const char *sql)
     size_t before = s->len;
     for (int tries = 0; run_once(s, sql) != s->rows && s->rows >= 0 && tries < 500; tries++) {
         s->len = before;
+        say(s, "", 0); /* terminates the shortened output */
         usleep(20000);
     }
     s->plan = s->sort = s->like = s->changes = false;

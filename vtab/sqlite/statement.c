@@ -207,54 +207,6 @@ bool vtabi_is_join_column(sqlite3 *db, struct base_slice column)
     return false;
 }
 
-/* SET lists. */
-
-/* Advances *text past "UPDATE ... SET". Returns true if the target is `table`. */
-static bool read_update_target(struct base_slice *text, const char *table)
-{
-    bool is_update = false, names_table = false;
-    while (text->len) {
-        const struct base_slice token = vtabi_next_token(text);
-        if (vtabi_token_is(token, "set"))
-            return names_table;
-        if (vtabi_token_is(token, "("))
-            (void)skip_parenthesized(text);
-        names_table |= is_update && token_matches_name(token, table);
-        is_update |= vtabi_token_is(token, "update");
-    }
-    return false;
-}
-
-/* Returns true if the SET list at the start of `text` has `column` on the left of an assignment. */
-static bool assigns_column(struct base_slice text, const char *column)
-{
-    bool on_left = true;
-    for (struct base_slice previous = {0}; text.len;) {
-        const struct base_slice token = vtabi_next_token(&text);
-        if (on_left && token_matches_name(token, column))
-            return true;
-        if (vtabi_token_is(token, "where") || vtabi_token_is(token, "returning") ||
-            (vtabi_token_is(token, "from") && !vtabi_token_is(previous, "distinct")))
-            break;
-        if (!on_left && vtabi_token_is(token, "("))
-            (void)skip_parenthesized(&text);
-        on_left = on_left ? !vtabi_token_is(token, "=") : vtabi_token_is(token, ",");
-        previous = token;
-    }
-    return false;
-}
-
-bool vtabi_is_in_set_list(sqlite3 *db, const char *table, const char *column)
-{
-    for (sqlite3_stmt *s = next_running_statement(db, NULL); s; s = next_running_statement(db, s)) {
-        struct base_slice text = text_of(s);
-        if (!sqlite3_stmt_readonly(s) && read_update_target(&text, table) &&
-            assigns_column(text, column))
-            return true;
-    }
-    return false;
-}
-
 /* Hidden collations and row values. */
 
 static bool starts_subquery(struct base_slice text)

@@ -30,10 +30,6 @@ bool vtabi_is_insert_returning(sqlite3 *db, const char *table);
  * and triggers are not searched. */
 bool vtabi_is_join_column(sqlite3 *db, struct base_slice column);
 
-/* Returns true if a running UPDATE of `table` names `column` on the left in its SET list. The
- * statements of triggers are not searched. */
-bool vtabi_is_in_set_list(sqlite3 *db, const char *table, const char *column);
-
 /* Uses of COLLATE that sqlite3_vtab_collation() does not reveal. A bit mask. */
 enum {
     VTABI_COLLATED_SUBQUERY = 1,  /* a IN (SELECT x COLLATE NOCASE ...) */

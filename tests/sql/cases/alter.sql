@@ -35,3 +35,14 @@ SELECT ringlet_cql('ALTER TABLE c RENAME id TO "MYCOL"');
 SELECT group_concat(name) FROM pragma_table_info('c');
 SELECT group_concat(name) FROM pragma_table_info('alias');
 SELECT * FROM c WHERE mycol_3 = 1;
+-- INSERT OR REPLACE does not erase a value that the connection cannot name: row 1 is refused, and row 2 is replaced
+CREATE VIRTUAL TABLE stale USING ringlet(id INT PRIMARY KEY, v INT);
+INSERT INTO stale VALUES (1, 1), (2, 1);
+.connect other
+SELECT ringlet_cql('ALTER TABLE stale ADD added int');
+UPDATE stale SET added = 7 WHERE id = 1;
+.connect main
+INSERT OR REPLACE INTO stale VALUES (1, 2);
+INSERT OR REPLACE INTO stale(id) VALUES (2);
+.connect other
+SELECT * FROM stale WHERE id IN (1, 2) ORDER BY id;

@@ -29,12 +29,12 @@ BEGIN;
 UPDATE pages SET hits = hits + 1 WHERE page = 'home' AND day = 2;
 ROLLBACK;
 SELECT day, hits FROM pages WHERE page = 'home' AND day = 2;
+-- SQL cannot delete a counter, so a later increment counts, and it leaves the row's key unchanged: expect 2.
+CREATE TABLE keys AS SELECT ringlet_key AS key FROM pages WHERE page = 'other';
 DELETE FROM pages WHERE page = 'other';
-SELECT * FROM pages WHERE page = 'other';
--- a row is there as long as a counter is
-INSERT INTO pages(page, day, hits) VALUES ('home', 9, 1);
-UPDATE pages SET hits = NULL WHERE page = 'home' AND day = 9;
-SELECT * FROM pages WHERE page = 'home' AND day = 9;
+UPDATE pages SET hits = NULL WHERE page = 'other';
+INSERT INTO pages(page, day, hits) VALUES ('other', 1, 1);
+SELECT hits FROM pages WHERE page = 'other' AND +ringlet_key = (SELECT key FROM keys);
 -- by another table
 CREATE TABLE seen(page, day, times);
 INSERT INTO seen VALUES ('home', 1, 10), ('home', 2, 20);

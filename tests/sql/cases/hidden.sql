@@ -17,7 +17,7 @@ INSERT INTO r(a, c, consistency) VALUES ('x', 4, 'SERIAL');
 SELECT c, consistency FROM r WHERE a = 'x' AND consistency = 'one' ORDER BY c;
 SELECT * FROM r WHERE a = 'x' AND consistency = 'MOST';
 UPDATE r SET v = 21, ttl = 100 WHERE a = 'x' AND c = 1;
-SELECT v, ttl FROM r WHERE a = 'x' AND c = 1;
+SELECT v, ttl BETWEEN 1 AND 100 FROM r WHERE a = 'x' AND c = 1;
 SELECT count(*) FROM r WHERE a = 'x' AND allow_filtering = 1;
 SELECT count(*) FROM r(1);
 SELECT count(*) FROM r WHERE allow_filtering = TRUE;

@@ -63,6 +63,9 @@ CREATE VIRTUAL TABLE d USING ringlet(keyspace='lab', p INT, c DECIMAL, v INT, PR
 INSERT INTO d VALUES (1, '10', 1), (1, '1.50', 1);
 UPDATE d SET v = 2 WHERE p = 1;
 SELECT c FROM d WHERE p = 1;
+-- It can also change only the spelling: expect 1.5 and 10.0.
+UPDATE d SET c = iif(c = '10', '10.0', '1.5') WHERE p = 1;
+SELECT c FROM d WHERE p = 1;
 -- A conditional INSERT cannot name its write time.
 CREATE VIRTUAL TABLE shifted USING ringlet(keyspace='lab', p INT, c INT, v INT, w TEXT, PRIMARY KEY (p, c));
 INSERT OR IGNORE INTO shifted(p, c, writetime) VALUES (1, 1, 100);
@@ -78,7 +81,7 @@ INSERT INTO shifted VALUES (2, 1, 10, 'a'), (3, 1, 10, 'a');
 UPDATE shifted SET v = coalesce(m.v, shifted.v), w = coalesce(m.w, shifted.w) FROM matches m WHERE p = 2;
 UPDATE shifted SET c = coalesce(m.c, shifted.c), w = coalesce(m.w, shifted.w) FROM matches m WHERE p = 3;
 SELECT * FROM shifted WHERE p IN (2, 3) ORDER BY p, c;
--- It applies a ttl that equals the current one.
+-- A ttl that equals the current one gives the same result, whether or not SQLite reveals the assignment.
 INSERT INTO shifted(p, c, v, ttl) VALUES (4, 1, 10, 3600);
 UPDATE shifted SET v = m.v, ttl = shifted.ttl FROM matches m WHERE p = 4 AND m.c = 9;
 SELECT ringlet_cql('SELECT ttl(v) AS t FROM lab.shifted WHERE p = 4') ->> '$[0].t' > 3000;

@@ -31,3 +31,13 @@ SELECT k, g, v FROM by_c WHERE c = 1;
 SELECT ringlet_cql('DELETE g FROM conformance.t USING TIMESTAMP 10 WHERE k = 1 AND c = 1');
 SELECT k FROM by_g WHERE g IN (1, 2, 3);
 SELECT k, g, v FROM by_c WHERE c = 1;
+
+-- SQL's ttl reaches the views, and so does the expiry that a later UPDATE inherits.
+INSERT INTO t(k, c, g, v, ttl) VALUES (7, 7, 7, 7, 1000);
+UPDATE t SET ttl = 5000 WHERE k = 7;
+UPDATE t SET g = 8 WHERE k = 7;
+SELECT g, v, ttl BETWEEN 4000 AND 5000 FROM by_g WHERE g IN (7, 8);
+SELECT g, v, ttl BETWEEN 4000 AND 5000 FROM by_c WHERE c = 7;
+UPDATE t SET ttl = 1 WHERE k = 7;
+.rows 0
+SELECT k FROM by_g WHERE g = 8 UNION ALL SELECT k FROM by_c WHERE c = 7;

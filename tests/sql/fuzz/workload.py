@@ -108,7 +108,6 @@ class Workload:
                 next_check = self.count + CHECK_INTERVAL
                 yield from self.check_tables(self.stored, connection)
                 yield from self.check_feeds(connection)
-        yield from self.delete_counters()
         yield from self.check_tables(self.stored, 0)
         yield from self.check_migrations(0)
         yield from self.check_feeds(0)
@@ -219,12 +218,6 @@ class Workload:
         if self.migrations:
             yield from self.check_tables(self.find_migrating_tables(connection), connection)
             yield self.migrations.check_cql_names(connection)
-
-    def delete_counters(self):
-        """Deletes counters only at the end, because the value of a counter that is used again is unspecified."""
-        for table in self.counters:
-            terms = [f"{column.name} = {literal(self.rng.choice(column.values))}" for column in table.partition]
-            yield Step(WRITE, f"DELETE FROM {table.name} WHERE {' AND '.join(terms)}")
 
     def check_feeds(self, connection):
         for name in self.captured:

@@ -131,7 +131,7 @@ class WriteBuilder(QueryBuilder):
 
     def new_value(self, source, column):
         table, name, chance = source.table, source.prefix + column.name, self.random()
-        if table.kind == COUNTERS:  # Assigning NULL would delete the counter, which must not be used afterwards.
+        if table.kind == COUNTERS:  # A counter cannot be set to NULL.
             return f"coalesce({name}, 0) + {self.emit(lambda: self.pick(column.values))}"
         if chance < 0.6:
             return self.value(table, column, 0.03)
@@ -186,9 +186,17 @@ class WriteBuilder(QueryBuilder):
         other = self.pick(table.regular)
         if self.random() < 0.3 and not other.static:
             assignments += optional(f", {other.name} = {convert(other, literal(self.pick(other.values + [None])))}")
-        if self.schema.features.uses_cql and table.kind != LOCAL:  # A row without values moves only with a given TTL.
-            assignments += ringlet_only(", ttl = 0")
         return WRITE, f"UPDATE{conflict} {table.name} SET {assignments} WHERE {where}"
+
+    def renew(self, table):
+        """Sets the ttl of one row, which writes all its values again and gives it a row marker."""
+        if table.kind not in (PLAIN, TRANSACTIONAL):
+            return self.update(table)
+        source = self.target(table)
+        ttl = self.pick(["86400", "86400.0", "ttl + 60", "0", "NULL"])
+        assignments = [either(f"ttl = {ttl}", "marker = 1")] + (self.assign(source)[0] if self.random() < 0.5 else [])
+        where = " AND ".join(self.match_key(source, table.key))
+        return WRITE, f"UPDATE {table.name} SET {', '.join(assignments)} WHERE {where}"
 
     def update_from(self, table):
         """Joins each target row with at most one row, because SQLite does not specify which of several it uses."""
@@ -220,7 +228,7 @@ class WriteBuilder(QueryBuilder):
                         f" WHERE {self.where(source, required=required, depth=1)}")
 
     def delete(self, table):
-        if table.kind == COUNTERS:  # A deleted counter must not be used again; see Workload.delete_counters.
+        if table.kind == COUNTERS:  # SQL cannot delete counters.
             return self.update(table)
         source = self.target(table)
         if self.random() < 0.4:
@@ -258,11 +266,23 @@ class WriteBuilder(QueryBuilder):
     def update_in_cql(self, table):
         return (ACTION, self.assign_in_cql(table, False)) if self.can_update_in_cql(table) else self.update(table)
 
+    def expire_row(self, table):
+        """Returns the template that inserts a row, shortens its life, and then assigns a value, which expires too."""
+        key, column = self.draw_key(table.key), self.pick(table.regular)
+        where = " AND ".join(f"{part.name} = {literal(value)}" for part, value in zip(table.key, key))
+        row = ", ".join(map(literal, key + [self.pick(other.values) for other in table.regular]))
+        statements = [f"INSERT OR REPLACE INTO {table.name}({names(table.key + table.regular)}) VALUES ({row})",
+                      f"UPDATE {table.name} SET ttl = 1 WHERE {where}"]
+        if not self.schema.features.uses_cql:  # There it would be refused if the row has only empty collections.
+            statements.append(f"UPDATE {table.name} SET {column.name} = {literal(self.pick(column.values))} WHERE {where}")
+        return either(NEXT.join(statements), f"DELETE FROM {table.name} WHERE {where}")
+
     def expire_cells(self, tables):
-        """Overwrites cells with values that expire. In an embedded store, half of them are flushed first."""
+        """Makes cells and rows expire. In an embedded store, half of the cells are flushed first."""
         writes = [optional(self.assign_in_cql(self.pick(tables), True) + NEXT) for _ in range(20)]
         if not self.schema.features.is_remote:
             writes.insert(10, ringlet_only(f"SELECT ringlet_nodetool('flush', '{tables[0].keyspace}'){NEXT}"))
+        writes += [optional(self.expire_row(self.pick(tables)) + NEXT) for _ in range(3)]
         return EXPIRE, "".join(writes)
 
     def delete_in_cql(self, table):
@@ -314,7 +334,7 @@ class WriteBuilder(QueryBuilder):
                        f" WHERE id % 8 = {self.pick(range(8))}")
 
     WRITE_FORMS = ([insert_values] * 12 + [insert_select] * 2 + [update] * 6 + [update_key] * 2 + [update_from] * 2
-                   + [delete] * 3 + [update_from_duplicates, update_in_cql, delete_in_cql])
+                   + [delete] * 3 + [update_from_duplicates, renew, update_in_cql, delete_in_cql])
 
     def write(self, table):
         return self.write_local(table) if table.kind == LOCAL else self.pick(self.WRITE_FORMS)(self, table)

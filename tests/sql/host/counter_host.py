@@ -95,13 +95,15 @@ for words, sql in (('cannot set ttl', "UPDATE counting.pages SET hits = 1, ttl =
                    ('expected an integer', "UPDATE counting.pages SET hits = 'many' WHERE page = 'home' AND day = 1")):
     fails(words, db, sql)
 
-# Select rows by key, assign a constant, assign null, and delete.
+# Select rows by key, assign a constant, and delete in CQL.
 key = db.execute("SELECT ringlet_key FROM counting.pages WHERE page = 'other'").fetchone()[0]
 assert db.execute('SELECT page FROM counting.pages WHERE ringlet_key = ?', (key,)).fetchall() == [('other',)]
 db.execute("UPDATE counting.pages SET hits = 3 WHERE page = 'home' AND day = 1")
-db.execute("UPDATE counting.pages SET misses = NULL WHERE page = 'home' AND day = 1")
+fails('set it to 0', db, "UPDATE counting.pages SET misses = NULL WHERE page = 'home' AND day = 1")
+db.execute("SELECT ringlet_cql(?, 'home')", ('DELETE misses FROM counting.pages WHERE page = ? AND day = 1',)).fetchall()
 assert rows(db) == [(1, 3, None)], rows(db)
-db.execute("DELETE FROM counting.pages WHERE page = 'other'")
+fails('set them to 0', db, "DELETE FROM counting.pages WHERE page = 'other'")
+db.execute("SELECT ringlet_cql('DELETE FROM counting.pages WHERE page = ?', 'other')").fetchall()
 assert rows(db, 'other') == []
 
 if second == first:

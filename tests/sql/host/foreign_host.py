@@ -61,12 +61,12 @@ db.execute("""SELECT ringlet_cql('CREATE KEYSPACE k WITH replication = {''class'
 db.execute("CREATE VIRTUAL TABLE t USING ringlet(keyspace='k', a INT, b INT, v TEXT, PRIMARY KEY (a, b))")
 db.execute("INSERT INTO t VALUES (1, 1, 'x'), (1, 2, 'y')")
 
-# CQL does not report when a row expires, so a row moves only if it has a permanent value or is given a TTL.
+# CQL reports the expiry of values only, so a row without one gets a value or moves only if it is given a TTL.
 db.execute("INSERT INTO t(a, b, v, ttl) VALUES (7, 1, NULL, 3600), (7, 2, 'x', 3600), (7, 3, 'x', 0)")
-for assignments, b in ('a = 8', 1), ('a = 8', 2), ('a = 8, v = NULL', 3):
-    fails('also SET ringlet_ttl', db, f'UPDATE t SET {assignments} WHERE a = 7 AND b = {b}')
-db.execute('UPDATE t SET a = 8 WHERE a = 7 AND b = 3')
-db.execute('UPDATE t SET a = 8, ringlet_ttl = 0 WHERE a = 7')
+for assignment in 'a = 8', "v = 'y'":
+    fails('also SET ringlet_ttl', db, f'UPDATE t SET {assignment} WHERE a = 7 AND b = 1')
+db.execute("UPDATE t SET v = 'y', ringlet_ttl = 0 WHERE a = 7 AND b = 1")
+db.execute('UPDATE t SET a = 8 WHERE a = 7')
 assert db.execute('SELECT b, ttl > 0 FROM t WHERE a = 8').fetchall() == [(1, None), (2, 1), (3, None)]
 db.execute('DELETE FROM t WHERE a = 8')
 
@@ -74,7 +74,8 @@ db.execute('DELETE FROM t WHERE a = 8')
 db.execute("SELECT ringlet_cql('CREATE TABLE k.n (a int, b int, m counter, n counter, PRIMARY KEY (a, b))')")
 db.execute('CREATE VIRTUAL TABLE n USING ringlet(k.n)')
 db.execute('INSERT INTO n VALUES (1, 1, 1, 1)')
-for deletion in ('DELETE FROM n WHERE a = 1 AND b = 1', 'UPDATE n SET n = NULL WHERE a = 1 AND b = 1',
+for deletion in ("SELECT ringlet_cql('DELETE FROM k.n WHERE a = 1 AND b = 1')",
+                 "SELECT ringlet_cql('DELETE n FROM k.n WHERE a = 1 AND b = 1')",
                  "SELECT ringlet_cql('DELETE FROM k.n WHERE a = 1 AND b < 2')", "SELECT ringlet_cql('DELETE FROM k.n WHERE a = 1')"):
     db.execute('BEGIN')
     db.execute('INSERT INTO n VALUES (2, 1, 1, 1)')
@@ -84,7 +85,7 @@ for deletion in ('DELETE FROM n WHERE a = 1 AND b = 1', 'UPDATE n SET n = NULL W
     db.execute('INSERT INTO n VALUES (2, 1, 1, 1)')
     if 'b' in deletion:
         db.execute('INSERT INTO n VALUES (1, 2, 1, 1)')
-    if 'NULL' in deletion:
+    if 'DELETE n' in deletion:
         db.execute('INSERT INTO n VALUES (1, 1, 1, NULL)')
     db.execute('ROLLBACK TO s')
     db.execute('INSERT INTO n VALUES (1, 1, NULL, 3)')

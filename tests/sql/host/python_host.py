@@ -5,6 +5,7 @@ import sqlite3
 import subprocess
 import sys
 import threading
+import time
 
 EXTENSION = sys.argv[1]
 KEYSPACE = ("SELECT ringlet_cql('CREATE KEYSPACE lab WITH replication = "
@@ -112,6 +113,24 @@ if child == 0:
 assert os.waitstatus_to_exitcode(os.waitpid(child, 0)[1]) == 0
 assert db.execute("SELECT count(*) FROM r WHERE a = 'child'").fetchone() == (1,)
 db.execute("INSERT INTO r(a, c) VALUES ('parent', 1)")
+
+
+def await_expiry(key):
+    while watcher.execute("SELECT 1 FROM r WHERE a = ?", (key,)).fetchall():
+        time.sleep(0.02)
+    return 5000
+
+
+# A row that expires between the scan and the write is renewed as a whole, or not at all.
+watcher = connect()
+db.create_function("await_expiry", 1, await_expiry)
+for column, expected in ("v", []), ("ttl", [(1.5,)]):
+    changes = 0
+    while not changes:  # The row can also expire before the scan.
+        db.execute("INSERT INTO r(a, c, v, ttl) VALUES ('late', 1, 1.5, 1)")
+        changes = db.execute(f"UPDATE r SET {column} = await_expiry(a) WHERE a = 'late'").rowcount
+    assert db.execute("SELECT v FROM r WHERE a = 'late'").fetchall() == expected
+watcher.close()
 
 # Close the connection while statements are open, then reopen it.
 cursor = db.execute("SELECT * FROM r WHERE a = 'many'")
