@@ -25,7 +25,6 @@ libvtab_la_SOURCES = \
 	vtab/filter.c \
 	vtab/functions.c \
 	vtab/host.c \
-	vtab/key_search.c \
 	vtab/owned.c \
 	vtab/owned/ownership.c \
 	vtab/owned/ownership.h \

@@ -68,7 +68,6 @@ struct cursor {
     uint64_t expected_rows;     /* rows SQLite will probably still fetch; UINT64_MAX for all */
     uint64_t visited_rows;      /* rows that the current read has yielded, before filtering */
     uint64_t visited_rows_max;  /* the scan fails beyond this; UINT64_MAX if there is no bound */
-    const char *idx_str;        /* the plan's description, which the statement owns */
     struct base_buf resume_key; /* if not empty, skip rows up to and including this key */
     struct base_buf image;      /* storage for result_row_image() */
     int64_t now_s;              /* 0 until the clock is first read */
@@ -83,6 +82,11 @@ struct cursor {
 static struct vtabi_table *get_table(const struct cursor *c)
 {
     return (struct vtabi_table *)c->base.pVtab;
+}
+
+static struct vtabi_plan_history *get_history(const struct cursor *c)
+{
+    return vtabi_plan_get_history(get_table(c)->host, &c->plan);
 }
 
 int vtabi_cursor_open(sqlite3_vtab *vtab, sqlite3_vtab_cursor **out)
@@ -143,21 +147,12 @@ static void cursor_reset(struct cursor *c)
     c->now_s = 0;
 }
 
-/* Frees what the cursor has read ahead for one statement and one schema snapshot. */
-static void drop_caches(struct cursor *c)
-{
-    vtabi_key_search_free(c->request.search);
-    c->request.search = NULL;
-    c->request.looked_up_by_number = c->request.looked_up_by_text = 0;
-}
-
 /* Detaches the cursor, which has no open reads, from its link. */
 static void cursor_detach(struct cursor *c)
 {
     if (!c->link)
         return;
     BASE_ASSERT(c->link->cursor_count > 0);
-    drop_caches(c);
     c->link->cursor_count--;
     c->link = NULL;
 }
@@ -167,7 +162,6 @@ static void cursor_unbind(struct cursor *c)
 {
     if (!c->binding)
         return;
-    drop_caches(c);
     vtabi_row_fini(&c->row);
     sqlite3_free(c->fetched_row_numbers);
     c->fetched_row_numbers = NULL;
@@ -191,10 +185,9 @@ void vtabi_cursor_free(struct cursor *c)
  * whole page, unless the statement has so far needed only the first row. */
 static bool may_expect_one_row(const struct cursor *c)
 {
-    const struct vtabi_plan_notes *notes = &c->request.notes;
-    return notes->ordered && !notes->unique && !notes->has_read_past_first_row &&
-           c->plan.kind == VTABI_PLAN_PARTITION && !c->plan.limit && !c->plan.filter_count &&
-           c->filter_calls == 1 && node_max_concurrent_reads(c->link->session) > 1;
+    return c->plan.ordered && !c->plan.unique && !c->plan.limit && !c->plan.filter_count &&
+           c->filter_calls == 1 && node_max_concurrent_reads(c->link->session) > 1 &&
+           !get_history(c)->has_read_past_first_row;
 }
 
 /* Implements xClose. The table keeps one closed cursor, so that a statement that runs again reuses
@@ -204,10 +197,8 @@ int vtabi_cursor_close(sqlite3_vtab_cursor *cursor)
     struct cursor *c = (struct cursor *)cursor;
     struct vtabi_table *table = get_table(c);
     struct cursor *next = table->newest_cursor;
-    if (!c->eof && c->visited_rows == 1 && may_expect_one_row(c)) {
-        c->request.notes.has_stopped_at_first_row = true;
-        vtabi_plan_set_notes(c->idx_str, &c->request.notes);
-    }
+    if (!c->eof && c->visited_rows == 1 && may_expect_one_row(c))
+        get_history(c)->has_stopped_at_first_row = true;
     cursor_reset(c);
     struct cursor **at = &table->host->cursors;
     while (*at != c)
@@ -215,7 +206,7 @@ int vtabi_cursor_close(sqlite3_vtab_cursor *cursor)
     *at = c->next_open;
     /* SQLite reopens the cursor of a correlated subquery for each outer row, and opens the new
      * cursor before it closes the old one. Swap their contents, so that the new cursor inherits the
-     * key search and the count of xFilter calls. */
+     * record of earlier reads and the count of xFilter calls. */
     if (next && next != c && next->filter_calls == 0) {
         struct cursor fresh = *next;
         *next = *c;
@@ -280,26 +271,23 @@ static int cursor_bind(struct cursor *c, struct base_err *err)
 
 static int fail_missing_key(const struct cursor *c, struct base_err *err)
 {
-    return vtabi_request_fail_missing_key(&c->request, get_table(c), c->binding, c->idx_str, err);
+    return vtabi_fail_missing_key(get_table(c), c->binding, &c->plan, err);
 }
 
 /* Returns an error if the plan may not run. Otherwise sets the number of rows that it may visit. */
 static int check_plan_permitted(struct cursor *c, struct base_err *err)
 {
     const struct vtabi_table *table = get_table(c);
-    const struct vtabi_plan_notes *notes = &c->request.notes;
-    if (c->plan.kind == VTABI_PLAN_REFUSED) {
-        /* A plan that was made while the table was unavailable has been rejected as stale. */
-        BASE_ASSERT(strcmp(c->idx_str, VTABI_PLAN_RECOMPILE) == 0);
+    /* A plan that was made while the table was unavailable has been rejected as stale. */
+    if (c->plan.kind == VTABI_PLAN_REFUSED)
         return base_err_set(err, BASE_E_STALE,
                             "%s: SQLite first connected to the table during this statement and "
                             "treated it as a rowid table; run the statement again",
                             table->name);
-    }
-    const bool is_bounded = notes->is_guarded && !table->host->allows_filtering;
+    const bool is_bounded = c->plan.is_guarded && !table->host->allows_filtering;
     c->visited_rows = 0;
     c->visited_rows_max = is_bounded ? VTABI_SCAN_ROWS_MAX : UINT64_MAX;
-    return is_bounded && !notes->has_limit ? fail_missing_key(c, err) : BASE_OK;
+    return is_bounded && !c->plan.has_limit ? fail_missing_key(c, err) : BASE_OK;
 }
 
 /* Returns STALE for a plan that was made while the table had another primary key or its schema was
@@ -309,11 +297,11 @@ static int fail_stale_plan(const struct cursor *c, struct base_err *err)
     struct vtabi_host *host = get_table(c)->host;
     host->has_stale_plans = true;
     vtabi_host_expire_plans(host);
-    return base_err_set(
-        err, BASE_E_STALE, "%s: the table %s when this statement was prepared; %s it again",
-        get_table(c)->name,
-        c->request.notes.key_layout ? "had a different primary key" : "was not available",
-        host->has_stale_plans ? "prepare" : "run");
+    return base_err_set(err, BASE_E_STALE,
+                        "%s: the table %s when this statement was prepared; %s it again",
+                        get_table(c)->name,
+                        c->plan.key_layout ? "had a different primary key" : "was not available",
+                        host->has_stale_plans ? "prepare" : "run");
 }
 
 static int read_consistency(struct cursor *c, sqlite3_value *value, struct base_err *err)
@@ -350,20 +338,17 @@ static int push_down_filters(struct cursor *c, struct base_err *err)
     const struct vtabi_link *link = c->link;
     const bool has_written = link->joined_count && (link->has_updated || link->has_cql_write);
     if (c->plan.kind == VTABI_PLAN_SCAN && c->cmd.filter_count == 0 && !has_written &&
-        !c->request.notes.grouped)
+        !c->plan.grouped)
         c->indexed_list =
             vtabi_filters_find_indexed_list(get_table(c), c->binding, c->filters, count);
     return BASE_OK;
 }
 
 /* Converts the filters, whose operands start at argv[first]. */
-static int read_filters(struct cursor *c, const char *idx_str, sqlite3_value **argv, size_t first,
-                        struct base_err *err)
+static int read_filters(struct cursor *c, sqlite3_value **argv, size_t first, struct base_err *err)
 {
     const struct vtabi_table *table = get_table(c);
-    const uint64_t literal_arguments = first < 64 ? c->request.notes.literal_arguments >> first : 0;
-    int rc = vtabi_filters_parse(table, c->binding, idx_str, argv + first, c->plan.filter_count,
-                                 &c->filters, err);
+    int rc = vtabi_filters_build(table, c->binding, &c->plan, argv, first, &c->filters, err);
     for (size_t i = 0; rc == BASE_OK && i < c->plan.filter_count; i++) {
         const struct base_column *column =
             c->binding->columns[c->filters[i].column - table->first_user_column];
@@ -377,48 +362,21 @@ static int read_filters(struct cursor *c, const char *idx_str, sqlite3_value **a
             base_err_clear(err);
             rc = BASE_OK;
         }
-        if (rc == BASE_OK && column && c->filters[i].op == '=' && c->filters[i].ignored &&
-            !(literal_arguments >> i & 1))
-            /* The filter compares a text column with a number, and is left to SQLite. SQLite gets
-             * that wrong if the term is part of a row-value IN. */
-            rc = vtabi_request_check_row_value(&c->request, column, err);
     }
     return rc == BASE_OK ? push_down_filters(c, err) : rc;
 }
 
-/* Verifies an assumption of the planner. For every column of a row-value IN, (a, b) IN (SELECT
- * ...), SQLite reports the collation of the first. The planner has therefore used a term whose
- * reported collation belongs to another type. Returns INVALID if the statement has no such IN,
- * because the term then really compares under that collation, which the cursor does not do. */
-static int check_assumed_row_value(struct cursor *c, const char *idx_str, struct base_err *err)
-{
-    const struct vtabi_table *table = get_table(c);
-    if (!vtabi_has_row_value_in(table->host->db))
-        return base_err_set(
-            err, BASE_E_INVALID,
-            "%s: SQLite does not report to a virtual table why a column is compared using another "
-            "type's collation; put this table's column on the left of =, or prefix it with +",
-            table->name);
-    c->request.notes.assumes_row_value = false;
-    vtabi_plan_set_notes(idx_str, &c->request.notes);
-    return BASE_OK;
-}
-
 /* Converts xFilter's arguments to the row limit, consistency level, keys, slices and filters. */
-static int parse_filter_arguments(struct cursor *c, const char *idx_str, int argc,
-                                  sqlite3_value **argv, struct base_err *err)
+static int parse_filter_arguments(struct cursor *c, int argc, sqlite3_value **argv,
+                                  struct base_err *err)
 {
     struct vtabi_table *table = get_table(c);
     const int limit_at = argc - c->plan.limit - c->plan.offset;
-    const struct vtabi_plan_notes before = c->request.notes;
     int at = 0;
     c->expected_rows = read_limit(&c->plan, argv + limit_at);
-    if (before.has_stopped_at_first_row && may_expect_one_row(c))
+    if (may_expect_one_row(c) && get_history(c)->has_stopped_at_first_row)
         c->expected_rows = 1;
     int rc = c->plan.consistency ? read_consistency(c, argv[limit_at - 1], err) : BASE_OK;
-    c->request.consistency = c->consistency;
-    if (rc == BASE_OK && c->request.notes.assumes_row_value)
-        rc = check_assumed_row_value(c, idx_str, err);
     if (rc == BASE_OK)
         rc = vtabi_request_build(&c->request, table, c->binding, &c->plan, argv, &at, err);
     if (rc == BASE_OK && c->plan.has_allow_filtering) {
@@ -427,10 +385,7 @@ static int parse_filter_arguments(struct cursor *c, const char *idx_str, int arg
             rc = fail_missing_key(c, err);
     }
     if (rc == BASE_OK && c->plan.filter_count)
-        rc = read_filters(c, idx_str, argv, (size_t)at, err);
-    if (c->request.notes.has_no_hidden_collation != before.has_no_hidden_collation ||
-        c->request.notes.has_no_row_value_in != before.has_no_row_value_in)
-        vtabi_plan_set_notes(idx_str, &c->request.notes);
+        rc = read_filters(c, argv, (size_t)at, err);
     return rc;
 }
 
@@ -623,7 +578,7 @@ static int check_other_cursors(struct cursor *c, struct base_err *err)
     for (const struct cursor *o = get_table(c)->host->cursors; rc == BASE_OK && o;
          o = o->next_open) {
         if (o == c || !(o->has_hit || o->has_miss) || !o->binding || o->link != c->link ||
-            o->request.notes.statement_number != c->request.notes.statement_number)
+            o->plan.statement_number != c->plan.statement_number)
             continue;
         c->has_hit |= o->has_hit && o->binding->table == c->binding->table;
         rc = check_table_intact(o, err);
@@ -697,10 +652,8 @@ static bool can_use_batches(const struct cursor *c)
 static int remove_limit(struct cursor *c, struct base_err *err)
 {
     c->expected_rows = UINT64_MAX;
-    if (c->request.notes.has_stopped_at_first_row) {
-        c->request.notes.has_read_past_first_row = true;
-        vtabi_plan_set_notes(c->idx_str, &c->request.notes);
-    }
+    if (!c->plan.limit)
+        get_history(c)->has_read_past_first_row = true;
     if (c->cmd.row_limit == UINT64_MAX || c->plan.kind == VTABI_PLAN_KEY)
         return BASE_OK;
     int rc = vtabi_row_put_key(&c->row, &c->resume_key, err);
@@ -767,7 +720,7 @@ static int advance(struct cursor *c, struct base_err *err)
  * counters. */
 static void choose_columns(struct cursor *c)
 {
-    uint64_t used = c->request.notes.columns_used;
+    uint64_t used = c->plan.columns_used;
     if (c->plan.times || used == UINT64_MAX || base_table_has_counters(c->binding->table))
         return;
     if (used != c->row.projection.columns_used)
@@ -795,15 +748,14 @@ int vtabi_cursor_filter(sqlite3_vtab_cursor *cursor, int idx_num, const char *id
     cursor_reset(c);
     c->filter_calls++;
     table->host->filter_count++;
-    vtabi_plan_decode(idx_num, &c->plan);
+    (void)idx_num;
+    vtabi_plan_load(idx_str, &c->plan);
     int rc = cursor_bind(c, &err);
     if (rc == BASE_OK)
         rc = vtabi_txn_check_cluster_alias(table, &err);
-    c->request.notes = vtabi_plan_get_notes(idx_str);
-    if (rc == BASE_OK && c->request.notes.key_layout != c->binding->key_layout &&
-        (c->request.notes.key_layout || !c->request.notes.is_unconstrained))
+    if (rc == BASE_OK && c->plan.key_layout != c->binding->key_layout &&
+        (c->plan.key_layout || !c->plan.is_unconstrained))
         rc = fail_stale_plan(c, &err);
-    c->idx_str = idx_str;
     if (rc == BASE_OK)
         rc = check_plan_permitted(c, &err);
     c->consistency = table->host->consistency;
@@ -819,7 +771,7 @@ int vtabi_cursor_filter(sqlite3_vtab_cursor *cursor, int idx_num, const char *id
         choose_columns(c);
         c->cmd.takes_batches = c->accepts_batches = can_use_batches(c);
         c->cmd.slices = base_slices_all;
-        rc = parse_filter_arguments(c, idx_str, argc, argv, &err);
+        rc = parse_filter_arguments(c, argc, argv, &err);
     }
     if (rc == BASE_OK) {
         table->scan_consistency = c->consistency;

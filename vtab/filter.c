@@ -5,7 +5,6 @@
 #include "base/row/index_terms.h"
 #include "base/schema/schema.h"
 #include "vtab/sqlite/collation.h"
-#include "vtab/sqlite/statement.h"
 #include "vtab/vtab_private.h"
 
 #include <float.h>
@@ -73,26 +72,31 @@ bool vtabi_is_valid_text(const struct base_type *type, sqlite3_value *in)
            base_value_validate(type, vtabi_value_get_text(in), NULL) == BASE_OK;
 }
 
-/* Returns true if SQLite may compare the text column with `in` numerically, so that 5 equals '05'.
- * It does so if `in` is a number with numeric affinity, which SQLite does not report. A literal has
- * no affinity. A parameter has one only if SQLite has substituted it for a joined column, as in
- * `t.a = l.b AND l.b = ?`. */
-bool vtabi_may_compare_as_number(const struct vtabi_table *table, const struct base_column *column,
-                                 sqlite3_value *in, bool is_literal, bool is_equality)
+static bool is_number_for_text(const struct base_column *column, sqlite3_value *in)
 {
-    if (!base_type_is_textual(column->type) || is_literal)
+    if (!base_type_is_textual(column->type))
         return false;
     const int kind = sqlite3_value_type(in);
-    return (kind == SQLITE_INTEGER || kind == SQLITE_FLOAT) &&
-           (!is_equality || !sqlite3_value_frombind(in) ||
-            vtabi_is_join_column(table->host->db,
-                                 vtabi_get_sql_name(vtabi_get_declaration(table, column))));
+    return kind == SQLITE_INTEGER || kind == SQLITE_FLOAT;
 }
 
-bool vtabi_is_unusable_bound(const struct vtabi_table *table, const struct base_column *column,
-                             sqlite3_value *in, bool is_literal)
+/* SQLite compares numerically if the number has numeric affinity, which it does not report. Even a
+ * parameter has that affinity where SQLite substitutes it for a column, as in `t.a = l.b AND l.b =
+ * ?`. */
+int vtabi_check_text_operand(const struct vtabi_table *table, const struct base_column *column,
+                             sqlite3_value *in, bool is_literal, struct base_err *err)
 {
-    return vtabi_may_compare_as_number(table, column, in, is_literal, false) ||
+    if (is_literal || !is_number_for_text(column, in))
+        return BASE_OK;
+    return base_err_set(err, BASE_E_INVALID,
+                        "%s.%.*s: cannot look up a TEXT column by a number, which may equal many "
+                        "texts (5 = '05'): bind text, or write CAST(... AS TEXT)",
+                        table->name, BASE_SLICE_ARG(column->name));
+}
+
+bool vtabi_is_unusable_bound(const struct base_column *column, sqlite3_value *in, bool is_literal)
+{
+    return (!is_literal && is_number_for_text(column, in)) ||
            (base_type_is_textual(column->type) && sqlite3_value_type(in) == SQLITE_TEXT &&
             !vtabi_is_valid_text(column->type, in));
 }
@@ -188,27 +192,8 @@ int vtabi_convert_equality_operand(const struct vtabi_table *table,
     return rc;
 }
 
-char vtabi_parse_filter_op(const char *symbol)
-{
-    return symbol[1] != '=' ? symbol[0] : symbol[0] == '<' ? 'l' : 'g';
-}
-
-/* Parses the next "op[column]" in idxStr into a one-character operator and a declared index.
- * Returns false if there is none. */
-static bool parse_next_filter(const char **p, char *op, int *column)
-{
-    const char *bracket = strchr(*p, '[');
-    char *end;
-    if (!bracket || bracket == *p)
-        return false;
-    *op = vtabi_parse_filter_op(bracket - (bracket[-2] == '<' || bracket[-2] == '>' ? 2 : 1));
-    *column = (int)strtol(bracket + 1, &end, 10);
-    *p = end;
-    return *end == ']';
-}
-
 /* Sets the filter's operands from an IN list, skipping those that equal no value of the column's
- * type. A zero stands for both signs. A list that compares text with a number is left to SQLite. */
+ * type. A zero stands for both signs. */
 static int set_in_operands(const struct vtabi_table *table, struct vtabi_filter *filter,
                            const struct base_column *column, sqlite3_value *list,
                            struct base_err *err)
@@ -221,8 +206,9 @@ static int set_in_operands(const struct vtabi_table *table, struct vtabi_filter 
          rc == BASE_OK && sqlite_rc == SQLITE_OK && value;
          sqlite_rc = sqlite3_vtab_in_next(list, &value)) {
         bool none;
-        filter->ignored |= vtabi_may_compare_as_number(table, column, value, false, true);
-        rc = vtabi_convert_equality_operand(table, column, value, &filter->values, &none, err);
+        rc = vtabi_check_text_operand(table, column, value, false, err);
+        if (rc == BASE_OK)
+            rc = vtabi_convert_equality_operand(table, column, value, &filter->values, &none, err);
         if (rc != BASE_OK || none)
             continue;
         if (base_array_reserve((void **)&ends, &cap, count + 1, sizeof *ends) != BASE_OK) {
@@ -302,11 +288,11 @@ static int set_single_operand(const struct vtabi_table *table, struct vtabi_filt
     return BASE_OK;
 }
 
-int vtabi_filters_parse(const struct vtabi_table *table, const struct vtabi_binding *binding,
-                        const char *idx_str, sqlite3_value **argv, size_t count,
+int vtabi_filters_build(const struct vtabi_table *table, const struct vtabi_binding *binding,
+                        const struct vtabi_plan *plan, sqlite3_value **argv, size_t first,
                         struct vtabi_filter **filters, struct base_err *err)
 {
-    const char *p = idx_str ? strstr(idx_str, " filter ") : NULL;
+    const size_t count = plan->filter_count;
     int rc = BASE_OK;
     *filters = sqlite3_malloc64((count + 1) * sizeof **filters);
     if (!*filters)
@@ -318,21 +304,25 @@ int vtabi_filters_parse(const struct vtabi_table *table, const struct vtabi_bind
     }
     for (size_t i = 0; rc == BASE_OK && i < count; i++) {
         struct vtabi_filter *filter = &(*filters)[i];
-        bool found = p && parse_next_filter(&p, &filter->op, &filter->column);
-        BASE_ASSERT(found); /* the planner wrote idxStr */
+        sqlite3_value *in = argv[first + i];
+        filter->column = plan->filters[i].column;
+        filter->op = plan->filters[i].op;
         const struct base_column *column =
             binding->columns[filter->column - table->first_user_column];
-        /* CAST(5 AS INTEGER) looks like a literal but has an affinity, so none is trusted. */
-        if (!column)
+        if (!column) {
             filter->never = true; /* the column was dropped after planning, so it is NULL */
-        else if (filter->op == '~')
-            rc = set_in_operands(table, filter, column, argv[i], err);
-        else if (filter->op == '='
-                     ? vtabi_may_compare_as_number(table, column, argv[i], false, true)
-                     : vtabi_is_unusable_bound(table, column, argv[i], false))
+        } else if (filter->op == '~') {
+            rc = set_in_operands(table, filter, column, in, err);
+        } else if (filter->op == '=' && is_number_for_text(column, in)) {
+            /* CAST(5 AS INTEGER) looks like a literal but has an affinity, so none is trusted. */
             filter->ignored = true;
-        else
-            rc = set_single_operand(table, filter, column, argv[i], err);
+            rc = vtabi_check_text_operand(table, column, in, vtabi_plan_is_literal(plan, first + i),
+                                          err);
+        } else if (filter->op != '=' && vtabi_is_unusable_bound(column, in, false)) {
+            filter->ignored = true;
+        } else {
+            rc = set_single_operand(table, filter, column, in, err);
+        }
     }
     if (rc != BASE_OK) {
         vtabi_filters_free(*filters, count);
@@ -413,13 +403,12 @@ const struct vtabi_filter *vtabi_filters_find_indexed_list(const struct vtabi_ta
 
 const struct base_index *vtabi_find_unusable_index(const struct vtabi_table *table,
                                                    const struct vtabi_binding *binding,
-                                                   const char *idx_str)
+                                                   const struct vtabi_plan *plan)
 {
-    const char *p = idx_str ? strstr(idx_str, " filter ") : NULL;
-    char op;
-    int declared;
-    while (p && parse_next_filter(&p, &op, &declared)) {
-        const struct base_column *column = binding->columns[declared - table->first_user_column];
+    for (size_t i = 0; i < plan->filter_count; i++) {
+        const char op = plan->filters[i].op;
+        const struct base_column *column =
+            binding->columns[plan->filters[i].column - table->first_user_column];
         if (!column || vtabi_find_index(table, binding, column, op))
             continue;
         const struct base_filter filter = {.column = column->id, .op = convert_op(op)};

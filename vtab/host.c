@@ -357,16 +357,6 @@ int vtabi_host_retry_while_busy(struct vtabi_host *host,
  *  3. PRAGMA query_only makes all of them read-only.
  * With SQLite 3.38, rule 1 applies to an attached database only through the tables it defines. */
 
-const char *vtabi_get_schema_name(sqlite3 *db, int i)
-{
-#if SQLITE_VERSION_NUMBER >= 3039000
-    if (sqlite3_libversion_number() >= 3039000)
-        return sqlite3_db_name(db, i);
-#endif
-    (void)db;
-    return i == 0 ? "main" : NULL;
-}
-
 /* Tests whether the link is the store beside a database file, however its path is spelled. */
 static bool is_store_of(const struct vtabi_link *link, const char *schema)
 {

@@ -15,7 +15,8 @@
  *    not understand, such as 'true' for a boolean (filter.c).
  * 3. A used term is omitted from SQLite's own tests only if the cursor evaluates it exactly. On a
  *    text column that depends on the affinity of the other operand, which is not reported, so only
- *    terms with a text literal are omitted there. SQLite also retests terms past the 16th.
+ *    terms with a text literal are omitted there. SQLite also retests terms past the 16th. An
+ *    equality selects one text at most, because xFilter refuses a number that could equal several.
  * 4. LIMIT and OFFSET are hints for the size of the first read. SQLite always applies them itself:
  *    it offers them even when it still has to filter rows, as for (c, d) > (?, ?), and version 3.40
  *    offers them to each arm of a compound.
@@ -31,56 +32,24 @@
 
 #include <stdio.h>
 
-#define OMIT_INDEX_END 16 /* SQLite ignores omit from this constraint on */
 #define TOKEN_COLUMNS_MAX 8
 /* An index is assumed to find more rows than a partition has, even after other filters, because an
  * indexed column may have few distinct values. */
 #define INDEX_ROWS_MIN 4400
 #define TABLE_ROWS 1e6 /* the assumed size of a table, as in SQLite without statistics */
 
-int vtabi_plan_encode(const struct vtabi_plan *plan)
+void vtabi_plan_load(const char *idx_str, struct vtabi_plan *plan)
 {
-    BASE_ASSERT(plan->prefix_count <= VTABI_PLAN_PREFIX_MAX);
-    BASE_ASSERT(plan->filter_count <= VTABI_PLAN_FILTERS_MAX);
-    unsigned bits = (unsigned)plan->kind | (unsigned)plan->reversed << 2 | (unsigned)plan->in << 3 |
-                    (unsigned)plan->has_allow_filtering << 4 | (unsigned)plan->consistency << 5 |
-                    (unsigned)plan->limit << 6 | (unsigned)plan->offset << 7 |
-                    (unsigned)plan->hex_key << 8 | (unsigned)plan->lower << 9 |
-                    (unsigned)plan->upper << 11 | plan->prefix_count << 13 |
-                    plan->filter_count << 24 | (unsigned)plan->times << 30;
-    return (int)bits;
+    memcpy(plan, idx_str + strlen(idx_str) + 1, sizeof *plan);
 }
 
-void vtabi_plan_decode(int idx_num, struct vtabi_plan *plan)
+struct vtabi_plan_history *vtabi_plan_get_history(struct vtabi_host *host,
+                                                  const struct vtabi_plan *plan)
 {
-    unsigned bits = (unsigned)idx_num;
-    *plan = (struct vtabi_plan){
-        .kind = (enum vtabi_plan_kind)(bits & 3),
-        .reversed = bits >> 2 & 1,
-        .in = bits >> 3 & 1,
-        .has_allow_filtering = bits >> 4 & 1,
-        .consistency = bits >> 5 & 1,
-        .limit = bits >> 6 & 1,
-        .offset = bits >> 7 & 1,
-        .hex_key = bits >> 8 & 1,
-        .lower = (enum vtabi_bound)(bits >> 9 & 3),
-        .upper = (enum vtabi_bound)(bits >> 11 & 3),
-        .prefix_count = bits >> 13 & VTABI_PLAN_PREFIX_MAX,
-        .filter_count = bits >> 24 & VTABI_PLAN_FILTERS_MAX,
-        .times = bits >> 30 & 1,
-    };
-}
-
-struct vtabi_plan_notes vtabi_plan_get_notes(const char *idx_str)
-{
-    struct vtabi_plan_notes notes;
-    memcpy(&notes, idx_str + strlen(idx_str) + 1, sizeof notes);
-    return notes;
-}
-
-void vtabi_plan_set_notes(const char *idx_str, const struct vtabi_plan_notes *notes)
-{
-    memcpy((char *)(uintptr_t)idx_str + strlen(idx_str) + 1, notes, sizeof *notes);
+    struct vtabi_plan_history *history = &host->histories[plan->id % BASE_COUNT(host->histories)];
+    if (history->plan_id != plan->id)
+        *history = (struct vtabi_plan_history){.plan_id = plan->id};
+    return history;
 }
 
 /* The state of one xBestIndex call. */
@@ -94,7 +63,6 @@ struct planner {
     sqlite3_index_info *info;
     struct vtabi_plan plan;
     int argc; /* number of xFilter arguments assigned so far */
-    struct vtabi_plan_notes notes;
     /* the plan may read several partitions, because of an IN or of signed zeros */
     bool reads_many_partitions;
     double row_count;     /* estimated */
@@ -109,17 +77,12 @@ static void append_text(struct planner *p, const char *text)
         p->rc = base_buf_put_str(&p->text, text);
 }
 
-/* Appends a column's name and `op` to the description. Non-word characters in the name become '?',
- * because xFilter locates the filters by spaces and brackets. */
+/* Appends a column's name and `op` to the description. */
 static void append_column(struct planner *p, int column, const char *op)
 {
-    struct base_slice name = vtabi_column_name(p->table, column);
-    for (size_t i = 0; p->rc == BASE_OK && i < name.len; i++) {
-        uint8_t c = name.data[i];
-        bool word = c >= 0x80 || c == '_' || (c >= '0' && c <= '9') ||
-                    ((c | 0x20) >= 'a' && (c | 0x20) <= 'z');
-        p->rc = base_buf_put_u8(&p->text, word ? c : '?');
-    }
+    const struct base_slice name = vtabi_column_name(p->table, column);
+    for (size_t i = 0; p->rc == BASE_OK && i < name.len; i++)
+        p->rc = base_buf_put_u8(&p->text, name.data[i] ? name.data[i] : '?'); /* NUL would end it */
     append_text(p, op);
 }
 
@@ -251,22 +214,22 @@ static int find_bound(const struct planner *p, int column, int op_strict, int op
 static void pass_operand(struct planner *p, int i)
 {
     if (p->argc < 64 && literal_operand(p, i))
-        p->notes.literal_arguments |= (uint64_t)1 << p->argc;
+        p->plan.literal_arguments |= (uint64_t)1 << p->argc;
     p->info->aConstraintUsage[i].argvIndex = ++p->argc;
 }
 
 /* Makes the cursor evaluate constraint i. Returns true if its operand is a whole IN list. */
 static bool use_constraint(struct planner *p, int i)
 {
-    const bool in = i < OMIT_INDEX_END && sqlite3_vtab_in(p->info, i, 1);
+    const bool in = i < VTABI_PLAN_FILTERS_MAX && sqlite3_vtab_in(p->info, i, 1);
     const struct base_column *column = constrained_column(p, i);
     if (p->argc < 64 && column && vtabi_has_collation(column->type) &&
         is_equality(p->info->aConstraint[i].op) &&
         sqlite3_stricmp(sqlite3_vtab_collation(p->info, i), "BINARY") == 0)
-        p->notes.binary_arguments |= (uint64_t)1 << p->argc;
+        p->plan.binary_arguments |= (uint64_t)1 << p->argc;
     if (column && strcmp(vtabi_sql_type(column->type), "TEXT") == 0) {
         const char *collation = sqlite3_vtab_collation(p->info, i);
-        p->notes.assumes_row_value |=
+        p->plan.assumes_row_value |=
             sqlite3_stricmp(collation, "BINARY") != 0 &&
             sqlite3_stricmp(collation, vtabi_get_declaration(p->table, column)->collation) != 0;
     }
@@ -322,21 +285,6 @@ static void use_range_bounds(struct planner *p, int column)
     }
 }
 
-/* Returns true if a lookup by the whole primary key may set SQLITE_INDEX_SCAN_UNIQUE, which
- * promises at most one row. If a text key is compared with an operand that turns out to be a
- * number, several keys may match (5 equals '5' and '05'). The promise would then change results,
- * because SQLite omits a LEFT JOIN that yields one row and whose columns are unused. It is
- * therefore made only if all terms are evaluated exactly, or for an UPDATE, which runs faster with
- * it. An UPDATE is recognized by having all bits of colUsed set, and its xFilter fails if several
- * keys match. */
-static bool may_promise_one_row(const struct planner *p)
-{
-    for (int i = 0; i < p->info->nConstraint; i++)
-        if (p->info->aConstraintUsage[i].argvIndex && !is_evaluated_exactly(p, i))
-            return p->info->colUsed == ~(sqlite3_uint64)0;
-    return true;
-}
-
 /* Chooses a PARTITION plan if every partition key column has = or IN, and returns false otherwise.
  * The plan also uses the equalities on a prefix of the clustering columns, and the bounds on the
  * next one. */
@@ -359,8 +307,7 @@ static bool try_partition_plan(struct planner *p)
         append_column(p, column, in ? "=in" : "=");
     }
     is_single_row = !p->reads_many_partitions;
-    while (p->plan.prefix_count < schema->clustering_count &&
-           p->plan.prefix_count < VTABI_PLAN_PREFIX_MAX) {
+    while (p->plan.prefix_count < schema->clustering_count) {
         int column = p->binding->clustering[p->plan.prefix_count];
         int i = find_equality(p, column);
         if (i < 0) {
@@ -377,8 +324,8 @@ static bool try_partition_plan(struct planner *p)
         p->plan.prefix_count++;
     }
     if (is_single_row && p->plan.prefix_count == schema->clustering_count) {
-        p->notes.unique = may_promise_one_row(p);
-        p->info->idxFlags |= p->notes.unique ? SQLITE_INDEX_SCAN_UNIQUE : 0;
+        p->plan.unique = true;
+        p->info->idxFlags |= SQLITE_INDEX_SCAN_UNIQUE;
         p->row_count = 1;
     }
     if (p->row_count < 1)
@@ -419,25 +366,24 @@ static bool allows_filtering(struct planner *p)
     return column_allows_filtering(p, columns[1]) || by_long;
 }
 
-/* Returns the symbol for a filter's operator in idxStr, or NULL if the operator is not supported.
- * filter.c parses the symbol. */
-static const char *filter_op(unsigned char op, bool in)
+/* Returns the operator of struct vtabi_filter for one of SQLite's, or 0 if there is none. */
+static char filter_op(unsigned char op, bool in)
 {
     switch (op) {
     case SQLITE_INDEX_CONSTRAINT_EQ:
-        return in ? "~" : "=";
+        return in ? '~' : '=';
     case SQLITE_INDEX_CONSTRAINT_NE:
-        return "!";
+        return '!';
     case SQLITE_INDEX_CONSTRAINT_GT:
-        return ">";
+        return '>';
     case SQLITE_INDEX_CONSTRAINT_GE:
-        return ">=";
+        return 'g';
     case SQLITE_INDEX_CONSTRAINT_LT:
-        return "<";
+        return '<';
     case SQLITE_INDEX_CONSTRAINT_LE:
-        return "<=";
+        return 'l';
     default:
-        return NULL;
+        return 0;
     }
 }
 
@@ -463,39 +409,39 @@ static bool may_repeat_rows(const struct planner *p, int i)
 }
 
 /* Returns the secondary index that serves constraint i with the operator `op`, or NULL. */
-static const struct base_index *find_index(const struct planner *p, int i, const char *op)
+static const struct base_index *find_index(const struct planner *p, int i, char op)
 {
     if (!op || p->binding->table->index_count == 0)
         return NULL;
     return vtabi_find_index(p->table, p->binding, constrained_column(p, i),
-                            i == p->indexed_list ? '=' : vtabi_parse_filter_op(op));
+                            i == p->indexed_list ? '=' : op);
 }
 
-/* Returns the operator with which the cursor can evaluate constraint i as a filter, or NULL if the
+/* Returns the operator with which the cursor can evaluate constraint i as a filter, or 0 if the
  * term is left to SQLite. */
-static const char *choose_filter_op(const struct planner *p, int i)
+static char choose_filter_op(const struct planner *p, int i)
 {
     const unsigned char op = p->info->aConstraint[i].op;
     const struct base_column *column = filter_op(op, false) ? constrained_column(p, i) : NULL;
-    if (i >= OMIT_INDEX_END || !column || column->type->kind >= BASE_TYPE_LIST ||
+    if (i >= VTABI_PLAN_FILTERS_MAX || !column || column->type->kind >= BASE_TYPE_LIST ||
         column->type->kind == BASE_TYPE_DURATION || !p->info->aConstraint[i].usable)
-        return NULL;
+        return 0;
     if (op == SQLITE_INDEX_CONSTRAINT_NE) {
         const int other = vtabi_alternative_storage_class(p->table, column);
         sqlite3_value *literal = literal_operand(p, i);
-        return other && (!literal || sqlite3_value_type(literal) == other) ? "!" : NULL;
+        return other && (!literal || sqlite3_value_type(literal) == other) ? '!' : 0;
     }
     if (!can_use_constraint(p, i) || may_repeat_rows(p, i))
-        return NULL;
+        return 0;
     const bool in = sqlite3_vtab_in(p->info, i, -1);
     /* Outside a scan, leave an IN list to SQLite unless the type has a collation. SQLite looks each
      * value up in the list, whereas we would convert the whole list again in every xFilter call. */
     if (in && p->plan.kind != VTABI_PLAN_SCAN && !vtabi_has_collation(column->type))
-        return NULL;
+        return 0;
     /* If the cursor cannot evaluate the term exactly, SQLite tests it again anyway. A filter is
      * then worthwhile only if a secondary index can serve it. */
-    const char *symbol = filter_op(op, in);
-    return is_evaluated_exactly(p, i) || find_index(p, i, symbol) ? symbol : NULL;
+    char chosen = filter_op(op, in);
+    return is_evaluated_exactly(p, i) || find_index(p, i, chosen) ? chosen : 0;
 }
 
 /* Returns true if a secondary index serves one of the terms. The query then needs neither the
@@ -529,7 +475,7 @@ static bool has_equality_on_unusable_index(const struct planner *p)
         const struct base_column *column = constrained_column(p, i);
         if (column && p->info->aConstraint[i].op == SQLITE_INDEX_CONSTRAINT_EQ &&
             can_use_constraint(p, i) && !sqlite3_vtab_in(p->info, i, -1) &&
-            column->type->kind < BASE_TYPE_LIST && !find_index(p, i, "=") &&
+            column->type->kind < BASE_TYPE_LIST && !find_index(p, i, '=') &&
             base_index_find(p->binding->table,
                             &(struct base_filter){.column = column->id, .op = BASE_FILTER_EQ}))
             return true;
@@ -538,9 +484,9 @@ static bool has_equality_on_unusable_index(const struct planner *p)
 }
 
 /* Returns the share of the rows that a filter is assumed to select. */
-static double estimate_selectivity(const char *op)
+static double estimate_selectivity(char op)
 {
-    return op[0] == '=' ? 1.0 / 200 : op[0] == '~' ? 1.0 / 160 : 1.0 / 12;
+    return op == '=' ? 1.0 / 200 : op == '~' ? 1.0 / 160 : 1.0 / 12;
 }
 
 /* Appends the names of the distinct indexes to the description, as in " using by_score". */
@@ -564,15 +510,14 @@ static bool is_over_cassandra(const struct vtabi_link *link)
     return link->location && link->location->protocol == NODE_PROTOCOL_NATIVE;
 }
 
-/* Turns every constraint that the cursor can evaluate into a filter. idxStr records the operator
- * and the column, as in " filter celsius>[3]". */
+/* Turns every constraint that the cursor can evaluate into a filter. The description shows the
+ * column, the operator and the declared index, as in " filter celsius>[3]". */
 static void use_filters(struct planner *p)
 {
     const struct base_index *indexes[VTABI_PLAN_FILTERS_MAX];
     size_t index_count = 0;
-    for (int i = 0; i < p->info->nConstraint && p->plan.filter_count < VTABI_PLAN_FILTERS_MAX;
-         i++) {
-        const char *op = choose_filter_op(p, i);
+    for (int i = 0; i < p->info->nConstraint; i++) {
+        const char op = choose_filter_op(p, i);
         if (!op)
             continue;
         int column = p->info->aConstraint[i].iColumn;
@@ -580,9 +525,9 @@ static void use_filters(struct planner *p)
         snprintf(number, sizeof number, "[%d]", column);
         (void)use_constraint(p, i);
         append_text(p, p->plan.filter_count ? " " : " filter ");
-        append_column(p, column, op);
+        append_column(p, column, op == 'l' ? "<=" : op == 'g' ? ">=" : (char[]){op, 0});
         append_text(p, number);
-        p->plan.filter_count++;
+        p->plan.filters[p->plan.filter_count++] = (struct vtabi_plan_filter){(int16_t)column, op};
         if ((indexes[index_count] = find_index(p, i, op)) == NULL)
             continue;
         index_count++;
@@ -598,8 +543,7 @@ static void use_filters(struct planner *p)
 /* ORDER BY and LIMIT. */
 
 /* Returns true if the column has the same value in all rows of this plan, because the plan uses a
- * single equality on it. A number may equal several values of a text key column; xFilter fails in
- * that case (request.c). */
+ * single equality on it. */
 static bool is_constant_column(const struct planner *p, int column)
 {
     for (int i = 0; i < p->info->nConstraint; i++) {
@@ -645,7 +589,7 @@ static void consume_order_by(struct planner *p)
         next++;
     }
     p->info->orderByConsumed = 1;
-    p->notes.ordered = true;
+    p->plan.ordered = true;
     p->plan.reversed = reversed;
     append_text(p, reversed ? " order reversed" : " order");
 }
@@ -712,7 +656,7 @@ static void consume_grouping(struct planner *p)
         !vtabi_needs_only_grouping(&p->table->host->grouping, p->info))
         return;
     p->info->orderByConsumed = 1;
-    p->notes.grouped = true;
+    p->plan.grouped = true;
     append_text(p, " grouped");
 }
 
@@ -747,7 +691,7 @@ static void plan_query_options(struct planner *p)
         const struct sqlite3_index_constraint *c = &p->info->aConstraint[i];
         /* An unusable LIMIT counts too. SQLite may discard a plan that takes the LIMIT, for example
          * if a term is left for it to test, and ask again with the LIMIT marked unusable. */
-        p->notes.has_limit |= c->op == SQLITE_INDEX_CONSTRAINT_LIMIT;
+        p->plan.has_limit |= c->op == SQLITE_INDEX_CONSTRAINT_LIMIT;
         if (c->usable && c->op == SQLITE_INDEX_CONSTRAINT_LIMIT)
             limit = i;
         if (c->usable && c->op == SQLITE_INDEX_CONSTRAINT_OFFSET)
@@ -776,14 +720,16 @@ static bool has_rowid_equality(const struct planner *p)
     return false;
 }
 
-/* Lists the partition key columns that have no equality, as in " (missing: sensor, day)". xFilter
- * puts the list into its error message. */
+/* Lists the partition key columns that have no equality, as in " (missing: sensor, day)". It also
+ * records the others for xFilter's error message. */
 static void append_missing_columns(struct planner *p)
 {
-    const char *separator = " " VTABI_PLAN_MISSING;
+    const char *separator = " (missing: ";
     for (size_t i = 0; i < p->binding->table->partition_key_count; i++) {
-        if (find_equality(p, p->binding->partition[i]) >= 0)
+        if (find_equality(p, p->binding->partition[i]) >= 0) {
+            p->plan.restricted_keys |= i < 64 ? (uint64_t)1 << i : 0;
             continue;
+        }
         append_text(p, separator);
         append_column(p, p->binding->partition[i], "");
         separator = ", ";
@@ -796,16 +742,16 @@ static void append_missing_columns(struct planner *p)
 static void choose_access_path(struct planner *p)
 {
     const bool keyed = p->binding && (try_row_key_plan(p) || try_partition_plan(p));
-    p->notes.allows_filtering = allows_filtering(p) || p->table->allows_filtering;
+    const bool may_scan = allows_filtering(p) || p->table->allows_filtering;
     if (keyed)
         return;
     p->plan.kind = VTABI_PLAN_SCAN;
     p->row_count = TABLE_ROWS;
     p->by_index = p->binding && (has_indexed_term(p) || choose_indexed_list(p));
-    p->notes.is_guarded = !p->by_index && !p->notes.allows_filtering &&
-                          !(p->binding && has_equality_on_unusable_index(p));
-    append_text(p, p->by_index ? "index" : p->notes.is_guarded ? "guarded scan" : "scan");
-    if (p->notes.is_guarded && p->binding)
+    p->plan.is_guarded =
+        !p->by_index && !may_scan && !(p->binding && has_equality_on_unusable_index(p));
+    append_text(p, p->by_index ? "index" : p->plan.is_guarded ? "guarded scan" : "scan");
+    if (p->plan.is_guarded && p->binding)
         append_missing_columns(p);
 }
 
@@ -854,7 +800,7 @@ static void append_replicas(struct planner *p)
 static void estimate_cost(struct planner *p)
 {
     sqlite3_index_info *info = p->info;
-    if (p->plan.kind == VTABI_PLAN_REFUSED || p->notes.is_guarded) {
+    if (p->plan.kind == VTABI_PLAN_REFUSED || p->plan.is_guarded) {
         info->estimatedCost = 1e50;
         info->estimatedRows = (sqlite3_int64)TABLE_ROWS;
     } else if (p->by_index) {
@@ -882,8 +828,8 @@ static int bind_for_planning(struct planner *p)
     struct vtabi_table *table = p->table;
     struct base_err err;
     base_err_clear(&err);
-    p->notes.is_unconstrained = p->info->nConstraint == 0;
-    if (p->notes.is_unconstrained && !(table->link && table->link->node))
+    p->plan.is_unconstrained = p->info->nConstraint == 0;
+    if (p->plan.is_unconstrained && !(table->link && table->link->node))
         return SQLITE_OK;
     const int rc = vtabi_table_bind_for_plan(table, &err);
     if (rc == BASE_OK)
@@ -897,16 +843,17 @@ int vtabi_best_index(sqlite3_vtab *vtab, sqlite3_index_info *info)
 {
     struct vtabi_table *table = (struct vtabi_table *)vtab;
     struct planner p = {
-        .table = table, .info = info, .indexed_list = -1, .notes.columns_used = info->colUsed};
+        .table = table, .info = info, .indexed_list = -1, .plan.columns_used = info->colUsed};
     const int rc = bind_for_planning(&p);
     if (rc != SQLITE_OK)
         return rc;
     base_buf_init(&p.text, VTABI_BUF_MAX);
-    p.notes.statement_number = table->host->filter_count;
-    p.notes.key_layout = p.binding ? p.binding->key_layout : 0;
+    p.plan.id = ++table->host->plan_count;
+    p.plan.statement_number = table->host->filter_count;
+    p.plan.key_layout = p.binding ? p.binding->key_layout : 0;
     if (has_rowid_equality(&p)) {
-        append_text(&p, VTABI_PLAN_RECOMPILE);
-    } else if (!p.binding && !p.notes.is_unconstrained) {
+        append_text(&p, "refused: rowid");
+    } else if (!p.binding && !p.plan.is_unconstrained) {
         append_text(&p, "refused: not open");
     } else {
         choose_access_path(&p);
@@ -918,11 +865,10 @@ int vtabi_best_index(sqlite3_vtab *vtab, sqlite3_index_info *info)
             append_replicas(&p);
     }
     estimate_cost(&p);
-    info->idxNum = vtabi_plan_encode(&p.plan);
     if (p.rc == BASE_OK)
         p.rc = base_buf_put_u8(&p.text, 0);
     if (p.rc == BASE_OK)
-        p.rc = base_buf_put(&p.text, &p.notes, sizeof p.notes);
+        p.rc = base_buf_put(&p.text, &p.plan, sizeof p.plan);
     if (p.rc == BASE_OK) {
         info->idxStr = sqlite3_malloc64(p.text.len);
         info->needToFreeIdxStr = 1;

@@ -1,6 +1,6 @@
-/* Query plans, which xBestIndex chooses and xFilter executes. This module alone defines their
- * encoding in idxNum. idxStr holds a readable form of the plan for EXPLAIN QUERY PLAN, and also
- * carries the filters.
+/* Query plans, which xBestIndex chooses and xFilter executes. idxStr holds a description for
+ * EXPLAIN QUERY PLAN, which nothing parses, then a NUL, and then a struct vtabi_plan. A plan never
+ * changes after xBestIndex has returned it.
  *
  * xFilter receives these arguments in this order, each only if the plan uses it:
  *  - KEY plans: ringlet_key.
@@ -12,10 +12,14 @@
 
 #include <sqlite3ext.h>
 #include <stdbool.h>
+#include <stddef.h>
 #include <stdint.h>
 
 enum vtabi_plan_kind {
-    VTABI_PLAN_REFUSED,   /* the statement cannot run; xFilter reports why */
+    /* The statement cannot run. Either the table was not available, or SQLite has compiled the
+     * statement as if the table had a rowid. SQLite 3.40 does that for a DELETE or UPDATE with
+     * LIMIT that is the connection's first statement on the table. */
+    VTABI_PLAN_REFUSED,
     VTABI_PLAN_SCAN,      /* full scan, or a secondary index lookup */
     VTABI_PLAN_PARTITION, /* partitions by key, and slices of their rows */
     /* single rows by ringlet_key, the hidden column that holds the encoded primary key */
@@ -24,8 +28,17 @@ enum vtabi_plan_kind {
 /* Whether a range has a bound at one end, and whether the bound itself is in the range. */
 enum vtabi_bound { VTABI_BOUND_NONE, VTABI_BOUND_INCLUSIVE, VTABI_BOUND_STRICT };
 
-/* The part of a plan that is encoded in idxNum. */
+/* SQLite ignores `omit` from this constraint on, so no later one becomes a filter. */
+#define VTABI_PLAN_FILTERS_MAX 16
+
+/* A term outside the key lookup that the cursor tests on each row. */
+struct vtabi_plan_filter {
+    int16_t column; /* declared index */
+    char op;        /* as in struct vtabi_filter */
+};
+
 struct vtabi_plan {
+    uint64_t id; /* unique on the connection, and never 0 */
     enum vtabi_plan_kind kind;
     bool reversed; /* rows are returned in reverse clustering order */
     bool hex_key;  /* a KEY plan receives ringlet_key_hex instead of ringlet_key */
@@ -35,22 +48,9 @@ struct vtabi_plan {
     bool has_allow_filtering, consistency, limit, offset;
     enum vtabi_bound lower, upper; /* on the clustering column after the prefix */
     unsigned prefix_count;         /* clustering columns with = or IN */
-    unsigned filter_count; /* terms outside the key lookup that the cursor tests on each row */
-    bool times;            /* the statement reads write timestamps or TTLs */
-};
-#define VTABI_PLAN_PREFIX_MAX 2047u
-#define VTABI_PLAN_FILTERS_MAX 63u
-
-/* The idxStr of a REFUSED plan if SQLite has compiled the statement as if the table had a rowid.
- * SQLite 3.40 does that for a DELETE or UPDATE with LIMIT that is the connection's first statement
- * on the table. xFilter then tells the user to run the statement again. */
-#define VTABI_PLAN_RECOMPILE "refused: rowid"
-/* In the idxStr of a guarded scan, this text precedes the partition key columns that the query does
- * not restrict. A closing parenthesis ends the list. */
-#define VTABI_PLAN_MISSING "(missing: "
-
-/* The rest of the plan, which is stored after idxStr's terminating NUL. */
-struct vtabi_plan_notes {
+    unsigned filter_count;
+    struct vtabi_plan_filter filters[VTABI_PLAN_FILTERS_MAX];
+    bool times; /* the statement reads write timestamps or TTLs */
     /* Identifies the primary key that the table had during planning, so that xFilter can refuse the
      * plan if the table has been recreated with another. It is 0 if the table's schema was not
      * available. */
@@ -64,8 +64,9 @@ struct vtabi_plan_notes {
      * type has its own collation. The plan compares by type, which is wrong if the statement says
      * COLLATE BINARY explicitly, so xFilter checks the statement's text for that. */
     uint64_t binary_arguments;
+    /* In a guarded scan, bit i is set if the query has an equality on partition key column i. */
+    uint64_t restricted_keys;
     bool is_unconstrained; /* there are no terms, so the plan is a scan whatever the key is */
-    bool allows_filtering; /* the statement or the table's definition enables allow_filtering */
     /* The plan is a full scan that neither the statement nor the table's definition permits.
      * xFilter decides whether it may run. */
     bool is_guarded;
@@ -77,20 +78,28 @@ struct vtabi_plan_notes {
      * so the planner assumed that this is the cause. xFilter verifies that the statement has such
      * an IN. */
     bool assumes_row_value;
-    /* xFilter sets these after it has searched the statement's text and found no COLLATE that
-     * SQLite does not report, or no row-value IN. The text is then not searched again. */
-    bool has_no_hidden_collation, has_no_row_value_in;
+};
+
+/* What the executions of a plan have found out. It only saves time, so it may be forgotten. */
+struct vtabi_plan_history {
+    uint64_t plan_id;
+    bool is_text_searched;
+    unsigned constructs; /* if so, the result of vtabi_find_constructs() */
     /* SQLite stops after the first row for min() and max(), but does not tell the planner. The
      * cursor records whether an execution has stopped there, and whether a later one read on. */
     bool has_stopped_at_first_row, has_read_past_first_row;
 };
-/* Returns a copy of the notes. `idx_str` must come from vtabi_best_index(). */
-struct vtabi_plan_notes vtabi_plan_get_notes(const char *idx_str);
-/* Overwrites the notes. idxStr is our own allocation and belongs to one prepared statement. */
-void vtabi_plan_set_notes(const char *idx_str, const struct vtabi_plan_notes *notes);
-/* Returns the idxNum that represents the plan. vtabi_plan_decode() is the inverse. */
-int vtabi_plan_encode(const struct vtabi_plan *plan);
-void vtabi_plan_decode(int idx_num, struct vtabi_plan *plan);
+
+static inline bool vtabi_plan_is_literal(const struct vtabi_plan *plan, size_t argument)
+{
+    return argument < 64 && plan->literal_arguments >> argument & 1;
+}
+/* Copies the plan from `idx_str`, which must come from vtabi_best_index(). */
+void vtabi_plan_load(const char *idx_str, struct vtabi_plan *plan);
+struct vtabi_host;
+/* Returns the connection's entry for the plan. The next call may reuse it for another plan. */
+struct vtabi_plan_history *vtabi_plan_get_history(struct vtabi_host *host,
+                                                  const struct vtabi_plan *plan);
 /* Implements xBestIndex. It rejects no valid query: if key columns are missing, it returns a
  * guarded scan with a very high cost. */
 int vtabi_best_index(sqlite3_vtab *vtab, sqlite3_index_info *info);

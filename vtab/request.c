@@ -1,7 +1,6 @@
 /* Converts a plan and its xFilter arguments to partition keys and clustering slices.
  *
- * ringlet_key is the hidden column that holds a row's encoded partition key and clustering key. A
- * key search reads a text column's stored keys to find those that may equal an operand.
+ * ringlet_key is the hidden column that holds a row's encoded partition key and clustering key.
  *
  * 1. Operands are converted exactly. An operand that equals no value of the column's type matches
  *    nothing, and neither does NULL. A range bound moves to the nearest value of the type (c < 7.5
@@ -11,7 +10,7 @@
  * 3. A bound is a position before or after a value. For a descending column, the lower and upper
  *    bounds are swapped.
  * 4. On a text column the result may include too many rows, because SQLite tests the term again
- *    (plan.c). It never includes too few: see key_search.c. */
+ *    (plan.c). A lookup that could include too few is refused. */
 #include "vtab/vtab_private.h"
 
 #include <stdio.h>
@@ -26,7 +25,6 @@
 /* Values that one key column may have. */
 struct list {
     size_t first, count; /* range of `spans` */
-    size_t found_count;  /* of these, how many a key search contributed */
 };
 /* The possible values of all key columns, and an iterator over their combinations. */
 struct lists {
@@ -54,7 +52,6 @@ void vtabi_request_fini(struct vtabi_request *request)
     base_buf_fini(&request->keys);
     base_buf_fini(&request->bounds);
     base_buf_fini(&request->key_lists);
-    vtabi_key_search_free(request->search);
     free(request->parts);
     free(request->ranges);
     *request = (struct vtabi_request){0};
@@ -128,12 +125,15 @@ static int add_span(struct vtabi_request *request, struct lists *lists, struct l
 /* Adds an equality's operand to the list, unless it equals no value of the column's type. A
  * floating-point zero adds both 0.0 and -0.0. */
 static int add_operand(struct vtabi_request *request, struct lists *lists, struct list *list,
-                       const struct base_column *column, sqlite3_value *in, struct base_err *err)
+                       const struct base_column *column, sqlite3_value *in, bool is_literal,
+                       struct base_err *err)
 {
-    bool none;
+    bool none = true;
     size_t at = request->values.len;
-    int rc =
-        vtabi_convert_equality_operand(request->table, column, in, &request->values, &none, err);
+    int rc = vtabi_check_text_operand(request->table, column, in, is_literal, err);
+    if (rc == BASE_OK)
+        rc = vtabi_convert_equality_operand(request->table, column, in, &request->values, &none,
+                                            err);
     if (rc == BASE_OK && !none)
         rc = add_span(request, lists, list, at, err);
     size_t len = request->values.len - at;
@@ -149,69 +149,41 @@ static int add_operand(struct vtabi_request *request, struct lists *lists, struc
     return add_span(request, lists, list, other, err);
 }
 
-static bool is_literal(const struct vtabi_request *request, size_t argument)
+/* Sets *has_any if the statement's text has one of the `constructs` (vtab/sqlite/statement.h). The
+ * plan's history spares later executions the search, unless this one is about to be refused. */
+static int find_constructs(const struct vtabi_request *request, unsigned constructs,
+                           bool is_refused_if_found, bool *has_any, struct base_err *err)
 {
-    return argument < 64 && request->notes.literal_arguments >> argument & 1;
+    struct vtabi_host *host = request->table->host;
+    struct vtabi_plan_history history = *vtabi_plan_get_history(host, request->plan);
+    if (!history.is_text_searched &&
+        vtabi_find_constructs(host->db, request->table->name, &history.constructs) != BASE_OK)
+        return base_err_no_memory(err, NULL);
+    *has_any = (history.constructs & constructs) != 0;
+    history.is_text_searched |= *has_any != is_refused_if_found;
+    *vtabi_plan_get_history(host, request->plan) = history;
+    return BASE_OK;
 }
 
-/* The list to which a key column's values are added, and the context for doing so. */
-struct list_builder {
-    struct vtabi_request *request;
-    struct lists *lists;
-    struct list *list;
-    struct base_err *err;
-};
-
-static int add_found_key(void *ctx, struct base_slice value)
+int vtabi_request_check_collation(const struct vtabi_request *request,
+                                  const struct base_column *column, sqlite3_value *in,
+                                  size_t argument, struct base_err *err)
 {
-    const struct list_builder *to = ctx;
-    const size_t at = to->request->values.len;
-    if (base_buf_put_slice(&to->request->values, value) != BASE_OK)
-        return base_err_no_memory(to->err, NULL);
-    to->list->found_count++;
-    return add_span(to->request, to->lists, to->list, at, to->err);
-}
-
-/* Adds every stored value of the column that may equal the operand. */
-static int add_matching_keys(struct list_builder *to, const struct base_column *column,
-                             sqlite3_value *in, bool literal)
-{
-    int rc = BASE_OK;
-    if (vtabi_may_compare_as_number(to->request->table, column, in, literal, true))
-        rc = vtabi_key_search(to->request, column, in, add_found_key, to, to->err);
-    return rc == BASE_OK ? add_operand(to->request, to->lists, to->list, column, in, to->err) : rc;
-}
-
-/* Returns true if the statement's text uses COLLATE in one of the ways in `kinds`
- * (VTABI_COLLATED_*), which SQLite does not report to a virtual table. If it uses none at all,
- * notes that in the plan, so that the text is not searched again. */
-static bool has_hidden_collation(struct vtabi_request *request, unsigned kinds)
-{
-    if (request->notes.has_no_hidden_collation || !kinds)
-        return false;
-    const unsigned found =
-        vtabi_find_hidden_collations(request->table->host->db, request->has_lists);
-    request->notes.has_no_hidden_collation = found == 0;
-    return (found & kinds) != 0;
-}
-
-/* Returns INVALID if the statement may compare this operand under a collation that SQLite has not
- * reported, so that the lookup could return the wrong rows. `in` is NULL for a whole IN list. */
-int vtabi_request_check_collation(struct vtabi_request *request, const struct base_column *column,
-                                  sqlite3_value *in, size_t argument, struct base_err *err)
-{
-    unsigned kinds = 0;
-    if (request->notes.has_no_hidden_collation || is_literal(request, argument) ||
+    unsigned constructs = 0;
+    bool is_hidden = false;
+    if (vtabi_plan_is_literal(request->plan, argument) ||
         !(base_type_is_textual(column->type) || vtabi_has_collation(column->type)))
         return BASE_OK;
     if (!in)
-        kinds = VTABI_COLLATED_SUBQUERY;
+        constructs = VTABI_COLLATED_SUBQUERY;
     else if (!sqlite3_value_frombind(in))
-        kinds = VTABI_COLLATED_ROW_VALUE;
-    if (argument < 64 && request->notes.binary_arguments >> argument & 1)
-        kinds |= VTABI_COLLATED_BINARY;
-    if (!has_hidden_collation(request, kinds))
-        return BASE_OK;
+        constructs = VTABI_COLLATED_ROW_VALUE;
+    if (argument < 64 && request->plan->binary_arguments >> argument & 1)
+        constructs |= VTABI_COLLATED_BINARY;
+    const int rc =
+        constructs ? find_constructs(request, constructs, true, &is_hidden, err) : BASE_OK;
+    if (!is_hidden)
+        return rc;
     return base_err_set(err, BASE_E_INVALID,
                         "%s.%.*s: SQLite does not report to a virtual table whether the "
                         "statement's COLLATE applies to this column; remove it, or write +%.*s in "
@@ -220,78 +192,19 @@ int vtabi_request_check_collation(struct vtabi_request *request, const struct ba
                         BASE_SLICE_ARG(column->name));
 }
 
-/* Returns INVALID if the statement may contain a row-value IN, (a, b) IN (SELECT ...). The caller
- * has found a comparison of the text column with a number that would go wrong in such an IN, and
- * SQLite does not report which term an operand comes from. */
-int vtabi_request_check_row_value(struct vtabi_request *request, const struct base_column *column,
-                                  struct base_err *err)
+/* Verifies the plan's `assumes_row_value`. Returns INVALID if the statement has no row-value IN,
+ * because a term then really compares under another type's collation, which the cursor does not. */
+static int check_assumed_row_value(const struct vtabi_request *request, struct base_err *err)
 {
-    if (!request->notes.has_no_row_value_in && vtabi_has_row_value_in(request->table->host->db))
-        return base_err_set(err, BASE_E_INVALID,
-                            "%s.%.*s: SQLite cannot compare this text column with a number in a "
-                            "row-value IN: write CAST(... AS TEXT) around the number, or use a "
-                            "join or EXISTS instead",
-                            request->table->name, BASE_SLICE_ARG(column->name));
-    request->notes.has_no_row_value_in = true;
-    return BASE_OK;
-}
-
-/* Returns true if the list holds a key that is not the operand's own text, such as '01' for 1. */
-static bool has_other_spelling(const struct list_builder *to, sqlite3_value *in)
-{
-    const char *digits = (const char *)sqlite3_value_text(in);
-    const struct base_slice text = base_slice_str(digits ? digits : "");
-    for (size_t i = 0; i < to->list->count; i++) {
-        const struct value_span span = to->lists->spans[to->list->first + i];
-        if (!base_slice_equal(base_slice(to->request->values.data + span.at, span.len), text))
-            return true;
-    }
-    return false;
-}
-
-/* Refuses a lookup of a text key whose result would be wrong if the operand came from a row-value
- * IN, provided that the statement has one. There are two such cases:
- *  - The operand is the number 1 and the key '01' matches. SQLite retests the term with the number
- *    converted to text, and would drop the row.
- *  - The column has been looked up both by a number and by a text. SQLite treats 1 and '1' as
- *    distinct operands, and would return the row with the key '1' twice. */
-static int check_text_lookup(const struct list_builder *to, const struct base_column *column,
-                             sqlite3_value *in, size_t argument)
-{
-    struct vtabi_request *request = to->request;
-    const uint64_t bit = (uint64_t)1 << (argument < 63 ? argument : 63);
-    if (to->list->found_count)
-        request->looked_up_by_number |= bit;
-    else if (sqlite3_value_type(in) == SQLITE_TEXT)
-        request->looked_up_by_text |= bit;
-    if ((request->looked_up_by_number & request->looked_up_by_text & bit) ||
-        (to->list->found_count && has_other_spelling(to, in)))
-        return vtabi_request_check_row_value(request, column, to->err);
-    return BASE_OK;
-}
-
-/* Fills the list from an argument that is one value, not a whole IN list. Returns INVALID if the
- * lookup could produce a wrong result. */
-static int add_single_operand(struct list_builder *to, const struct base_column *column,
-                              sqlite3_value *in, size_t argument)
-{
-    const struct vtabi_request *request = to->request;
-    int rc = vtabi_request_check_collation(to->request, column, in, argument, to->err);
-    if (rc == BASE_OK)
-        rc = add_matching_keys(to, column, in, is_literal(request, argument));
-    if (rc == BASE_OK && base_type_is_textual(column->type))
-        rc = check_text_lookup(to, column, in, argument);
-    /* The number equals several keys, such as '5' and '05', but the plan promised a single value.
-     * SQLite relies on that to skip sorting, and to stop an UPDATE or DELETE after the first
-     * row. */
-    if (rc == BASE_OK && to->list->found_count > 1 &&
-        (request->notes.ordered || (request->notes.unique && request->table->joined)))
-        return base_err_set(to->err, BASE_E_INVALID,
-                            "%s.%.*s: several keys equal the number %s: compare with CAST(... AS "
-                            "TEXT) to select one of them, or with IN (SELECT ...) to select all",
-                            request->table->name, BASE_SLICE_ARG(column->name),
-                            (const char *)sqlite3_value_text(in));
-    return rc;
+    bool has_row_value;
+    const int rc = find_constructs(request, VTABI_ROW_VALUE_IN, false, &has_row_value, err);
+    if (rc != BASE_OK || has_row_value)
+        return rc;
+    return base_err_set(
+        err, BASE_E_INVALID,
+        "%s: SQLite does not report to a virtual table why a column is compared using another "
+        "type's collation; put this table's column on the left of =, or prefix it with +",
+        request->table->name);
 }
 
 /* Fills the list of key column `index` from its argument, which is a value or an IN list. */
@@ -299,20 +212,19 @@ static int fill_value_list(struct vtabi_request *request, struct lists *lists,
                            const struct base_table *schema, size_t index, sqlite3_value *in,
                            struct base_err *err)
 {
-    struct list_builder to = {request, lists, &lists->lists[index], err};
+    struct list *list = &lists->lists[index];
     const struct base_column *column = &schema->columns[index];
     sqlite3_value *value = NULL;
-    *to.list = (struct list){.first = lists->span_count};
-    int sqlite_rc = request->has_lists ? sqlite3_vtab_in_first(in, &value) : SQLITE_ERROR;
-    if (sqlite_rc != SQLITE_OK && sqlite_rc != SQLITE_DONE)
-        return add_single_operand(&to, column, in, index);
-    if (base_type_is_textual(column->type) &&
-        has_hidden_collation(request, VTABI_COLLATED_SUBQUERY))
-        return vtabi_key_search(request, column, NULL, add_found_key, &to, err);
-    int rc = vtabi_request_check_collation(request, column, NULL, index, err);
+    *list = (struct list){.first = lists->span_count};
+    int sqlite_rc = request->plan->in ? sqlite3_vtab_in_first(in, &value) : SQLITE_ERROR;
+    const bool is_list = sqlite_rc == SQLITE_OK || sqlite_rc == SQLITE_DONE;
+    int rc = vtabi_request_check_collation(request, column, is_list ? NULL : in, index, err);
+    if (rc == BASE_OK && !is_list)
+        return add_operand(request, lists, list, column, in,
+                           vtabi_plan_is_literal(request->plan, index), err);
     for (; rc == BASE_OK && sqlite_rc == SQLITE_OK && value;
          sqlite_rc = sqlite3_vtab_in_next(in, &value))
-        rc = add_matching_keys(&to, column, value, false);
+        rc = add_operand(request, lists, list, column, value, false, err);
     return rc;
 }
 
@@ -460,8 +372,8 @@ static int convert_bound(const struct vtabi_request *request, struct bound *boun
 {
     struct base_buf value;
     enum base_operand operand;
-    if (vtabi_is_unusable_bound(request->table, column, argv[argument],
-                                is_literal(request, argument)))
+    if (vtabi_is_unusable_bound(column, argv[argument],
+                                vtabi_plan_is_literal(request->plan, argument)))
         return BASE_OK;
     base_buf_init(&value, VTABI_BUF_MAX);
     int rc = vtabi_convert_operand(request->table, column, argv[argument], &operand, &value, err);
@@ -656,13 +568,10 @@ static int build_partition_request(struct vtabi_request *request, const struct b
     base_buf_init(&upper.bytes, VTABI_BUF_MAX);
     *used = (int)keys;
     rc = convert_bounds(request, plan, schema, argv, used, &lower, &upper, &matches_nothing, err);
-    for (size_t i = 0; rc == BASE_OK && i < keys && !matches_nothing; i++) {
+    for (size_t i = 0; rc == BASE_OK && i < keys && !matches_nothing; i++)
         rc = fill_value_list(request, &lists, schema, i, argv[i], err);
-        if (rc == BASE_OK && i + 1 == schema->partition_key_count)
-            /* Build the partition keys now, because a key search on a clustering column reads these
-             * partitions. */
-            rc = build_partition_keys(request, &lists, i + 1, err);
-    }
+    if (rc == BASE_OK && !matches_nothing)
+        rc = build_partition_keys(request, &lists, schema->partition_key_count, err);
     request->whole_partitions = plan->prefix_count == 0 && !plan->lower && !plan->upper;
     if (rc == BASE_OK && !matches_nothing && !request->whole_partitions)
         rc = build_slices(request, &lists, schema, plan, &lower, &upper, err);
@@ -682,10 +591,12 @@ int vtabi_request_build(struct vtabi_request *request, const struct vtabi_table 
     base_buf_reset(&request->bounds);
     base_buf_reset(&request->key_lists);
     request->table = table;
-    request->has_lists = plan->in;
+    request->plan = plan;
     request->part_count = request->range_count = 0;
     request->whole_partitions = false;
     *used = 0;
+    if (plan->assumes_row_value && (rc = check_assumed_row_value(request, err)) != BASE_OK)
+        return rc;
     if (plan->kind == VTABI_PLAN_KEY)
         rc = build_row_keys(request, plan, argv[(*used)++], err);
     else if (plan->kind == VTABI_PLAN_PARTITION)
@@ -695,23 +606,15 @@ int vtabi_request_build(struct vtabi_request *request, const struct vtabi_table 
     return rc;
 }
 
-int vtabi_request_fail_missing_key(const struct vtabi_request *request,
-                                   const struct vtabi_table *table,
-                                   const struct vtabi_binding *binding, const char *idx_str,
-                                   struct base_err *err)
+int vtabi_fail_missing_key(const struct vtabi_table *table, const struct vtabi_binding *binding,
+                           const struct vtabi_plan *plan, struct base_err *err)
 {
-    const struct base_table *schema = binding->table;
-    const char *missing = request->notes.is_guarded ? strstr(idx_str, VTABI_PLAN_MISSING) : NULL;
     char names[512] = "";
-    if (missing) {
-        missing += strlen(VTABI_PLAN_MISSING);
-        snprintf(names, sizeof names, "%.*s", (int)strcspn(missing, ")"), missing);
-    }
-    for (size_t i = 0, at = 0; !missing && i < schema->partition_key_count && at < sizeof names;
-         i++)
-        at += (size_t)snprintf(names + at, sizeof names - at, "%s%.*s", i ? ", " : "",
-                               BASE_SLICE_ARG(schema->columns[i].name));
-    const struct base_index *index = vtabi_find_unusable_index(table, binding, idx_str);
+    for (size_t i = 0, at = 0; i < binding->table->partition_key_count && at < sizeof names; i++)
+        if (i >= 64 || !(plan->restricted_keys >> i & 1))
+            at += (size_t)snprintf(names + at, sizeof names - at, "%s%.*s", at ? ", " : "",
+                                   BASE_SLICE_ARG(vtabi_column_name(table, binding->partition[i])));
+    const struct base_index *index = vtabi_find_unusable_index(table, binding, plan);
     if (index)
         return base_err_set(err, BASE_E_INVALID,
                             "%s: the server's index %.*s cannot answer this query (a range "

@@ -188,7 +188,7 @@ int vtabi_txn_prepare_conditional_insert(const struct vtabi_table *table,
     sqlite3 *db = table->host->db;
     *scope = NODE_INSERT_GUARDED;
     if (sqlite3_get_autocommit(db)) {
-        if (!link->has_updated && vtabi_is_single_row_insert(db, table->name))
+        if (!link->has_updated && vtabi_is_single_row_insert(db, table->schema, table->name))
             *scope = NODE_INSERT_ONLY_ROW;
     } else if (!table->rejects_duplicates || table->binding->table->options.transactional) {
         *scope = NODE_INSERT_UNGUARDED;

@@ -433,12 +433,37 @@ static int insert(struct vtabi_write *w)
 static int refuse_ignored_returning(struct vtabi_write *w, int rc)
 {
     if (!w->sqlite_rc || w->conflict != SQLITE_IGNORE ||
-        !vtabi_is_insert_returning(w->table->host->db, w->table->name))
+        vtabi_get_returning_clause(w->table->host->db, w->table->name).len == 0)
         return rc;
     w->sqlite_rc = SQLITE_ERROR;
     return base_err_wrap(w->err, rc,
                          "INSERT OR IGNORE cannot skip a row, because SQLite would still return it "
                          "(remove RETURNING and check changes())");
+}
+
+/* Returns INVALID if the INSERT stores a default in a column that its RETURNING clause uses. SQLite
+ * evaluates that clause on the values as supplied, and would return NULL. */
+static int check_no_returned_default(const struct vtabi_write *w)
+{
+    const struct vtabi_table *table = w->table;
+    struct base_slice clause = {0};
+    for (int i = 0; i < table->column_count; i++) {
+        const int column = table->first_user_column + i;
+        if (table->declared[i].default_value.kind == VTABI_DEFAULT_NONE ||
+            sqlite3_value_type(w->argv[column]) != SQLITE_NULL)
+            continue;
+        if (clause.len == 0)
+            clause = vtabi_get_returning_clause(table->host->db, table->name);
+        if (clause.len == 0)
+            break;
+        const struct base_slice name = vtabi_column_name(table, column);
+        if (vtabi_may_return_column(clause, name))
+            return base_err_set(w->err, BASE_E_INVALID,
+                                "%s.%.*s: RETURNING cannot show the default of a virtual table's "
+                                "column: supply the value, or SELECT it after the INSERT",
+                                table->name, BASE_SLICE_ARG(name));
+    }
+    return BASE_OK;
 }
 
 /* DELETE. */
@@ -851,7 +876,8 @@ int vtabi_update(sqlite3_vtab *vtab, int argc, sqlite3_value **argv, sqlite3_int
         .conflict = argc > 1 ? sqlite3_vtab_on_conflict(table->host->db) : SQLITE_ABORT,
         .err = &err,
     };
-    if ((rc = check_no_dropped_column_read(&w)) != BASE_OK)
+    if ((rc = check_no_dropped_column_read(&w)) != BASE_OK ||
+        (w.insert && (rc = check_no_returned_default(&w)) != BASE_OK))
         return vtabi_report_status(vtab, rc, &err);
     base_buf_reset(&w.w->mutation);
     if (argc == 1)

@@ -43,12 +43,11 @@ struct node_session;
 struct vtabi_cells;
 struct vtabi_host;
 struct vtabi_link;
-struct vtabi_key_search;
 
 SQLITE_EXTENSION_INIT3
 
 /* The most rows that a scan of a whole table may visit without allow_filtering. It bounds a scan
- * that has a LIMIT, and a key search, which visits one row of each partition. */
+ * that has a LIMIT. */
 #define VTABI_SCAN_ROWS_MAX 10000u
 
 /* Ends the message of an error that a copy of the database file without its store would cause. */
@@ -130,13 +129,15 @@ struct vtabi_host {
     struct vtabi_txn_marker marker;
     /* the link that a write to the internal table ringlet_enlist is adding to the transaction */
     struct vtabi_link *enlisting_link;
-    bool allows_filtering;          /* set by ringlet_allow_filtering() */
-    uint64_t random_id;             /* identifies the connection as an owner of tables */
-    int encoding;                   /* SQLITE_UTF8 or SQLITE_UTF16; 0 until it is needed */
-    uint64_t uuid_ticks;            /* timestamp of the last timeuuid, in 100 ns units */
-    int64_t interrupt_checked_us;   /* time of the last check for an interrupt */
-    uint64_t filter_count;          /* xFilter calls on all tables */
-    struct cursor *cursors;         /* the open cursors of all tables */
+    bool allows_filtering;        /* set by ringlet_allow_filtering() */
+    uint64_t random_id;           /* identifies the connection as an owner of tables */
+    int encoding;                 /* SQLITE_UTF8 or SQLITE_UTF16; 0 until it is needed */
+    uint64_t uuid_ticks;          /* timestamp of the last timeuuid, in 100 ns units */
+    int64_t interrupt_checked_us; /* time of the last check for an interrupt */
+    uint64_t filter_count;        /* xFilter calls on all tables */
+    uint64_t plan_count;          /* xBestIndex calls on all tables */
+    struct vtabi_plan_history histories[251]; /* a cache, indexed by the remainder of a plan's id */
+    struct cursor *cursors;                   /* the open cursors of all tables */
     struct vtabi_grouping grouping; /* whether GROUP BY and DISTINCT can do without sorting */
 };
 
@@ -257,9 +258,6 @@ void vtabi_host_release(void *host);
 /* Returns the path of the database file that `schema` keeps its data beside: its own file, or that
  * of the main database if it has none. Returns NULL if neither is a file. */
 const char *vtabi_host_get_database_file(const struct vtabi_host *host, const char *schema);
-/* Returns the name of the connection's i-th database, or NULL after the last. SQLite 3.38 cannot
- * list attached databases, so there only "main" is returned. */
-const char *vtabi_get_schema_name(sqlite3 *db, int i);
 /* Calls `attempt` until it returns something other than BUSY, and returns that result. Returns BUSY
  * when the connection's busy timeout has passed, or INTERRUPTED. */
 BASE_MUST int vtabi_host_retry_while_busy(struct vtabi_host *host,
@@ -480,14 +478,12 @@ struct vtabi_filter {
     size_t operand_count;
     struct base_buf list; /* the operand of an IN that is pushed down */
 };
-/* Returns the operator that a symbol in idxStr, such as "<=", stands for. */
-char vtabi_parse_filter_op(const char *symbol);
-/* Builds `count` filters from idxStr and the arguments. The caller frees *filters with
- * vtabi_filters_free(). */
-BASE_MUST int vtabi_filters_parse(const struct vtabi_table *table,
-                                  const struct vtabi_binding *binding, const char *idx_str,
-                                  sqlite3_value **argv, size_t count, struct vtabi_filter **filters,
-                                  struct base_err *err);
+/* Builds the plan's filters from xFilter's arguments, starting at argv[first]. The caller frees
+ * *filters with vtabi_filters_free(). */
+BASE_MUST int vtabi_filters_build(const struct vtabi_table *table,
+                                  const struct vtabi_binding *binding,
+                                  const struct vtabi_plan *plan, sqlite3_value **argv, size_t first,
+                                  struct vtabi_filter **filters, struct base_err *err);
 void vtabi_filters_free(struct vtabi_filter *filters, size_t count);
 /* Stores the equivalents of the filters that an index serves in `out`, and sets *out_count. `out`
  * must have room for 2 * count of them, which borrow from `filters`. The node evaluates them as the
@@ -502,11 +498,11 @@ const struct vtabi_filter *vtabi_filters_find_indexed_list(const struct vtabi_ta
                                                            const struct vtabi_binding *binding,
                                                            const struct vtabi_filter *filters,
                                                            size_t count);
-/* Returns an index that would serve a filter in idxStr if it belonged to a Ringlet node, but does
+/* Returns an index that would serve a filter of the plan if it belonged to a Ringlet node, but does
  * not serve it over cassandra://. Returns NULL if there is none. */
 const struct base_index *vtabi_find_unusable_index(const struct vtabi_table *table,
                                                    const struct vtabi_binding *binding,
-                                                   const char *idx_str);
+                                                   const struct vtabi_plan *plan);
 /* Sets *match to whether the row satisfies all filters. Fails if a value cannot be decoded. */
 BASE_MUST int vtabi_filters_match(const struct vtabi_table *table,
                                   const struct vtabi_filter *filters, size_t count,
@@ -535,17 +531,14 @@ const struct base_index *vtabi_find_index(const struct vtabi_table *table,
                                           const struct base_column *column, char op);
 /* Returns true if a bound on a text column cannot be placed in the stored order: SQLite may compare
  * it as a number, or it is not valid text for the type. Such a bound is left to SQLite. */
-bool vtabi_is_unusable_bound(const struct vtabi_table *table, const struct base_column *column,
-                             sqlite3_value *in, bool is_literal);
+bool vtabi_is_unusable_bound(const struct base_column *column, sqlite3_value *in, bool is_literal);
 /* Returns true if `in` is TEXT that a column of this textual type can hold. */
 bool vtabi_is_valid_text(const struct base_type *type, sqlite3_value *in);
-/* Returns true if SQLite may compare the text column with `in` numerically, so that 5 equals '05'.
- * It does so if `in` is a number with numeric affinity, as the value of an INTEGER column has.
- * SQLite does not report affinities, so any number counts unless it cannot have one. A literal has
- * none. A parameter has one only if SQLite substitutes it for a column, as in `t.a = l.b AND l.b =
- * ?`. */
-bool vtabi_may_compare_as_number(const struct vtabi_table *table, const struct base_column *column,
-                                 sqlite3_value *in, bool is_literal, bool is_equality);
+/* Returns INVALID if a text column is to be looked up by a number that is not a literal. SQLite may
+ * compare such a number numerically, so that 5 equals '05' (docs/decisions/0086). */
+BASE_MUST int vtabi_check_text_operand(const struct vtabi_table *table,
+                                       const struct base_column *column, sqlite3_value *in,
+                                       bool is_literal, struct base_err *err);
 /* Some types accept a second SQL form of their values, such as TEXT 'true' for a boolean, which is
  * normally INTEGER 1. SQLite's own comparison never finds the two forms equal. Returns the storage
  * class (SQLITE_*) of that second form, or 0 if the type has none. */
@@ -574,14 +567,8 @@ struct vtabi_key_span {
 };
 /* The keys and clustering ranges that one xFilter call reads. */
 struct vtabi_request {
-    /* The cursor sets these two before it builds the request. */
-    struct vtabi_plan_notes notes;
-    int consistency;
     const struct vtabi_table *table;
-    bool has_lists;                  /* some argument is a whole IN list */
-    struct vtabi_key_search *search; /* the latest key search of this statement, or NULL */
-    /* Bit i is set if this statement looked up text key column i by a number, or by a text. */
-    uint64_t looked_up_by_number, looked_up_by_text;
+    const struct vtabi_plan *plan;
     /* Storage for the serialized operands, for the keys of `parts` and for the bounds of
      * `ranges`. */
     struct base_buf values, keys, bounds;
@@ -606,37 +593,17 @@ BASE_MUST int vtabi_request_build(struct vtabi_request *request, const struct vt
  * built again. Returns NOMEM or LIMIT on failure. */
 BASE_MUST int vtabi_request_list_partitions(struct vtabi_request *request, size_t first,
                                             size_t count, struct base_slice *out);
-/* Returns INVALID if the statement may compare this operand under a collation that SQLite has not
- * reported, so that the plan could return the wrong rows. `in` is NULL for a whole IN list, and
- * `argument` is its index in xFilter's arguments. */
-BASE_MUST int vtabi_request_check_collation(struct vtabi_request *request,
-                                            const struct base_column *column, sqlite3_value *in,
-                                            size_t argument, struct base_err *err);
-/* Returns INVALID if the statement may contain a row-value IN, (a, b) IN (SELECT ...). Call it when
- * the text column `column` is compared with a number, and the result would be wrong if the number
- * came from such an IN. The IN itself compares numerically, so that 1 equals '01'. But SQLite
- * converts the number to text when it retests the term on the returned rows, and would drop
- * '01'. */
-BASE_MUST int vtabi_request_check_row_value(struct vtabi_request *request,
-                                            const struct base_column *column, struct base_err *err);
 /* Returns the error for a scan that is not permitted, or that has visited too many rows. It names
  * the columns that the planner found missing, or else the whole partition key. */
-BASE_MUST int vtabi_request_fail_missing_key(const struct vtabi_request *request,
-                                             const struct vtabi_table *table,
-                                             const struct vtabi_binding *binding,
-                                             const char *idx_str, struct base_err *err);
-
-/* key_search.c. */
-
-/* Calls `found` with each distinct stored value of a text key column that may equal `number`, or
- * with every value if `number` is NULL. It searches the whole table for a partition key column, and
- * the request's partitions for a clustering column. Returns the first error from `found` or from
- * the read, or INVALID if the table is too large to search without allow_filtering. */
-BASE_MUST int vtabi_key_search(struct vtabi_request *request, const struct base_column *column,
-                               sqlite3_value *number,
-                               int (*found)(void *ctx, struct base_slice value), void *ctx,
-                               struct base_err *err);
-void vtabi_key_search_free(struct vtabi_key_search *search); /* accepts NULL */
+BASE_MUST int vtabi_fail_missing_key(const struct vtabi_table *table,
+                                     const struct vtabi_binding *binding,
+                                     const struct vtabi_plan *plan, struct base_err *err);
+/* Returns INVALID if the statement may compare this operand under a collation that SQLite has not
+ * reported, so that the plan could return the wrong rows. `in` is NULL for a whole IN list, and
+ * `argument` is its index in xFilter's arguments. The request must have been built. */
+BASE_MUST int vtabi_request_check_collation(const struct vtabi_request *request,
+                                            const struct base_column *column, sqlite3_value *in,
+                                            size_t argument, struct base_err *err);
 
 /* cursor.c: the cursor methods of the module. They return SQLite result codes. */
 

@@ -295,6 +295,15 @@ static int prepare(struct node_scan *scan, struct base_err *err)
                : base_err_set(err, BASE_E_INVALID, "%.*s is not a table", BASE_SLICE_ARG(name));
     if (rc == BASE_OK)
         rc = nodei_reject_unvalidated_read(scan->session, table, "ringlet_scan", err);
+    bool has_written = false;
+    if (rc == BASE_OK)
+        rc = nodei_txn_has_written(scan->session, table->view ? table->view->table_id : table->id,
+                                   &has_written, err);
+    if (has_written)
+        rc = base_err_set(err, BASE_E_INVALID,
+                          "ringlet_scan would not see this transaction's writes to %.*s: commit "
+                          "first, or read the table with SELECT and allow_filtering",
+                          BASE_SLICE_ARG(name));
     if (rc == BASE_OK)
         rc = node_query_prepare(scan->session, base_buf_view(&scan->text), &query, err);
     if (rc == BASE_OK)

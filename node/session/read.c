@@ -104,6 +104,25 @@ static void free_stream(struct node_read *read)
     read->stream = (struct nodei_stream){0};
 }
 
+int nodei_txn_has_written(struct node_session *session, struct base_uuid table_id,
+                          bool *has_written, struct base_err *err)
+{
+    struct base_read cmd = BASE_READ_INIT;
+    struct base_partition written = {0};
+    struct base_source *own = NULL;
+    int rc = BASE_OK;
+    cmd.table_id = table_id;
+    cmd.slices = base_slices_all;
+    if (session->read_scope == NODE_READS_TRANSACTION)
+        rc = nodei_txn_open_source(session, &cmd, &own, err);
+    if (own) {
+        rc = own->ops->partition(own, &written, err);
+        own->ops->close(own);
+    }
+    *has_written = rc == BASE_OK && written.pkey.len > 0;
+    return rc;
+}
+
 /* Returns INVALID if a materialized view cannot be read now. Views are updated at commit, so inside
  * BEGIN a view would not show the transaction's own writes to its base table, and the read is
  * rejected if there are any. A statement outside BEGIN does not expect to see its own writes. A
@@ -111,19 +130,11 @@ static void free_stream(struct node_read *read)
 static int check_view_readable(struct node_session *session, const struct base_table *view,
                                struct base_err *err)
 {
-    struct base_read cmd = BASE_READ_INIT;
-    struct base_partition written = {0};
-    struct base_source *own = NULL;
-    cmd.table_id = view->view->table_id;
-    cmd.slices = base_slices_all;
+    bool has_written = false;
     int rc = nodei_reject_unvalidated_read(session, view, "a materialized view", err);
-    if (rc == BASE_OK && session->read_scope == NODE_READS_TRANSACTION)
-        rc = nodei_txn_open_source(session, &cmd, &own, err);
-    if (own) {
-        rc = own->ops->partition(own, &written, err);
-        own->ops->close(own);
-    }
-    if (rc != BASE_OK || written.pkey.len == 0)
+    if (rc == BASE_OK)
+        rc = nodei_txn_has_written(session, view->view->table_id, &has_written, err);
+    if (!has_written)
         return rc;
     return base_err_set(err, BASE_E_INVALID,
                         "cannot read a materialized view after this transaction has written to its "

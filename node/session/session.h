@@ -144,6 +144,10 @@ BASE_MUST int nodei_read_ordinary(struct node_session *session, const struct bas
 BASE_MUST int nodei_prepare_transactional_access(struct node_session *session,
                                                  const struct base_table *table, bool writes,
                                                  bool *needs_validation, struct base_err *err);
+/* Sets *has_written if the session's explicit transaction has buffered a write to the table. In
+ * unlogged mode it sends the buffer instead, and returns any error from that. */
+BASE_MUST int nodei_txn_has_written(struct node_session *session, struct base_uuid table_id,
+                                    bool *has_written, struct base_err *err);
 /* Returns INVALID if `operation`, which cannot be validated, would read a transactional table
  * or a view of one inside a transaction. `table` is NULL if it is known to be transactional. */
 BASE_MUST int nodei_reject_unvalidated_read(struct node_session *session,

@@ -3,6 +3,7 @@
 #include "vtab/sqlite/statement.h"
 
 #include "vtab/sqlite/token.h"
+#include "vtab/sqlite/value.h"
 
 SQLITE_EXTENSION_INIT3
 
@@ -69,12 +70,16 @@ static bool skip_parenthesized(struct base_slice *text)
 
 /* Single-row INSERT. */
 
+static struct base_slice unquote(struct base_slice token)
+{
+    const bool is_quoted = token.len >= 2 && !vtabi_is_word_byte(token.data[0]);
+    return is_quoted ? base_slice(token.data + 1, token.len - 2) : token;
+}
+
 /* Returns true if the token, without its quotes, equals `name`, ignoring case. */
 static bool token_matches_name(struct base_slice token, const char *name)
 {
-    if (token.len >= 2 && !vtabi_is_word_byte(token.data[0]))
-        token = base_slice(token.data + 1, token.len - 2);
-    return vtabi_token_is(token, name);
+    return vtabi_token_is(unquote(token), name);
 }
 
 /* Advances *text past "... INTO [schema.]name" and returns the name, or an empty token. */
@@ -112,9 +117,14 @@ static bool yields_single_row(struct base_slice text)
     return true;
 }
 
-bool vtabi_is_single_row_insert(sqlite3 *db, const char *table)
+bool vtabi_is_single_row_insert(sqlite3 *db, const char *schema, const char *table)
 {
     sqlite3_stmt *writer = NULL;
+    const char *other;
+    /* The statement may insert into a namesake in another database, whose trigger is running. */
+    for (int i = 0; (other = vtabi_get_schema_name(db, i)); i++)
+        if (sqlite3_stricmp(other, schema) != 0 && sqlite3_txn_state(db, other) == SQLITE_TXN_WRITE)
+            return false;
     for (sqlite3_stmt *s = next_running_statement(db, NULL); s; s = next_running_statement(db, s)) {
         if (sqlite3_stmt_readonly(s))
             continue;
@@ -128,82 +138,43 @@ bool vtabi_is_single_row_insert(sqlite3 *db, const char *table)
     return token_matches_name(read_insert_target(&text), table) && yields_single_row(text);
 }
 
+/* Returns true if the token may stand for `name`. Doubled quotes are not unescaped, so a longer
+ * quoted token is assumed to match a name that contains its quote. */
+static bool may_be_name(struct base_slice token, struct base_slice name)
+{
+    const struct base_slice bare = unquote(token);
+    return base_slice_equal_nocase(bare, name) || (bare.len < token.len && bare.len > name.len &&
+                                                   memchr(name.data, token.data[0], name.len));
+}
+
 /* RETURNING. */
 
-bool vtabi_is_insert_returning(sqlite3 *db, const char *table)
+struct base_slice vtabi_get_returning_clause(sqlite3 *db, const char *table)
 {
-    /* token_matches_name() does not unescape doubled quotes, so such a name is assumed to
-     * match */
-    const bool has_quote = strpbrk(table, "\"'`") != NULL;
     for (sqlite3_stmt *s = next_running_statement(db, NULL); s; s = next_running_statement(db, s)) {
         /* A statement that has produced a row has finished writing. */
         if (sqlite3_stmt_readonly(s) || !sqlite3_column_count(s) || sqlite3_data_count(s))
             continue;
         struct base_slice text = text_of(s);
-        if (!token_matches_name(read_insert_target(&text), table) && !has_quote)
+        if (!may_be_name(read_insert_target(&text), base_slice_str(table)))
             continue;
         /* A result column does not prove RETURNING, because PRAGMA count_changes adds one too. */
         while (text.len)
             if (vtabi_token_is(vtabi_next_token(&text), "returning"))
-                return true;
+                return text;
     }
-    return false;
+    return (struct base_slice){0};
 }
 
-/* Join conditions. */
-
-/* Returns the name in a token, without quotes, or an empty slice if the token is not a name. */
-static struct base_slice read_name(struct base_slice token)
+bool vtabi_may_return_column(struct base_slice clause, struct base_slice column)
 {
-    if (token.len > 2 && strchr("\"`[", token.data[0]))
-        return base_slice(token.data + 1, token.len - 2);
-    const bool is_word =
-        token.len && vtabi_is_word_byte(token.data[0]) && !strchr("0123456789$", token.data[0]);
-    return is_word ? token : (struct base_slice){0};
-}
-
-/* Returns the last part of the qualified name that follows "=" or "==", or an empty slice. */
-static struct base_slice read_right_column(struct base_slice text)
-{
-    struct base_slice token = vtabi_next_token(&text);
-    while (vtabi_token_is(token, "=") || vtabi_token_is(token, "("))
-        token = vtabi_next_token(&text);
-    while (vtabi_token_is(vtabi_next_token(&text), "."))
-        token = vtabi_next_token(&text);
-    return read_name(token);
-}
-
-static bool is_same_name(struct base_slice a, struct base_slice b)
-{
-    return a.len == b.len &&
-           sqlite3_strnicmp((const char *)a.data, (const char *)b.data, (int)a.len) == 0;
-}
-
-/* Returns true if the text may equate `column` with another column. Any USING or NATURAL join
- * counts. */
-static bool may_join_on(struct base_slice text, struct base_slice column)
-{
-    struct base_slice left = {0};
-    for (bool is_parameter = false; text.len;) {
+    bool starts_item = true;
+    for (struct base_slice text = clause; text.len;) {
         const struct base_slice token = vtabi_next_token(&text);
-        if (vtabi_token_is(token, "using") || vtabi_token_is(token, "natural"))
+        if ((starts_item && vtabi_token_is(token, "*")) || may_be_name(token, column))
             return true;
-        if (left.len && (vtabi_token_is(token, "=") || vtabi_token_is(token, "is"))) {
-            const struct base_slice right = read_right_column(text);
-            if (right.len && (is_same_name(left, column) || is_same_name(right, column)))
-                return true;
-        }
-        left = is_parameter ? (struct base_slice){0} : read_name(token);
-        is_parameter = vtabi_token_is(token, ":") || vtabi_token_is(token, "@");
+        starts_item = vtabi_token_is(token, ",");
     }
-    return false;
-}
-
-bool vtabi_is_join_column(sqlite3 *db, struct base_slice column)
-{
-    for (sqlite3_stmt *s = next_running_statement(db, NULL); s; s = next_running_statement(db, s))
-        if (may_join_on(text_of(s), column))
-            return true;
     return false;
 }
 
@@ -231,59 +202,42 @@ static bool is_row_value(struct base_slice text)
     return false;
 }
 
-/* Returns true if `text`, which follows the word IN, is a subquery whose result may have an
- * explicit collation. A COLLATE in the subquery's own WHERE or HAVING clause cannot give it one. */
+/* Returns true if `text`, which follows the word IN, is a subquery with COLLATE in a result column.
+ * The collation of a column that it takes from a view or another subquery yields to the table's. */
 static bool is_collated_subquery(struct base_slice text)
 {
     if (!vtabi_token_is(vtabi_next_token(&text), "(") || !starts_subquery(text))
         return false;
-    bool in_condition = false;
-    while (text.len) {
+    bool in_result = true;
+    for (struct base_slice previous = {0}; text.len;) {
         const struct base_slice token = vtabi_next_token(&text);
         if (vtabi_token_is(token, ")"))
             break;
-        if (vtabi_token_is(token, "where") || vtabi_token_is(token, "having"))
-            in_condition = true;
-        else if (vtabi_token_is(token, "select") || vtabi_token_is(token, "values") ||
-                 vtabi_token_is(token, "order"))
-            in_condition = false;
+        if (vtabi_token_is(token, "with") || vtabi_token_is(token, "where") ||
+            (vtabi_token_is(token, "from") && !vtabi_token_is(previous, "distinct")))
+            in_result = false;
+        else if (vtabi_token_is(token, "select") || vtabi_token_is(token, "values"))
+            in_result = true;
         const bool has_collate = vtabi_token_is(token, "(") ? skip_parenthesized(&text)
                                                             : vtabi_token_is(token, "collate");
-        if (has_collate && !in_condition)
+        if (has_collate && in_result)
             return true;
+        previous = token;
     }
     return false;
 }
 
-/* Returns true if `text`, which follows "(", starts the left operand of a row-value IN that has a
- * COLLATE clause on either side. */
-static bool is_collated_row_value(struct base_slice text)
+/* Returns the constructs of the row-value IN whose left operand starts at `text`, which follows
+ * "(". Returns 0 if there is no such IN. */
+static unsigned classify_row_value(struct base_slice text)
 {
     if (!is_row_value(text))
-        return false;
-    const bool on_left = skip_parenthesized(&text);
-    return vtabi_token_is(vtabi_next_token(&text), "in") && (on_left || is_collated_subquery(text));
-}
-
-/* Returns the VTABI_COLLATED_* bits for the uses of COLLATE in `sql`, which may be NULL. */
-static unsigned find_collations(const char *sql)
-{
-    unsigned found = 0;
-    if (!sql || !strcasestr(sql, "collate"))
         return 0;
-    for (struct base_slice text = base_slice_str(sql); text.len;) {
-        const struct base_slice token = vtabi_next_token(&text);
-        if (vtabi_token_is(token, "in") && is_collated_subquery(text))
-            found |= VTABI_COLLATED_SUBQUERY;
-        if (vtabi_token_is(token, "(") && is_collated_row_value(text))
-            found |= VTABI_COLLATED_ROW_VALUE;
-        if (vtabi_token_is(token, "collate")) {
-            struct base_slice rest = text;
-            found |=
-                token_matches_name(vtabi_next_token(&rest), "binary") ? VTABI_COLLATED_BINARY : 0;
-        }
-    }
-    return found;
+    const bool on_left = skip_parenthesized(&text);
+    if (!vtabi_token_is(vtabi_next_token(&text), "in"))
+        return 0;
+    return VTABI_ROW_VALUE_IN |
+           (on_left || is_collated_subquery(text) ? VTABI_COLLATED_ROW_VALUE : 0);
 }
 
 /* Returns true if a parenthesis after this token opens the arguments of a function. */
@@ -293,80 +247,114 @@ static bool is_function_name(struct base_slice token)
            !sqlite3_keyword_check((const char *)token.data, (int)token.len);
 }
 
-/* Returns true if `text`, which follows "(", starts the left operand of a row-value IN. */
-static bool starts_row_value_in(struct base_slice text)
+static unsigned find_in_text(struct base_slice text)
 {
-    if (!is_row_value(text))
-        return false;
-    (void)skip_parenthesized(&text);
-    return vtabi_token_is(vtabi_next_token(&text), "in");
-}
-
-/* Returns 1 if `sql` contains (a, b) IN ..., and 0 otherwise. */
-static unsigned find_row_value_in(const char *sql)
-{
-    struct base_slice previous = {0};
-    for (struct base_slice text = base_slice_str(sql ? sql : ""); text.len;) {
+    unsigned found = 0;
+    for (struct base_slice previous = {0}; text.len;) {
         const struct base_slice token = vtabi_next_token(&text);
-        if (vtabi_token_is(token, "(") && !is_function_name(previous) && starts_row_value_in(text))
-            return 1;
+        if (vtabi_token_is(token, "in") && is_collated_subquery(text))
+            found |= VTABI_COLLATED_SUBQUERY;
+        if (vtabi_token_is(token, "(") && !is_function_name(previous))
+            found |= classify_row_value(text);
+        if (vtabi_token_is(previous, "collate") && token_matches_name(token, "binary"))
+            found |= VTABI_COLLATED_BINARY;
         previous = token;
     }
-    return 0;
+    return found;
 }
 
-/* Returns a bit mask of what it finds in the text of one statement, which may be NULL. */
-typedef unsigned search_fn(const char *sql);
+/* A view, or a trigger with the name of its table. */
+struct stored_sql {
+    struct stored_sql *next;
+    bool is_trigger, is_searched;
+    struct base_slice name, sql; /* in `bytes` */
+    char bytes[];
+};
 
-static unsigned search_views_and_triggers(sqlite3 *db, const char *schema, search_fn *search_text)
+/* Prepends the views and triggers of one database to *list. Returns NOMEM on failure. A database
+ * that the connection's authorizer protects is skipped. */
+static int list_stored_sql(sqlite3 *db, const char *schema, struct stored_sql **list)
 {
     sqlite3_stmt *query = NULL;
-    unsigned found = 0;
-    char *sql = sqlite3_mprintf(
-        "SELECT sql FROM \"%w\".sqlite_master WHERE type = 'view' OR type = 'trigger'", schema);
-    if (sql && sqlite3_prepare_v2(db, sql, -1, &query, NULL) == SQLITE_OK)
-        while (sqlite3_step(query) == SQLITE_ROW)
-            found |= search_text((const char *)sqlite3_column_text(query, 0));
-    sqlite3_finalize(query);
-    sqlite3_free(sql);
-    return found;
-}
-
-/* Searches the views and triggers of `temp` and of the databases in use. A database file that the
- * running statements have not locked is not searched: reading it could wait for a lock or start a
- * snapshot. */
-static unsigned search_schemas(sqlite3 *db, search_fn *search_text)
-{
-    sqlite3_stmt *list = NULL;
-    unsigned found = 0;
-    if (sqlite3_prepare_v2(db, "PRAGMA database_list", -1, &list, NULL) != SQLITE_OK)
-        return 0;
-    while (sqlite3_step(list) == SQLITE_ROW) {
-        const char *schema = (const char *)sqlite3_column_text(list, 1);
-        if (schema &&
-            (strcmp(schema, "temp") == 0 || sqlite3_txn_state(db, schema) != SQLITE_TXN_NONE))
-            found |= search_views_and_triggers(db, schema, search_text);
+    char *text = sqlite3_mprintf("SELECT tbl_name, sql, type = 'trigger' FROM \"%w\".sqlite_master "
+                                 "WHERE type = 'view' OR type = 'trigger'",
+                                 schema);
+    int rc = text ? sqlite3_prepare_v2(db, text, -1, &query, NULL) : SQLITE_NOMEM;
+    while (query && (rc = sqlite3_step(query)) == SQLITE_ROW) {
+        const char *name = (const char *)sqlite3_column_text(query, 0);
+        const char *sql = (const char *)sqlite3_column_text(query, 1);
+        const size_t name_len = name ? strlen(name) : 0, sql_len = sql ? strlen(sql) : 0;
+        struct stored_sql *entry =
+            name && sql ? sqlite3_malloc64(sizeof *entry + name_len + sql_len) : NULL;
+        if (!entry) {
+            rc = SQLITE_NOMEM;
+            break;
+        }
+        *entry = (struct stored_sql){.next = *list, .is_trigger = sqlite3_column_int(query, 2)};
+        entry->name = base_slice(memcpy(entry->bytes, name, name_len), name_len);
+        entry->sql = base_slice(memcpy(entry->bytes + name_len, sql, sql_len), sql_len);
+        *list = entry;
     }
-    sqlite3_finalize(list);
-    return found;
+    sqlite3_finalize(query);
+    sqlite3_free(text);
+    return rc == SQLITE_NOMEM ? BASE_E_NOMEM : BASE_OK;
 }
 
-/* Combines the results of `search_text` for all running statements and, if `in_schema` is set, for
- * the views and triggers. */
-static unsigned search_statements(sqlite3 *db, bool in_schema, search_fn *search_text)
+/* The state of vtabi_find_constructs(). */
+struct search {
+    struct base_slice table;
+    struct stored_sql *stored;
+    bool writes;           /* the statement can fire triggers */
+    bool has_foreign_keys; /* their actions fire the triggers of tables that no text names */
+    bool names_table;      /* a searched text names `table` */
+    unsigned found;
+};
+
+/* Searches a text, and the views and triggers that it can reach. Each is searched once. */
+static void search_text(struct search *search, struct base_slice text)
 {
-    unsigned found = 0;
-    for (sqlite3_stmt *s = next_running_statement(db, NULL); s; s = next_running_statement(db, s))
-        found |= search_text(sqlite3_sql(s));
-    return in_schema ? found | search_schemas(db, search_text) : found;
+    search->found |= find_in_text(text);
+    while (text.len) {
+        const struct base_slice token = vtabi_next_token(&text);
+        search->names_table |= may_be_name(token, search->table);
+        for (struct stored_sql *s = search->stored; s; s = s->next) {
+            if (s->is_searched || (s->is_trigger && !search->writes))
+                continue;
+            s->is_searched =
+                (s->is_trigger && search->has_foreign_keys) || may_be_name(token, s->name);
+            if (s->is_searched)
+                search_text(search, s->sql);
+        }
+    }
 }
 
-unsigned vtabi_find_hidden_collations(sqlite3 *db, bool in_schema)
+int vtabi_find_constructs(sqlite3 *db, const char *table, unsigned *found)
 {
-    return search_statements(db, in_schema, find_collations);
-}
-
-bool vtabi_has_row_value_in(sqlite3 *db)
-{
-    return search_statements(db, true, find_row_value_in) != 0;
+    struct search search = {.table = base_slice_str(table)};
+    const char *schema;
+    int rc = BASE_OK, foreign_keys = 0;
+    /* A statement locks the databases whose views and triggers it uses. Reading another one could
+     * wait for a lock or start a snapshot. */
+    for (int i = 0; rc == BASE_OK && (schema = i == 1 ? "temp" : vtabi_get_schema_name(db, i)); i++)
+        if (i == 1 || sqlite3_txn_state(db, schema) != SQLITE_TXN_NONE)
+            rc = list_stored_sql(db, schema, &search.stored);
+    sqlite3_db_config(db, SQLITE_DBCONFIG_ENABLE_FKEY, -1, &foreign_keys);
+    search.has_foreign_keys = foreign_keys;
+    /* A statement that has a current row is normally waiting for the application, and so is not
+     * the caller. Newer versions of SQLite keep that row while they compute the next, so these
+     * statements are searched if no other names the table. */
+    for (int has_row = 0; has_row < 2 && !search.names_table; has_row++) {
+        for (sqlite3_stmt *s = next_running_statement(db, NULL); s;
+             s = next_running_statement(db, s)) {
+            search.writes = !sqlite3_stmt_readonly(s);
+            if ((sqlite3_data_count(s) > 0) == has_row)
+                search_text(&search, text_of(s));
+        }
+    }
+    for (struct stored_sql *next; search.stored; search.stored = next) {
+        next = search.stored->next;
+        sqlite3_free(search.stored);
+    }
+    *found = search.found;
+    return rc;
 }

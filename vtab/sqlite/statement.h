@@ -1,8 +1,9 @@
 /* Facts about the running statement that SQLite does not pass to a virtual table.
  *
- * SQLite does not report which statement is calling, so these functions read the text of every
- * statement that is running on the connection. If in doubt they return the result that costs only
- * speed or an error, never wrong rows. Call them from a virtual table method. */
+ * SQLite does not report which statement is calling, so these functions read the text of the
+ * statements that are running on the connection. Their results may select an optimization or a
+ * refusal, but never rows or stored values (docs/decisions/0086). Call them from a virtual table
+ * method. */
 #ifndef VTAB_SQLITE_STATEMENT_H
 #define VTAB_SQLITE_STATEMENT_H
 
@@ -18,32 +19,27 @@ unsigned vtabi_running_statement_count(sqlite3 *db);
 bool vtabi_is_select_without_table(sqlite3 *db);
 
 /* Returns true if the only running write is an INSERT of at most one row directly into `table`. */
-bool vtabi_is_single_row_insert(sqlite3 *db, const char *table);
+bool vtabi_is_single_row_insert(sqlite3 *db, const char *schema, const char *table);
 
 /* Returns true if a running statement begins with DELETE. */
 bool vtabi_is_deleting(sqlite3 *db);
 
-/* Returns true if an INSERT into `table` with a RETURNING clause is writing its rows. */
-bool vtabi_is_insert_returning(sqlite3 *db, const char *table);
+/* Returns the text after RETURNING of an INSERT into `table` that is writing its rows, or an empty
+ * slice. The statement owns the text. */
+struct base_slice vtabi_get_returning_clause(sqlite3 *db, const char *table);
+/* Returns true if such a text names the column or has the item `*`. */
+bool vtabi_may_return_column(struct base_slice clause, struct base_slice column);
 
-/* Returns true if a running statement may equate a column of this name with another column. Views
- * and triggers are not searched. */
-bool vtabi_is_join_column(sqlite3 *db, struct base_slice column);
-
-/* Uses of COLLATE that sqlite3_vtab_collation() does not reveal. A bit mask. */
+/* Constructs whose collation sqlite3_vtab_collation() does not report. A bit mask. */
 enum {
     VTABI_COLLATED_SUBQUERY = 1,  /* a IN (SELECT x COLLATE NOCASE ...) */
     VTABI_COLLATED_ROW_VALUE = 2, /* (a, b) IN (...) with COLLATE on either side */
     /* an explicit COLLATE BINARY, which SQLite reports just like a column's default collation */
     VTABI_COLLATED_BINARY = 4,
+    VTABI_ROW_VALUE_IN = 8, /* (a, b) IN (...), which reports the collation of a for b too */
 };
-/* Returns the VTABI_COLLATED_* bits for the uses that occur in the running statements. If
- * `in_schema` is set, it also searches the views and triggers of the databases in use, which costs
- * a query on each. */
-unsigned vtabi_find_hidden_collations(sqlite3 *db, bool in_schema);
-
-/* Returns true if (a, b) IN (SELECT ...) occurs in a running statement, or in a view or trigger of
- * the databases in use. It costs a query on each of those databases. */
-bool vtabi_has_row_value_in(sqlite3 *db);
+/* Sets *found to the constructs in the statement that is reading `table`, and in the views and
+ * triggers that it uses. It costs a query on each database in use. Returns NOMEM on failure. */
+BASE_MUST int vtabi_find_constructs(sqlite3 *db, const char *table, unsigned *found);
 
 #endif

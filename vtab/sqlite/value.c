@@ -338,3 +338,13 @@ int vtabi_finalize(sqlite3 *db, sqlite3_stmt *statement, struct base_err *err)
 {
     return sqlite3_finalize(statement) == SQLITE_OK ? BASE_OK : convert_error(db, err);
 }
+
+const char *vtabi_get_schema_name(sqlite3 *db, int i)
+{
+#if SQLITE_VERSION_NUMBER >= 3039000
+    if (sqlite3_libversion_number() >= 3039000)
+        return sqlite3_db_name(db, i);
+#endif
+    (void)db;
+    return i == 0 ? "main" : NULL;
+}

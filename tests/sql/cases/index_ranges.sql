@@ -22,7 +22,7 @@ SELECT id FROM r WHERE x IN (0, 0.5) ORDER BY id;
 SELECT id FROM r WHERE x >= 0 AND x < 1 ORDER BY id;
 SELECT id FROM r WHERE x > -1 AND x < 0 ORDER BY id;
 SELECT id FROM r WHERE name >= 'n98' ORDER BY id;
--- The joined column has numeric affinity, so the text '05' equals its 5.
+-- The joined column has numeric affinity, so the text '05' would equal its 5: expect a refusal.
 CREATE TABLE wanted(n INT);
 INSERT INTO wanted VALUES (5), (NULL);
 SELECT id FROM r WHERE name IN (SELECT n FROM wanted);

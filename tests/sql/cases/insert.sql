@@ -60,6 +60,12 @@ INSERT OR IGNORE INTO claims VALUES (1, 2) RETURNING k, v;
 BEGIN;
 INSERT OR IGNORE INTO claims VALUES (2, 2), (NULL, 2) RETURNING k, v;
 COMMIT;
+-- RETURNING would show NULL for a default: expect two refusals, then 2, then 7.
+CREATE VIRTUAL TABLE preset USING ringlet(keyspace='lab', k INT PRIMARY KEY, v INT DEFAULT 5);
+INSERT INTO preset(k) VALUES (1) RETURNING *;
+INSERT INTO preset(k) VALUES (1) RETURNING k, "V";
+INSERT INTO preset(k) VALUES (1) RETURNING k * 2;
+INSERT INTO preset VALUES (2, 7) RETURNING v;
 -- The RETURNING clause of a statement that fires a trigger does not matter.
 CREATE TABLE requests(k);
 CREATE TRIGGER claim AFTER INSERT ON requests BEGIN INSERT OR IGNORE INTO claims VALUES (new.k, 3); END;

@@ -15,33 +15,42 @@ SELECT count(*) FROM t WHERE allow_filtering = 1 AND s IN (SELECT 'keep' COLLATE
 SELECT count(*) FROM t WHERE p = 1 AND s <> 'keep' COLLATE NOCASE;
 -- An ON clause of an outer join does not filter the left table: expect 5.
 SELECT count(*) FROM t LEFT JOIN (SELECT 1) ON t.used <> 0 WHERE p = 1;
--- Text compared with an INTEGER column, an untyped column and a literal: expect 2, 0 and 1 in each of three places.
+-- Text compared with an INTEGER column, an untyped column and a literal: expect 2|0|1, then 1|1 for literals and keys.
 CREATE VIRTUAL TABLE k USING ringlet(keyspace='lab', p TEXT, c TEXT, n INT, PRIMARY KEY (p, c));
 INSERT INTO k VALUES ('05', 'x', 1), ('5', 'x', 2), ('a', '05', 3), ('a', '5', 4), ('a', 'b', 5), ('A', 'B', 6), ('a', 'B', 7);
 CREATE TABLE l(i INTEGER, untyped);
 INSERT INTO l VALUES (5, 5);
 SELECT (SELECT count(*) FROM l CROSS JOIN t ON s = i AND p = 1), (SELECT count(*) FROM l CROSS JOIN t ON s = untyped AND p = 1), (SELECT count(*) FROM t WHERE s = 5 AND p = 1);
-SELECT (SELECT count(*) FROM l JOIN k ON p = i), (SELECT count(*) FROM l JOIN k ON p = untyped), (SELECT count(*) FROM k WHERE p = 5);
-SELECT (SELECT count(*) FROM l CROSS JOIN k ON c = i AND p = 'a'), (SELECT count(*) FROM l CROSS JOIN k ON c = untyped AND p = 'a'), (SELECT count(*) FROM k WHERE c = 5 AND p = 'a');
--- The same in IN and in a range: expect 2, then 2.
+SELECT (SELECT count(*) FROM k WHERE p = 5), (SELECT count(*) FROM k WHERE c IN (5, 6) AND p = 'a');
+-- A text key is not looked up by any other number, in any form of the statement: expect seven refusals.
+SELECT count(*) FROM l JOIN k ON p = i WHERE i = 5;
+CREATE VIEW joined AS SELECT i AS z FROM l JOIN k ON p = i;
+SELECT count(*) FROM joined WHERE z = 5;
+WITH j AS (SELECT p AS renamed FROM k) SELECT count(*) FROM l JOIN j ON renamed = i;
+CREATE TABLE counts(n);
+CREATE TRIGGER count_keys AFTER UPDATE ON l BEGIN INSERT INTO counts SELECT count(*) FROM k WHERE p = new.i; END;
+UPDATE l SET i = 5;
+SELECT count(*) FROM l CROSS JOIN k ON c = untyped AND p = 'a';
 SELECT count(*) FROM k WHERE p IN (SELECT i FROM l);
+UPDATE k SET n = 0 WHERE p = (SELECT i FROM l) AND c = 'x';
+-- The remedy, SQLite's own comparison in a scan, and a range: expect 1, 2, then 2.
+SELECT count(*) FROM l JOIN k ON p = CAST(i AS TEXT);
+SELECT count(*) FROM l JOIN k ON +p = i AND allow_filtering = 1;
 SELECT count(*) FROM l CROSS JOIN k ON p = 'a' AND c <= i;
--- An UPDATE that SQLite would stop after the first of two matching keys is refused.
-UPDATE k SET p = p WHERE p = (SELECT i FROM l) AND c = 'x';
--- COLLATE inside IN on key columns, also in a view: expect 5, 2, 2, then a refusal for a row value.
+-- COLLATE inside IN on a key is refused when written out, in nested views and in a trigger: expect five refusals.
 SELECT count(*) FROM k WHERE p IN (SELECT 'a' COLLATE NOCASE);
-SELECT count(*) FROM k WHERE p = 'a' AND c IN (SELECT 'b' COLLATE NOCASE);
 CREATE VIEW collated AS SELECT * FROM k WHERE p = 'a' AND c IN (SELECT 'b' COLLATE NOCASE);
 SELECT count(*) FROM collated;
-DROP VIEW collated;
 SELECT count(*) FROM k WHERE (p, c) IN (SELECT 'a', 'b' COLLATE NOCASE FROM l);
--- Without allow_filtering, the search for numeric texts stops at 10,000 partitions: expect a refusal, then 1 and 1.
-CREATE VIRTUAL TABLE big USING ringlet(keyspace='lab', p TEXT PRIMARY KEY);
-SELECT ringlet_batch('unlogged');
-WITH RECURSIVE n(i) AS (VALUES (1) UNION ALL SELECT i + 1 FROM n WHERE i < 10001) INSERT INTO big SELECT i FROM n;
-SELECT count(*) FROM l JOIN big ON p = i;
-SELECT count(*) FROM l JOIN big ON p = CAST(i AS TEXT);
-SELECT count(*) FROM l CROSS JOIN big ON p = i AND allow_filtering = 1;
+CREATE VIEW paired AS SELECT * FROM k WHERE (p, c) IN (SELECT 'a', 'b' COLLATE NOCASE FROM l);
+CREATE TEMP VIEW "out""er" AS SELECT * FROM paired;
+SELECT count(*) FROM "out""er";
+CREATE TRIGGER count_pairs BEFORE DELETE ON l BEGIN INSERT INTO counts SELECT count(*) FROM paired; END;
+DELETE FROM l;
+-- They do not affect other statements, nor does the collation of a subquery's column: expect 3, 1, then 2 with the remedy.
+SELECT count(*) FROM k WHERE p IN (SELECT 'a' FROM l) AND c IN ('05', '5', 'b');
+SELECT count(*) FROM k WHERE p IN (SELECT x FROM (SELECT 'A' COLLATE NOCASE AS x));
+SELECT count(*) FROM k WHERE p = 'a' AND +c IN (SELECT 'b' COLLATE NOCASE);
 -- Operands of another storage class, GLOB, and explicit BINARY on typed columns.
 CREATE VIRTUAL TABLE y USING ringlet(keyspace='lab', p INT, day DATE, b BLOB, n VARINT, price DECIMAL, PRIMARY KEY (p, day));
 INSERT INTO y VALUES (1, '2026-11-23', x'00', 2, '10.0');
@@ -66,23 +75,20 @@ SELECT count(*) FROM pairs JOIN r ON (r.k, pairs.c) IN (SELECT k, c FROM pairs) 
 SELECT count(*) FROM pairs CROSS JOIN r ON (r.k, pairs.c) IN (SELECT k, c FROM pairs) WHERE r.k = 0 + 1 AND pairs.k = 2;
 SELECT count(*) FROM pairs CROSS JOIN r ON (r.v, pairs.c) IN (SELECT 10, c FROM pairs) WHERE r.k = 1 AND r.v = 10;
 SELECT sum(b.v) FROM r a JOIN r b ON (a.k, b.c) IN (SELECT k, c FROM pairs) WHERE a.k = 1 AND (b.k, b.c) IN (SELECT k, c FROM pairs);
--- A number from a row-value IN finds the text key '2': expect 1.
+-- A number from a row-value IN would lose '01' or return '2' twice: expect four refusals.
 CREATE VIRTUAL TABLE z USING ringlet(keyspace='lab', p INT, c TEXT, v TEXT, PRIMARY KEY (p, c));
 SELECT ringlet_cql('CREATE INDEX ON lab.z (v)');
 INSERT INTO z VALUES (1, '01', '01'), (2, '2', '2');
 CREATE TABLE untyped(x);
 INSERT INTO untyped VALUES (2), ('2');
-SELECT count(*) FROM z WHERE (c, p) IN (SELECT k, k FROM pairs WHERE k = 2);
--- It would lose '01' or return '2' twice: expect four refusals.
 SELECT count(*) FROM z WHERE (c, p) IN (SELECT k, c FROM pairs);
 SELECT count(*) FROM z WHERE (v, 1) IN (SELECT k, c FROM pairs);
 SELECT count(*) FROM z WHERE (c, p) IN (SELECT x, 2 FROM untyped);
 CREATE VIEW listed AS SELECT * FROM z WHERE (c, p) IN (SELECT k, c FROM pairs);
 SELECT count(*) FROM listed;
 DROP VIEW listed;
--- The remedies work, and a function's arguments are not a row value: expect 1, then 1.
+-- The remedy works: expect 1.
 SELECT count(*) FROM z WHERE (c, p) IN (SELECT CAST(x AS TEXT), 2 FROM untyped);
-SELECT count(*) FROM pairs JOIN z ON z.c = pairs.k AND z.p = pairs.c WHERE max(p, 0) IN (SELECT 1);
 -- 'Infinity' and 'NaN' compare with other text as text, in a key and in a filter: expect 1|2|3|2|1|0 twice.
 CREATE VIRTUAL TABLE n USING ringlet(keyspace='lab', p INT, c DOUBLE, w FLOAT, PRIMARY KEY (p, c));
 INSERT INTO n VALUES (1, 1, 1), (1, 'Infinity', 'Infinity'), (1, 'NaN', 'NaN');
@@ -90,12 +96,6 @@ SELECT (SELECT count(*) FROM n WHERE p = 1 AND c < ''), (SELECT count(*) FROM n 
   (SELECT count(*) FROM n WHERE p = 1 AND c >= 'A'), (SELECT count(*) FROM n WHERE p = 1 AND c > 'K'), (SELECT count(*) FROM n WHERE p = 1 AND c = 'K');
 SELECT (SELECT count(*) FROM n WHERE p = 1 AND w < ''), (SELECT count(*) FROM n WHERE p = 1 AND w <= 'K'), (SELECT count(*) FROM n WHERE p = 1 AND w < 'a'),
   (SELECT count(*) FROM n WHERE p = 1 AND w >= 'A'), (SELECT count(*) FROM n WHERE p = 1 AND w > 'K'), (SELECT count(*) FROM n WHERE p = 1 AND w = 'K');
--- A LEFT JOIN is not skipped if a number can equal several text keys.
-CREATE VIRTUAL TABLE spelled USING ringlet(keyspace='lab', k TEXT PRIMARY KEY, v INT);
-INSERT INTO spelled VALUES ('5', 1), ('05', 2);
-CREATE TABLE five(i INTEGER);
-INSERT INTO five VALUES (5);
-SELECT i FROM five LEFT JOIN spelled ON k = i;
 -- A text key is not looked up by its bytes if it is compared as a decimal: expect a refusal, then 1.
 CREATE VIRTUAL TABLE amounts USING ringlet(keyspace='lab', a DECIMAL PRIMARY KEY, b DECIMAL);
 CREATE VIRTUAL TABLE mixed USING ringlet(keyspace='lab', q DECIMAL, p TEXT, PRIMARY KEY (q, p));

@@ -26,3 +26,12 @@ SELECT * FROM ringlet_scan('lab."Events"') WHERE rows_per_second = -1;
 CREATE VIEW v AS SELECT * FROM ringlet_scan('lab."Events"');
 .like
 SELECT * FROM v;
+-- A scan is refused if it would miss the open transaction's writes, but not if those are to another table.
+CREATE VIRTUAL TABLE written USING ringlet(keyspace='lab', k INT PRIMARY KEY);
+SELECT ringlet_batch('logged');
+BEGIN;
+INSERT INTO written VALUES (1);
+SELECT count(*) FROM ringlet_scan('lab.written');
+SELECT count(*) > 0 FROM ringlet_scan('lab."Events"');
+COMMIT;
+SELECT count(*) FROM ringlet_scan('lab.written');

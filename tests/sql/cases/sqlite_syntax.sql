@@ -78,4 +78,4 @@ CREATE VIRTUAL TABLE e USING ringlet(keyspace='lab', r, ttl=60);
 -- A REAL in a text column is found by the same number.
 CREATE VIRTUAL TABLE reals USING ringlet(keyspace='lab', k TEXT PRIMARY KEY, v TEXT);
 INSERT INTO reals VALUES (1.0 / 3, 0.00001);
-SELECT v FROM reals WHERE k = 1.0 / 3 AND v = 0.00001;
+SELECT v FROM reals WHERE k = CAST(1.0 / 3 AS TEXT) AND v = 0.00001;

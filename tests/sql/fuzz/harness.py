@@ -20,9 +20,8 @@ from feed_model import Mirror, OrderedMirror, normalize, read_table
 REFUSAL = re.compile("|".join([
     "allow_filtering",  # The plan needs a scan that the statement does not permit.
     "only by partition key",  # A scan of a transactional table inside a transaction.
-    "several keys equal the number",  # A text key is compared with a number, and the plan expects one partition.
+    "cannot look up a TEXT column by a number",  # SQLite hides whether 5 equals '05'.
     "SQLite does not report to a virtual table",  # It hides the collation of some comparisons.
-    "with a number in a row-value IN",  # SQLite would retest the term with the wrong affinity.
     "treated it as a rowid table",  # SQLite 3.40 compiled UPDATE or DELETE with LIMIT before it knew the table.
     "cannot also insert into an ordinary table",  # A transaction has ON CONFLICT ABORT and a transactional table.
     "also SET ringlet_ttl",  # Over cassandra://, the expiry of a row without values is unknown.

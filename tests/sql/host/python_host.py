@@ -132,6 +132,22 @@ for column, expected in ("v", []), ("ttl", [(1.5,)]):
     assert db.execute("SELECT v FROM r WHERE a = 'late'").fetchall() == expected
 watcher.close()
 
+# A statement gives the same rows or the same error in a view and while others are open.
+db.execute("INSERT INTO r(a, c) VALUES ('5', 1), ('05', 1)")
+db.execute("CREATE TEMP TABLE zips(zip INTEGER)")
+db.execute("INSERT INTO zips VALUES (5), (5), (5)")
+db.execute("CREATE TEMP VIEW zipped AS SELECT zip FROM zips JOIN r ON a = zip")
+for sql in ("SELECT 1 FROM r WHERE a = ?", "SELECT 1 FROM zips JOIN r ON a = zip WHERE zip = ?",
+            "SELECT 1 FROM zipped WHERE zip = ?"):
+    try:
+        db.execute(sql, (5,))
+        raise AssertionError(sql)
+    except sqlite3.OperationalError as error:
+        assert "bind text, or write CAST" in str(error), error
+cursor = db.execute("SELECT 1 FROM zips WHERE 'a' IN (SELECT 'A' COLLATE NOCASE)")
+assert db.execute("SELECT count(*) FROM r WHERE a IN ('5', '05')").fetchone() == (2,)
+cursor.close()
+
 # Close the connection while statements are open, then reopen it.
 cursor = db.execute("SELECT * FROM r WHERE a = 'many'")
 cursor.fetchone()

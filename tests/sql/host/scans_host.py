@@ -54,11 +54,9 @@ class Scans(unittest.TestCase):
         self.assert_refused("SELECT 1 FROM small a, small b LIMIT 1")
 
     def test_setting_applies_to_prepared_statements(self):
-        """Both drivers cache their statements. The last query searches the keys, because it compares them with a number."""
+        """Both drivers cache their statements."""
         self.addCleanup(self.values, "SELECT ringlet_allow_filtering(0)")
-        self.db.execute("CREATE TABLE numbers AS SELECT CAST(7 AS INTEGER) AS n")
-        queries = {"SELECT count(*) FROM large": 10001, "SELECT v FROM large ORDER BY v LIMIT 1": 1,
-                   "SELECT v FROM numbers CROSS JOIN large ON k = n": 7}
+        queries = {"SELECT count(*) FROM large": 10001, "SELECT v FROM large ORDER BY v LIMIT 1": 1}
         for allowed in 1, 0, 1:
             self.values("SELECT ringlet_allow_filtering(?)", (allowed,))
             for sql, expected in queries.items():
