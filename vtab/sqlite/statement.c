@@ -300,7 +300,7 @@ static int list_stored_sql(sqlite3 *db, const char *schema, struct stored_sql **
     return rc == SQLITE_NOMEM ? BASE_E_NOMEM : BASE_OK;
 }
 
-/* The state of vtabi_find_constructs(). */
+/* The state of the search of one statement. */
 struct search {
     struct base_slice table;
     struct stored_sql *stored;
@@ -328,6 +328,18 @@ static void search_text(struct search *search, struct base_slice text)
     }
 }
 
+/* Sets search->found for one statement. Returns false if the statement cannot use the table. */
+static bool search_statement(struct search *search, sqlite3_stmt *statement)
+{
+    for (struct stored_sql *s = search->stored; s; s = s->next)
+        s->is_searched = false;
+    search->writes = !sqlite3_stmt_readonly(statement);
+    search->names_table = false;
+    search->found = 0;
+    search_text(search, text_of(statement));
+    return search->names_table;
+}
+
 int vtabi_find_constructs(sqlite3 *db, const char *table, unsigned *found)
 {
     struct search search = {.table = base_slice_str(table)};
@@ -343,18 +355,18 @@ int vtabi_find_constructs(sqlite3 *db, const char *table, unsigned *found)
     /* A statement that has a current row is normally waiting for the application, and so is not
      * the caller. Newer versions of SQLite keep that row while they compute the next, so these
      * statements are searched if no other names the table. */
-    for (int has_row = 0; has_row < 2 && !search.names_table; has_row++) {
+    bool has_caller = false;
+    *found = 0;
+    for (int has_row = 0; has_row < 2 && !has_caller; has_row++)
         for (sqlite3_stmt *s = next_running_statement(db, NULL); s;
-             s = next_running_statement(db, s)) {
-            search.writes = !sqlite3_stmt_readonly(s);
-            if ((sqlite3_data_count(s) > 0) == has_row)
-                search_text(&search, text_of(s));
-        }
-    }
+             s = next_running_statement(db, s))
+            if ((sqlite3_data_count(s) > 0) == has_row && search_statement(&search, s)) {
+                has_caller = true;
+                *found |= search.found;
+            }
     for (struct stored_sql *next; search.stored; search.stored = next) {
         next = search.stored->next;
         sqlite3_free(search.stored);
     }
-    *found = search.found;
     return rc;
 }
