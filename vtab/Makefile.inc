@@ -9,7 +9,9 @@ libvtab_la_SOURCES = \
 	vtab/cells.c \
 	vtab/changes/changes.c \
 	vtab/changes/changes.h \
+	vtab/column.c \
 	vtab/cursor.c \
+	vtab/cursor.h \
 	vtab/define.c \
 	vtab/definition/columns.c \
 	vtab/definition/defaults.c \

@@ -1,7 +1,6 @@
 /* The virtual table cursor. It reads a list of partitions, a list of rows or the whole table, and
  * applies the plan's filters. Each partition or row of the list is called a part. So is each value
- * of an IN on a column whose index serves only equalities. The file is over 800 lines because the
- * code that runs for each row shares the private struct cursor.
+ * of an IN on a column whose index serves only equalities.
  *
  * A link is a data directory or cluster as one SQLite connection uses it. A binding maps a virtual
  * table's columns to one snapshot of the CQL schema. ringlet_key is the hidden column that holds a
@@ -21,68 +20,17 @@
  *    Rows that the filters reject count too, since the store and the cluster do not filter.
  * 7. A local store may return a batch of rows, which is filtered as a whole. xNext then only steps
  *    through its selected rows. */
-#include "vtab/sqlite/statement.h"
-#include "vtab/vtab_private.h"
+#include "vtab/cursor.h"
 
 #include <unistd.h>
 
 #include "base/consistency.h"
 #include "base/schema/schema.h"
 #include "base/type/key.h"
+#include "vtab/sqlite/statement.h"
 
 #define LOOKUPS_MAX 16       /* rows of a transactional table that an IN looks up together */
 #define LOOKUP_TRIES_MAX 100 /* attempts of an IN on a transactional table under contention */
-
-/* The read of one part: a partition, a row or the whole table. Its memory is reused for later
- * parts. */
-struct part_read {
-    struct node_read *read;
-    struct base_read cmd;
-    struct base_range row_range; /* KEY plan: the range that selects the row */
-    struct base_filter equality; /* SCAN plan: selects one value of cursor.indexed_list */
-    bool is_unread;              /* nothing has been fetched from it yet */
-};
-
-struct cursor {
-    sqlite3_vtab_cursor base;      /* must be first */
-    struct cursor *next_open;      /* in host->cursors */
-    struct vtabi_binding *binding; /* NULL before the first xFilter */
-    struct vtabi_link *link;       /* counts this cursor in its cursor_count */
-    /* A ring buffer with `open_count` open reads, starting at `first_open`. Its capacity is 0 or a
-     * power of two. */
-    struct part_read *reads;
-    unsigned read_capacity, first_open, open_count;
-    struct base_read cmd; /* the read command that all parts share */
-    /* By declared column: the number of the last row for which SQLite fetched it.
-     * result_row_image() uses this. */
-    uint64_t *fetched_row_numbers;
-    struct vtabi_plan plan;
-    struct vtabi_request request;
-    size_t next_part; /* index of the next part whose read is to be opened */
-    struct vtabi_filter *filters;
-    struct base_filter *index_filters; /* storage for cmd.filters: those that an index serves */
-    const struct vtabi_filter *indexed_list; /* an IN that is read value by value, or NULL */
-    struct vtabi_row row;
-    int consistency;
-    sqlite3_value *consistency_value; /* the level that the query specified, for xColumn */
-    uint64_t expected_rows;     /* rows SQLite will probably still fetch; UINT64_MAX for all */
-    uint64_t visited_rows;      /* rows that the current read has yielded, before filtering */
-    uint64_t visited_rows_max;  /* the scan fails beyond this; UINT64_MAX if there is no bound */
-    struct base_buf resume_key; /* if not empty, skip rows up to and including this key */
-    struct base_buf image;      /* storage for result_row_image() */
-    int64_t now_s;              /* 0 until the clock is first read */
-    bool eof;
-    bool accepts_batches;  /* batches provide all that the statement reads */
-    uint64_t filter_calls; /* xFilter calls since the cursor was opened */
-    /* Since the cursor was opened, a read has yielded a row, or one has been empty. */
-    bool has_hit, has_miss;
-    bool is_miss_unconfirmed; /* confirm_misses() has not run since the last empty read */
-};
-
-static struct vtabi_table *get_table(const struct cursor *c)
-{
-    return (struct vtabi_table *)c->base.pVtab;
-}
 
 static struct vtabi_plan_history *get_history(const struct cursor *c)
 {
@@ -788,8 +736,7 @@ int vtabi_cursor_filter(sqlite3_vtab_cursor *cursor, int idx_num, const char *id
     return rc == BASE_OK ? SQLITE_OK : vtabi_report_status(&table->base, rc, &err);
 }
 
-/* This and the other slow paths are not inlined, so that the paths within a batch need no stack
- * frame. */
+/* This is not inlined, so that a step within a batch needs no stack frame. */
 __attribute__((noinline)) static int next_slow(struct cursor *c)
 {
     struct base_err err;
@@ -821,158 +768,4 @@ int vtabi_cursor_rowid(sqlite3_vtab_cursor *cursor, sqlite3_int64 *rowid)
     (void)cursor;
     *rowid = 0; /* never requested, because the table is WITHOUT ROWID */
     return SQLITE_OK;
-}
-
-/* Columns. */
-
-/* Returns the value of the hidden column ttl or writetime. */
-static int get_ttl_or_writetime(struct cursor *c, bool want_ttl, struct base_sql_value *out,
-                                struct base_err *err)
-{
-    const struct base_live_row *live = &c->row.live;
-    int64_t expires_s, writetime_us;
-    if (c->now_s == 0)
-        c->now_s = node_now_s(c->link->node);
-    if (!vtabi_get_row_times(live->ckey.len ? live->row : live->static_row, &expires_s,
-                             &writetime_us))
-        return base_err_set(err, BASE_E_CORRUPT, "%s: corrupt row", get_table(c)->name);
-    /* A visible row has at least one second left. Assigning 0 would make it permanent. */
-    const int64_t ttl_s = expires_s > c->now_s ? expires_s - c->now_s : 1;
-    const bool is_known =
-        writetime_us > BASE_TS_UNKNOWN && !(want_ttl && expires_s == VTABI_EXPIRY_NEVER);
-    *out = (struct base_sql_value){.kind = is_known ? BASE_SQL_INTEGER : BASE_SQL_NULL,
-                                   .integer = want_ttl ? ttl_s : writetime_us};
-    return BASE_OK;
-}
-
-/* Returns the value of a user's column, or of one of the kinds in enum vtabi_hidden_column. */
-static int get_value(struct cursor *c, int column, struct base_sql_value *out, struct base_err *err)
-{
-    const struct vtabi_table *table = get_table(c);
-    const int index = column - table->first_user_column;
-    if (index >= 0 && index < table->column_count)
-        return vtabi_row_get_sql_value(&c->row, c->binding->columns[index],
-                                       table->declared[index].format, out, err);
-    int kind = 0;
-    while (kind < VTABI_HIDDEN_KINDS && table->hidden[kind][0] != column &&
-           table->hidden[kind][1] != column)
-        kind++;
-    BASE_ASSERT(kind < VTABI_HIDDEN_KINDS);
-    switch ((enum vtabi_hidden_column)kind) {
-    case VTABI_ALLOW_FILTERING:
-        *out = (struct base_sql_value){.kind = BASE_SQL_INTEGER, .integer = 1};
-        return BASE_OK;
-    case VTABI_CONSISTENCY:
-        *out = (struct base_sql_value){.kind = BASE_SQL_NULL};
-        if (c->consistency_value)
-            vtabi_value_get(c->consistency_value, out);
-        return BASE_OK;
-    default:
-        return get_ttl_or_writetime(c, kind == VTABI_TTL, out, err);
-    }
-}
-
-/* Sets SQLite's result to the row's state, which reaches xUpdate even though SET does not name this
- * column. In UPDATE ... FROM, older versions of SQLite pass every column to xUpdate as if SET had
- * assigned it. The state is then followed by the row image, a digest of each value that SQLite has
- * fetched from this row, by which xUpdate recognizes the unchanged ones
- * (vtab/sqlite/update_from.h). SQLite fetches this column after all the columns that it
- * describes. */
-static int result_row_image(struct cursor *c, sqlite3_context *context, struct base_err *err)
-{
-    const struct vtabi_table *table = get_table(c);
-    if (!table->joined)
-        return BASE_OK; /* no UPDATE is running, and a host that lists hidden columns shows NULL */
-    struct base_buf *image = &c->image;
-    const int count = sqlite3_vtab_nochange(context) ? 0 : table->row_image_column;
-    base_buf_reset(image);
-    int rc = vtabi_row_put_state(&c->row, table, image, err);
-    for (int column = 0; rc == BASE_OK && column < count; column++) {
-        uint8_t entry[VTABI_IMAGE_ENTRY_LEN] = {0};
-        struct base_sql_value value;
-        if (c->fetched_row_numbers[column] == c->row.number &&
-            (rc = get_value(c, column, &value, err)) == BASE_OK)
-            vtabi_image_put_entry(&value, entry);
-        if (rc == BASE_OK)
-            rc = base_buf_put(image, entry, sizeof entry);
-    }
-    sqlite3_result_blob64(context, image->data, image->len, SQLITE_TRANSIENT);
-    return rc;
-}
-
-/* Implements xColumn for the columns that vtabi_row_try_fast_result() does not handle. */
-__attribute__((noinline)) static int result_column_slow(struct cursor *c, sqlite3_context *context,
-                                                        int column)
-{
-    const struct vtabi_table *table = get_table(c);
-    struct base_sql_value value;
-    struct base_err err;
-    base_err_clear(&err);
-    int rc;
-    if (column == table->row_key_column || column == table->hex_key_column)
-        rc = vtabi_row_result_key(&c->row, context, column == table->hex_key_column, &err);
-    else if (column == table->row_image_column)
-        rc = result_row_image(c, context, &err);
-    else if ((rc = get_value(c, column, &value, &err)) == BASE_OK)
-        vtabi_set_result(context, &value);
-    return rc == BASE_OK ? SQLITE_OK : vtabi_report_status(c->base.pVtab, rc, &err);
-}
-
-/* Implements xColumn for a value of a batch that vtabi_row_try_batch_result() does not handle. */
-__attribute__((noinline)) static int result_batch_value(struct cursor *c, sqlite3_context *context,
-                                                        int column)
-{
-    const struct vtabi_batch_column *prepared = &c->row.batch_columns[column];
-    const struct base_slice value = prepared->values[c->row.batch_row];
-    if (prepared->kind != BASE_TYPE_TEXT || !base_ascii_valid(value))
-        return result_column_slow(c, context, column);
-    sqlite3_result_text(context, (const char *)value.data, (int)value.len, SQLITE_TRANSIENT);
-    return SQLITE_OK;
-}
-
-/* Implements the first xColumn call for a user column in a batch. */
-__attribute__((noinline)) static int prepare_batch_column(struct cursor *c,
-                                                          sqlite3_context *context, int column)
-{
-    struct base_err err;
-    base_err_clear(&err);
-    const int rc = vtabi_row_prepare_batch_column(&c->row, get_table(c), column, &err);
-    return rc == BASE_OK ? vtabi_cursor_column(&c->base, context, column)
-                         : vtabi_report_status(c->base.pVtab, rc, &err);
-}
-
-/* Implements xColumn, except for a column of a batch that has been prepared. */
-__attribute__((noinline)) static int result_column(struct cursor *c, sqlite3_context *context,
-                                                   int column)
-{
-    struct vtabi_table *table = get_table(c);
-    const int index = column - table->first_user_column;
-    const bool is_hidden = index < 0 || index >= table->column_count;
-    if (table->joined) {
-        if (sqlite3_vtab_nochange(context) && column != table->row_image_column)
-            return SQLITE_OK; /* UPDATE will not write it */
-        c->fetched_row_numbers[column] = c->row.number;
-        if (!is_hidden && !c->binding->columns[index])
-            table->dropped_column_read = &table->columns[index];
-    }
-    if (BASE_UNLIKELY(is_hidden))
-        return result_column_slow(c, context, column);
-    if (c->row.vectors.count)
-        return prepare_batch_column(c, context, column);
-    if (BASE_LIKELY(table->declared[index].format == VTABI_FORMAT_STANDARD &&
-                    vtabi_row_try_fast_result(&c->row, c->binding->columns[index], context)))
-        return SQLITE_OK;
-    return result_column_slow(c, context, column);
-}
-
-int vtabi_cursor_column(sqlite3_vtab_cursor *cursor, sqlite3_context *context, int column)
-{
-    struct cursor *c = (struct cursor *)cursor;
-    const struct vtabi_row *row = &c->row;
-    if (row->vectors.count == 0 || column >= row->batch_column_count ||
-        row->batch_columns[column].number != row->vectors.number)
-        return result_column(c, context, column);
-    return vtabi_row_try_batch_result(row, &row->batch_columns[column], context)
-               ? SQLITE_OK
-               : result_batch_value(c, context, column);
 }

@@ -605,7 +605,7 @@ BASE_MUST int vtabi_request_check_collation(const struct vtabi_request *request,
                                             const struct base_column *column, sqlite3_value *in,
                                             size_t argument, struct base_err *err);
 
-/* cursor.c: the cursor methods of the module. They return SQLite result codes. */
+/* cursor.c, column.c: the cursor methods of the module. They return SQLite result codes. */
 
 int vtabi_cursor_open(sqlite3_vtab *vtab, sqlite3_vtab_cursor **out);
 int vtabi_cursor_close(sqlite3_vtab_cursor *cursor);

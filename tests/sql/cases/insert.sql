@@ -71,3 +71,9 @@ CREATE TABLE requests(k);
 CREATE TRIGGER claim AFTER INSERT ON requests BEGIN INSERT OR IGNORE INTO claims VALUES (new.k, 3); END;
 INSERT INTO requests VALUES (1) RETURNING k;
 SELECT k, v FROM claims WHERE k IN (1, 2);
+-- An INSERT into a table of the same name is not taken for that of its trigger, which is undone: expect 0.
+ATTACH ':memory:' AS other;
+CREATE TABLE other.claims(k);
+CREATE TEMP TRIGGER namesake AFTER INSERT ON other.claims BEGIN INSERT OR IGNORE INTO claims VALUES (77, 1); SELECT raise(ABORT, 'undone'); END;
+INSERT INTO other.claims VALUES (1);
+SELECT count(*) FROM claims WHERE k = 77;
