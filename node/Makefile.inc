@@ -185,6 +185,7 @@ libnode_la_SOURCES = \
 	node/ipc/secondary.c \
 	node/ipc/spill.c \
 	node/ipc/transact.c \
+	node/ipc/write.c \
 	node/node_private.h \
 	node/open.c \
 	node/topology.c \
@@ -228,6 +229,11 @@ libnode_la_SOURCES = \
 	node/query/tracing.c \
 	node/query/view_status.c \
 	node/services.c \
+	node/conflict/conflict.h \
+	node/conflict/history.c \
+	node/conflict/read_set.c \
+	node/conflict/row_id.c \
+	node/conflict/row_locks.c \
 	node/session/availability.c \
 	node/session/backend.h \
 	node/session/backend_cluster.c \
@@ -235,7 +241,7 @@ libnode_la_SOURCES = \
 	node/session/cluster_txn.c \
 	node/session/ddl.c \
 	node/session/ddl.h \
-	node/session/insert_if_absent.c \
+	node/session/guards.c \
 	node/session/log_relay.h \
 	node/session/overwrite.c \
 	node/session/pages.c \
@@ -276,4 +282,5 @@ EXTRA_DIST += \
 	node/os/README.md \
 	node/query/README.md \
 	node/session/README.md \
+	node/conflict/README.md \
 	node/system/README.md

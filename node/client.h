@@ -279,6 +279,24 @@ BASE_MUST int node_txn_begin(struct node_session *session, struct base_err *err)
 BASE_MUST int node_write(struct node_session *session, const struct base_table *table,
                          const struct base_write *spec, struct base_buf *current,
                          struct base_err *err);
+/* Works like node_write() for the unconditional mutations of one row of an SQL statement, in an
+ * open transaction. `flags` is a set of enum node_write_flag. In a cluster, a mutation that assigns
+ * a column which node_txn_note_value() has noted is guarded: node_txn_apply() returns CONFLICT
+ * unless the row still has all its noted values. Returns INVALID if the transaction would then have
+ * to write several partitions, or if the noted values have exceeded their limit. */
+BASE_MUST int node_write_rows(struct node_session *session, const struct base_table *table,
+                              const struct base_write *spec, unsigned flags, struct base_err *err);
+/* Notes a value that the transaction has read from a cluster, unless it has read or written that
+ * column of the row before. The bytes are copied. Returns NOMEM, or an error from reading the
+ * transaction's own writes. */
+BASE_MUST int node_txn_note_value(struct node_session *session, const struct base_table *table,
+                                  const struct node_value_read *read, struct base_err *err);
+/* Sets the callbacks through which a standalone store learns which reads a write may depend on.
+ * node_txn_apply() returns CONFLICT if another session has changed a row between such a read and a
+ * write of the same row. A read or a commit returns BUSY if it cannot get a row lock in time.
+ * `tracker` must outlive the session. */
+void node_session_set_tracker(struct node_session *session, const struct node_tracker *tracker,
+                              void *ctx);
 /* Writes one mutation, which inserts one row or only the static row, unless that row exists. The
  * session's transaction must be open. Returns CONDITION, having written nothing, if the row exists.
  *

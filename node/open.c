@@ -29,6 +29,7 @@
 #include "lsm/lsm.h"
 #include "node/client.h"
 #include "node/cluster/cluster.h"
+#include "node/conflict/conflict.h"
 #include "node/core/core.h"
 #include "node/foreign/foreign.h"
 #include "node/ipc/ipc.h"
@@ -184,6 +185,8 @@ static void stop_node(struct node *node)
     nodei_foreign_close(node);
     BASE_ASSERT(!node->sessions);
     nodei_release_ownership(node);
+    nodei_history_free(node->history);
+    node->history = NULL;
     nodei_schema_close(node);
     if (node->coordinator_only && node->timestamps.renewal.step)
         nodei_timestamps_close(node);

@@ -29,6 +29,7 @@
 #include "node/backup/snapshots.h"
 #include "node/client.h"
 #include "node/cluster/cluster.h"
+#include "node/conflict/conflict.h"
 #include "node/core/core.h"
 #include "node/core/progress.h"
 #include "node/ipc/ipc.h"
@@ -386,6 +387,8 @@ static int open_as_owner(struct node *node, const struct nodei_daemon *daemon, s
         rc = open_executor(node, err);
     if (rc == BASE_OK)
         rc = nodei_timestamps_open(node, err);
+    if (rc == BASE_OK)
+        rc = nodei_history_start(node, err);
     if (rc == BASE_OK)
         rc = nodei_counter_id_open(node, err);
     if (rc == BASE_OK)

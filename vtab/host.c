@@ -321,7 +321,7 @@ static bool is_interrupted(void *arg)
     return rc == SQLITE_INTERRUPT;
 }
 
-static int get_busy_timeout_ms(sqlite3 *db)
+int vtabi_get_busy_timeout_ms(sqlite3 *db)
 {
     sqlite3_stmt *pragma = NULL;
     const int ms = sqlite3_prepare_v2(db, "PRAGMA busy_timeout", -1, &pragma, NULL) == SQLITE_OK &&
@@ -337,7 +337,7 @@ int vtabi_host_retry_while_busy(struct vtabi_host *host,
                                 struct base_err *err)
 {
     int rc = attempt(arg, err);
-    int left_ms = rc == BASE_E_BUSY ? get_busy_timeout_ms(host->db) : 0;
+    int left_ms = rc == BASE_E_BUSY ? vtabi_get_busy_timeout_ms(host->db) : 0;
     for (; rc == BASE_E_BUSY && left_ms > 0; rc = attempt(arg, err)) {
         if (is_interrupted(host))
             return base_err_set(err, BASE_E_INTERRUPTED, "interrupted");
@@ -474,6 +474,7 @@ static int open_session(struct vtabi_link *link, const struct node_config *confi
     }
     node_session_on_interrupt(session, is_interrupted, link->host);
     node_session_on_transactional_access(session, vtabi_txn_prepare_access, link);
+    node_session_set_tracker(session, &vtabi_txn_tracker, link);
     node_session_on_write(session, check_write, link);
     node_session_use_default_keyspace(session);
     node_session_suggest_default_keyspace(session);

@@ -27,7 +27,7 @@
 #include "base/schema/schema.h"
 #include "vtab/sqlite/statement.h"
 
-/* Discards the reads of transactional tables that the session has recorded for validation. */
+/* Discards the reads that the session has recorded for validation. */
 static void discard_reads(struct vtabi_link *link)
 {
     if (link->session && !node_is_forked(link->node))
@@ -200,6 +200,18 @@ int vtabi_txn_prepare_conditional_insert(const struct vtabi_table *table,
     return BASE_OK;
 }
 
+/* Ensures that the end of the explicit transaction, which the link has not joined, is noticed. */
+static void watch_for_end(struct vtabi_link *link)
+{
+    struct vtabi_host *host = link->host;
+    /* After BEGIN IMMEDIATE, SQLite locks every database, so a marker cannot tell this transaction
+     * from the next. Join instead. If that fails, an inexact marker is used. */
+    if (vtabi_txn_marker_is_ambiguous(host->db))
+        (void)!vtabi_txn_enlist(link, NULL);
+    if (!link->joined_count)
+        vtabi_txn_marker_set(&host->marker, host->db);
+}
+
 /* The session calls this before it reads or, if `writes` is set, writes a transactional table. It
  * chooses which reads the session records for validation. An autocommit SELECT records only its
  * lookups by whole primary key. An explicit transaction records all reads, so its end must be
@@ -225,17 +237,48 @@ int vtabi_txn_prepare_access(void *arg, bool writes, struct base_err *err)
         rc = vtabi_txn_enlist(link, err); /* a write by ringlet_cql must wait for COMMIT */
     if (rc != BASE_OK)
         return rc;
-    if (!link->joined_count && vtabi_txn_marker_is_ambiguous(host->db))
-        /* After BEGIN IMMEDIATE, SQLite locks every database, so a marker cannot tell this
-         * transaction from the next. Join instead. If that fails, an inexact marker is used. */
-        (void)!vtabi_txn_enlist(link, NULL);
     if (!link->joined_count)
-        vtabi_txn_marker_set(&host->marker, host->db);
+        watch_for_end(link);
     link->recorded_scope = link->joined_count || host->marker.is_exact ? NODE_READS_TRANSACTION
                                                                        : NODE_READS_UNKNOWN_START;
     node_txn_set_read_scope(link->session, autocommit ? NODE_READS_SEPARATE : link->recorded_scope);
     return BASE_OK;
 }
+
+/* Returns true if a table that takes part in the transaction stands for `schema`, or for the base
+ * table of that view. */
+static bool is_written(const struct vtabi_link *link, const struct base_table *schema)
+{
+    const struct base_uuid id = schema->view ? schema->view->table_id : schema->id;
+    for (const struct vtabi_table *table = link->host->tables; table; table = table->next)
+        if (table->joined && table->link == link && table->binding &&
+            base_uuid_equal(table->binding->table->id, id))
+            return true;
+    return false;
+}
+
+/* SQLite calls xBegin for all tables that a statement and its triggers write before it reads any.
+ * An autocommit statement cannot be run again from here, so it locks what it reads from them. In an
+ * explicit transaction any read may be followed by a write. */
+static enum node_tracking choose_tracking(void *arg, const struct base_table *schema)
+{
+    struct vtabi_link *link = arg;
+    struct vtabi_host *host = link->host;
+    if (sqlite3_get_autocommit(host->db))
+        return link->joined_count && is_written(link, schema) ? NODE_TRACK_LOCKED : NODE_TRACK_NONE;
+    discard_ended_reads(host);
+    if (!link->joined_count && !host->marker.is_set)
+        watch_for_end(link);
+    return NODE_TRACK_RECORDED;
+}
+
+static uint64_t get_busy_timeout_ns(void *arg)
+{
+    const struct vtabi_link *link = arg;
+    return (uint64_t)vtabi_get_busy_timeout_ms(link->host->db) * 1000000;
+}
+
+const struct node_tracker vtabi_txn_tracker = {choose_tracking, get_busy_timeout_ns};
 
 int vtabi_txn_prepare_cql_write(struct vtabi_link *link, struct base_err *err)
 {

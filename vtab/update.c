@@ -260,7 +260,8 @@ static int submit_mutations(struct vtabi_write *w, size_t count)
                               .logged = count > 1};
     if (standalone)
         spec.bytes = base_buf_share(&w->w->mutation);
-    int rc = node_write(session, w->schema, &spec, NULL, w->err);
+    int rc = node_write_rows(session, w->schema, &spec,
+                             w->has_writetime ? NODE_WRITE_GIVEN_TIMESTAMP : 0, w->err);
     base_shared_release(spec.bytes);
     return rc;
 }

@@ -298,6 +298,8 @@ void vtabi_host_expire_plans(struct vtabi_host *host);
  * CQL schema. Call it from an SQL function. Returns false if the tables keep their declarations,
  * which they do if a running statement uses a table. */
 bool vtabi_host_reload_tables(struct vtabi_host *host);
+/* Returns the value of PRAGMA busy_timeout. */
+int vtabi_get_busy_timeout_ms(sqlite3 *db);
 /* Returns true if the connection stores and compares text as UTF-8. */
 bool vtabi_host_is_utf8(struct vtabi_host *host);
 /* Closes the node of every link except the temporary one, and clears the default link. Returns BUSY
@@ -855,6 +857,8 @@ void vtabi_txn_leave(struct vtabi_table *table);
  * reads the session records for validation. It is the callback for
  * node_session_on_transactional_access(). `link` is a struct vtabi_link. */
 BASE_MUST int vtabi_txn_prepare_access(void *link, bool writes, struct base_err *err);
+/* The callbacks for node_session_set_tracker(), whose context is a struct vtabi_link. */
+extern const struct node_tracker vtabi_txn_tracker;
 /* Discards the reads that an autocommit SELECT has recorded. Call it when the statement ends. */
 void vtabi_txn_end_statement(struct vtabi_link *link);
 /* Returns true if the current SQL transaction has read a transactional table of the link. */

@@ -68,6 +68,10 @@ struct nodei_shared_state {
     _Atomic int64_t reference_us;       /* see base/timestamp/trusted_time.h */
     _Atomic uint64_t tolerance_us;      /* the owner's clock_offset_fail_threshold */
     _Atomic uint64_t is_cluster_member; /* 1 if the owner runs as a member of a cluster */
+    /* The time of the last write (node/conflict/history.c), and the generation of the last
+     * owner that has maintained it, or 0. */
+    _Atomic int64_t written_us;
+    _Atomic uint64_t written_generation;
 };
 #define NODEI_EPOCH_UNKNOWN UINT64_MAX
 /* Operations that are forwarded when another process owns the directory (node/ipc/client.c). The
@@ -221,6 +225,7 @@ struct node {
     struct cat_catalog *catalog;
     struct lsm_store *store;
     struct nodei_backups *backups; /* node/backup/backup.h; set in the owner */
+    struct nodei_history *history; /* node/conflict/; set once the process has been the owner */
     struct cat_identity identity;
     struct base_mono_ns started;
     struct nodei_timestamps timestamps;
@@ -354,6 +359,31 @@ struct nodei_savepoint { /* the state that ROLLBACK TO restores */
     struct nodei_write_totals tally;
 };
 
+/* A buffered mutation that a condition on its row protects (node/session/guards.c). */
+struct nodei_guard {
+    size_t offset;      /* in the transaction's buffer */
+    bool is_absent;     /* the row must be absent; otherwise it must be as it was read */
+    bool must_be_alone; /* the commit may write no other partition */
+};
+
+/* What a transaction has read from a standalone store (node/conflict/read_set.c). */
+struct nodei_read_set {
+    struct nodei_first_read *all;
+    size_t count, cap;
+    int64_t first_us; /* the time of the first read, which identifies the transaction; or 0 */
+    bool is_locked;   /* the session has held the locks of the rows since it read them */
+    bool is_guarded;  /* the running commit writes one of the rows */
+};
+
+/* A session's row locks (node/conflict/row_locks.c). */
+struct nodei_row_locks {
+    bool is_open; /* `fd` is valid */
+    int fd;
+    size_t count;
+    bool has_table; /* the last lock is on the whole of `table` */
+    uint64_t table;
+};
+
 /* A session's transaction, which buffers its writes until the commit. */
 struct nodei_txn {
     bool open;
@@ -375,12 +405,12 @@ struct nodei_txn {
     size_t savepoint_count, savepoint_cap;
     /* lets reads see the buffered writes; NULL until the transaction's first read */
     struct lsm_overlay *overlay;
-    size_t overlay_upto; /* bytes of `buf` applied to the overlay */
-    /* Offsets in buf of the inserts that require their row to be absent (node_insert_if_absent). */
-    size_t *guards;
+    size_t overlay_upto;        /* bytes of `buf` applied to the overlay */
+    struct nodei_guard *guards; /* in ascending order of their offsets */
     size_t guard_count, guard_cap;
-    int64_t guarded_since_us; /* a timestamp taken when the first guard was added */
-    bool guards_are_local;    /* every guarded insert requested LOCAL_SERIAL */
+    int64_t guarded_since_us;  /* a timestamp taken when the first guard was added */
+    bool guards_are_local;     /* every guarded write requested LOCAL_SERIAL */
+    bool has_given_timestamps; /* a write may have a timestamp that is not from the clock */
     struct nodei_write_totals tally;
     /* Nonzero only while a read is being opened (node/session/overwrite.c). The read adds it to the
      * timestamps of the buffered writes, so that they supersede the stored data. */
@@ -405,6 +435,12 @@ struct node_session {
     /* Set by node_session_on_transactional_access; may be NULL. */
     int (*before_transactional)(void *ctx, bool writes, struct base_err *err);
     void *before_transactional_ctx;
+    const struct node_tracker *tracker; /* may be NULL */
+    void *tracker_ctx;
+    struct nodei_read_set reads;
+    struct nodei_read_values *values; /* what SQL has read from a cluster, or NULL */
+    bool is_committing;  /* the current write is the commit of `txn`, to which `reads` applies */
+    bool skips_tracking; /* the current read is protected in another way */
     struct node_read *existence_read;     /* for conditional inserts; kept for reuse */
     struct node_session *prev, *next;     /* links in node->sessions */
     char keyspace[BASE_NAME_LEN_MAX + 1]; /* set by USE */
@@ -426,6 +462,7 @@ struct node_session {
     struct nodei_table_ref refs[NODEI_TABLE_REFS];
     uint64_t write_epoch; /* standalone: the schema epoch when the current write began, or 0 */
     bool has_locks; /* standalone: holds the condition_mutexes of the partitions being accessed */
+    struct nodei_row_locks row_locks;
     size_t open_reads;
     struct nodei_read_group read_group;
     struct nodei_write_call *write_call; /* in a cluster: kept for reuse */

@@ -95,6 +95,38 @@ enum node_read_scope {
 };
 enum { NODE_STATEMENT_READS_MAX = 16 };
 
+/* How a read protects the writes that may depend on it (docs/decisions/0081). */
+enum node_tracking {
+    NODE_TRACK_NONE,     /* no write of the same transaction can follow */
+    NODE_TRACK_RECORDED, /* the commit fails if it writes a row that has changed since the read */
+    NODE_TRACK_LOCKED,   /* the read also waits for other writers, and keeps them waiting */
+};
+/* The callbacks of node_session_set_tracker(). They run on the session's thread. */
+struct base_table;
+struct node_tracker {
+    /* Is called before each read of a standalone store. */
+    enum node_tracking (*choose)(void *ctx, const struct base_table *table);
+    /* Returns how long the session may wait for a row lock. */
+    uint64_t (*get_busy_timeout_ns)(void *ctx);
+};
+
+/* Properties of a write of SQL, for node_write_rows(). */
+enum node_write_flag {
+    NODE_WRITE_GIVEN_TIMESTAMP = 1, /* the application chose its timestamp */
+    NODE_WRITE_UNGUARDED = 2,       /* in a cluster, the last write wins */
+    NODE_WRITE_WHOLE_ROW = 4, /* its last mutation depends on its row, whichever columns it has */
+    NODE_WRITE_NEW_ROW = 8,   /* the row of its first mutation must still be absent at the commit */
+};
+/* A value that SQL has read from a row of a cluster, for node_txn_note_value(). */
+struct node_value_read {
+    struct base_slice pkey, ckey; /* `ckey` is empty for the static row */
+    uint32_t column;              /* its ID, or 0 to note only that the row exists */
+    bool is_present;              /* false for NULL */
+    /* SQL has not read the column. That it has a value only shows that the row exists. */
+    bool is_witness;
+    struct base_slice value; /* serialized */
+};
+
 /* The default keyspace. A standalone store creates it, with one replica, when a schema change first
  * needs it. In a cluster that change fails with an error that shows how to create it. */
 #define NODE_DEFAULT_KEYSPACE "public"

@@ -405,15 +405,21 @@ int nodei_call_owner(struct node *node, struct node_session *session,
                         .parts = parts,
                         .count = count,
                         .is_non_idempotent = !can_resend};
+    unsigned attempts = 0;
     int rc;
     do {
+        attempts++;
+        call.is_non_idempotent |= session && session->reads.is_guarded; /* avoids a dead owner */
         rc = begin_call(&call, err);
         if (rc == BASE_OK)
             rc = end_call(&call, response, err);
     } while (rc == BASE_E_CLOSED && can_resend);
     if (rc == BASE_E_CLOSED)
         return report_unknown_outcome(node, err);
-    return rc == BASE_OK ? parse_response(response, body, err) : rc;
+    if (rc == BASE_OK)
+        rc = parse_response(response, body, err);
+    /* If the first attempt of a commit took effect, the second conflicts with it. */
+    return rc == BASE_E_CONFLICT && attempts > 1 ? report_unknown_outcome(node, err) : rc;
 }
 
 /* Executes a request that consists only of its type byte. */
@@ -615,37 +621,6 @@ static int check_table(struct node_session *session, const struct base_table *ta
                                    BASE_SLICE_ARG(table->keyspace), BASE_SLICE_ARG(table->name));
 }
 
-static int write_at_owner(struct node_session *session, const struct base_table *table,
-                          const struct base_write *what, bool durable, struct base_buf *current,
-                          struct base_err *err)
-{
-    uint8_t head[3 + 2 * BASE_VARINT_LEN_MAX], *p = head;
-    struct base_buf response;
-    struct base_slice body = {0};
-    const bool has_shards = what->keeps_timestamps && table && base_table_has_counters(table);
-    *p++ = has_shards ? NODEI_REQUEST_WRITE_SHARDS : NODEI_REQUEST_WRITE;
-    *p++ = (uint8_t)what->consistency;
-    *p++ = (uint8_t)((what->logged ? NODEI_WRITE_LOGGED : 0) | (durable ? NODEI_WRITE_DURABLE : 0) |
-                     (what->keeps_timestamps ? NODEI_WRITE_KEEPS_TIMESTAMPS : 0) |
-                     (what->local_serial ? NODEI_WRITE_LOCAL_SERIAL : 0));
-    p = base_put_varint(p, what->mutation_count);
-    p = base_put_varint(p, what->condition.len);
-    const struct base_slice parts[] = {
-        {head, (size_t)(p - head)}, what->condition, what->mutations};
-    base_buf_init(&response, SIZE_MAX / 2);
-    const bool can_resend = !what->condition.len && !nodei_is_counter_write(session, table, what);
-    int rc = node_enable_writes(session->node, err);
-    if (rc == BASE_OK)
-        rc = nodei_call_owner(session->node, session, parts, BASE_COUNT(parts), can_resend,
-                              &response, &body, err);
-    if (rc == BASE_E_CONDITION && current && base_buf_put_slice(current, body) != BASE_OK)
-        rc = base_err_set(err, BASE_E_NOMEM,
-                          "nothing was written; out of memory while returning the current values "
-                          "for the condition");
-    base_buf_fini(&response);
-    return rc;
-}
-
 /* Implements nodei_backend.commit_spill. If the owner exits meanwhile, the next one gets the
  * request, unless the spill has guards, which the rows of a successful attempt would violate. */
 static int commit_spill_at_owner(struct node_session *session, struct lsm_spill *spill,
@@ -653,37 +628,44 @@ static int commit_spill_at_owner(struct node_session *session, struct lsm_spill 
 {
     struct node *node = session->node;
     uint8_t request[1 + BASE_VARINT_LEN_MAX] = {NODEI_REQUEST_COMMIT_SPILL};
-    struct base_buf response;
+    struct base_buf commit, response;
     struct base_slice body;
     size_t run_count = 0;
     if (spill)
         lsm_spill_get_runs(spill, &run_count);
-    const struct base_slice part = {request,
-                                    (size_t)(base_put_varint(request + 1, run_count) - request)};
+    base_buf_init(&commit, SIZE_MAX / 2);
+    base_buf_init(&response, SIZE_MAX / 2);
+    int rc = node_enable_writes(node, err);
+    if (rc == BASE_OK)
+        rc = nodei_put_commit_head(session, &commit, err);
+    const struct base_slice parts[] = {
+        base_buf_view(&commit),
+        {request, (size_t)(base_put_varint(request + 1, run_count) - request)}};
     struct call call = {.node = node,
                         .session = session,
-                        .parts = &part,
-                        .count = 1,
-                        .is_non_idempotent = spill && nodei_spill_has_guards(spill)};
-    int rc = node_enable_writes(node, err);
-    if (rc != BASE_OK)
-        return rc;
-    base_buf_init(&response, SIZE_MAX / 2);
-    while ((rc = begin_call(&call, err)) == BASE_OK && call.conn) {
+                        .parts = parts,
+                        .count = BASE_COUNT(parts),
+                        .is_non_idempotent =
+                            spill && (nodei_spill_has_guards(spill) || session->reads.is_guarded)};
+    while (rc == BASE_OK && (rc = begin_call(&call, err)) == BASE_OK && call.conn) {
         rc = nodei_send_spill(session, &call.conn->channel, spill, &response, err);
         free_conn(node->attachment, call.conn);
         call.conn = NULL;
-        if (rc == BASE_E_CLOSED && !call.is_non_idempotent)
+        if (rc == BASE_E_CLOSED && !call.is_non_idempotent) {
+            rc = BASE_OK;
             continue;
+        }
         if (rc == BASE_E_CLOSED)
             rc = report_unknown_outcome(node, err);
         else if (rc == BASE_OK && (rc = parse_response(&response, &body, err)) == BASE_E_VERSION)
             rc = nodei_report_size_exceeded(node, err,
                                             "the process that owns the data directory runs an "
                                             "older release or is a member of a cluster");
+        base_buf_fini(&commit);
         base_buf_fini(&response);
         return rc;
     }
+    base_buf_fini(&commit);
     base_buf_fini(&response);
     /* Without a connection, this process has become the owner. */
     return rc == BASE_OK ? base_err_set(err, BASE_E_CLOSED, "ownership of the store has changed")
@@ -924,7 +906,7 @@ const struct nodei_backend nodei_backend_attached = {
     .check_table = check_table,
     .check_available = nodei_check_available_at_owner,
     .availability_ttl_ns = NODEI_LOCAL_AVAILABILITY_TTL_NS,
-    .write = write_at_owner,
+    .write = nodei_write_at_owner,
     .transact = nodei_transact_at_owner,
     .commit_spill = commit_spill_at_owner,
     .read = open_read,

@@ -14,6 +14,7 @@
 #include "base/row/read.h"
 #include "base/schema/tombstone_gc.h"
 #include "node/client.h"
+#include "node/conflict/conflict.h"
 #include "node/query/query.h"
 #include "node/session/pages.h"
 #include "node/session/session.h"
@@ -216,11 +217,30 @@ static int handle_write(struct nodei_handler *handler_state, bool has_shards,
     rc = check_mutations(schema, &spec, &table, err);
     if (rc == BASE_OK && base_table_has_counters(table))
         spec.keeps_timestamps = has_shards;
+    handler_state->session->is_committing |= (flags & NODEI_WRITE_CLOCK_TIMESTAMPS) != 0;
     if (rc == BASE_OK)
         rc = handler_state->backend->write(handler_state->session, table, &spec,
                                            flags & NODEI_WRITE_DURABLE, out, err);
     base_schema_release(schema);
     return rc;
+}
+
+/* Gives the handler's session the read set of the client's transaction, for the next request. */
+static int begin_commit(struct nodei_handler *handler_state, struct base_reader *in,
+                        struct base_err *err)
+{
+    struct node_session *session = handler_state->session;
+    uint8_t has_given_timestamps;
+    const int rc = base_get_u8(in, &has_given_timestamps)
+                       ? nodei_read_set_decode(in, &handler_state->arena, &session->reads)
+                       : BASE_E_CORRUPT;
+    if (rc != BASE_OK)
+        return base_err_set(err, rc, "commit: read set: %s", base_err_describe(rc));
+    session->is_committing = true;
+    session->txn.has_given_timestamps = has_given_timestamps;
+    return session->reads.is_guarded && handler_state->backend->evaluates_remotely
+               ? nodei_report_handover(err)
+               : BASE_OK;
 }
 
 /* Schema. */
@@ -287,6 +307,13 @@ static int dispatch_request(struct nodei_handler *handler_state, struct base_sli
     uint8_t spec = 0;
     if (!base_get_u8(&in, &spec))
         return base_err_set(err, BASE_E_CORRUPT, "empty request");
+    if (spec == NODEI_REQUEST_COMMIT) {
+        const int rc = begin_commit(handler_state, &in, err);
+        if (rc != BASE_OK)
+            return rc;
+        if (!base_get_u8(&in, &spec))
+            return base_err_set(err, BASE_E_CORRUPT, "commit: truncated request");
+    }
     switch (spec) {
     case NODEI_REQUEST_SCHEMA:
         return handle_get_schema(handler_state, out, err);
@@ -328,6 +355,9 @@ int nodei_handle_request(struct nodei_handler *handler_state, struct base_slice 
     if (rc != BASE_OK)
         return rc;
     rc = dispatch_request(handler_state, request, out, &err);
+    struct node_session *session = handler_state->session;
+    session->reads = (struct nodei_read_set){0};
+    session->is_committing = session->txn.has_given_timestamps = false;
     base_arena_reset(&handler_state->arena);
     if (rc == BASE_OK)
         return BASE_OK;

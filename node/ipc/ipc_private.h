@@ -43,13 +43,17 @@ enum nodei_ipc_request {
     /* Like PAGE, for a command with `is_projected` or `blocks`, which may also have `live_only`. An
      * older owner rejects it, and the client then asks for whole rows. */
     NODEI_REQUEST_PROJECTED_PAGE,
+    /* has_given_timestamps u8, read set (node/conflict/read_set.c), and a WRITE, TRANSACTION or
+     * COMMIT_SPILL request that commits the transaction -> the response to that request */
+    NODEI_REQUEST_COMMIT,
 };
 enum {
     NODEI_WRITE_LOGGED = 1,       /* flags of NODEI_REQUEST_WRITE; this one is base_write.logged */
     NODEI_WRITE_DURABLE = 2,      /* the keyspace has durable_writes */
     NODEI_WRITE_LOCAL_SERIAL = 4, /* base_write.local_serial */
     /* base_write.keeps_timestamps */
-    NODEI_WRITE_KEEPS_TIMESTAMPS = 8
+    NODEI_WRITE_KEEPS_TIMESTAMPS = 8,
+    NODEI_WRITE_CLOCK_TIMESTAMPS = 16 /* it is a commit without txn.has_given_timestamps */
 };
 
 /* Header of the handshake message that each side sends on the socket. It is followed by `text_len`
@@ -121,6 +125,14 @@ BASE_MUST int nodei_call_owner(struct node *node, struct node_session *session,
                                const struct base_slice *parts, size_t count, bool can_resend,
                                struct base_buf *response, struct base_slice *body,
                                struct base_err *err);
+/* Appends the head of a COMMIT request to `out` if the session is committing a transaction that has
+ * a read set, and otherwise nothing. Returns NOMEM on failure. (write.c) */
+BASE_MUST int nodei_put_commit_head(const struct node_session *session, struct base_buf *out,
+                                    struct base_err *err);
+/* Implements nodei_backend.write. (write.c) */
+BASE_MUST int nodei_write_at_owner(struct node_session *session, const struct base_table *table,
+                                   const struct base_write *what, bool durable,
+                                   struct base_buf *current, struct base_err *err);
 /* The owner's and the client's side of nodei_backend.transact. (transact.c) */
 BASE_MUST int nodei_handle_transaction(struct nodei_handler *handler, struct base_reader *in,
                                        struct base_buf *out, struct base_err *err);

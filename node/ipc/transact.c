@@ -121,7 +121,7 @@ static int decode_reads(struct nodei_handler *handler, const struct base_schema 
         /* In a cluster, a write to a table that is not transactional can come between a
          * transaction's read and its commit, so such a read cannot be protected. A client that
          * tries this for INSERT OR IGNORE gets INVALID, and then uses one lightweight transaction
-         * per row (node/session/insert_if_absent.c). */
+         * per row (node/session/guards.c). */
         if (handler->backend->evaluates_remotely && !read->table->options.transactional)
             return base_err_set(err, BASE_E_INVALID,
                                 "a transaction in a cluster can read only transactional tables");
@@ -244,15 +244,19 @@ int nodei_transact_at_owner(struct node_session *session, struct base_transactio
     struct node *node = session->node;
     const uint64_t end = base_clock_mono(node->clock).ns + node->settings.write_request_timeout_ns;
     uint8_t head[2 + BASE_DIGEST_LEN] = {NODEI_REQUEST_TRANSACTION}, count[BASE_VARINT_LEN_MAX];
-    struct base_buf reads, response;
+    struct base_buf commit, reads, response;
     struct base_slice body = BASE_SLICE_LIT("\0"); /* a response without pages */
+    base_buf_init(&commit, SIZE_MAX / 2);
     base_buf_init(&reads, SIZE_MAX / 2);
     base_buf_init(&response, SIZE_MAX / 2);
     t->mutation_count = 0;
     int rc = put_reads(t, &reads, err);
+    if (rc == BASE_OK)
+        rc = nodei_put_commit_head(session, &commit, err);
     while (rc == BASE_OK) {
         const bool known = head[1];
         const struct base_slice parts[] = {
+            base_buf_view(&commit),
             {head, known ? sizeof head : 2},
             base_buf_view(&reads),
             {count, (size_t)(base_put_varint(count, t->mutation_count) - count)},
@@ -277,6 +281,7 @@ int nodei_transact_at_owner(struct node_session *session, struct base_transactio
                               "timed out: every attempt conflicted with concurrent writes to the "
                               "same rows; nothing was written");
     }
+    base_buf_fini(&commit);
     base_buf_fini(&reads);
     base_buf_fini(&response);
     return rc;

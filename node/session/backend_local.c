@@ -18,7 +18,10 @@
  *  4. Timestamps of conditional writes and transactions are assigned under those locks.
  *  5. Every write to a table with a change feed holds the locks of its partitions, so that it is
  *     compared with all writes that precede it in the feed (lsm_changes_order_group).
- *  6. Schema changes are serialized. After an error from the metadata log, nothing has changed. */
+ *  6. Schema changes are serialized. After an error from the metadata log, nothing has changed.
+ *  7. Every write passes through the history (node/conflict/). A commit that depends on what it has
+ *     read also holds the locks of its partitions, so it cannot come between the two halves of a
+ *     conditional write. */
 #include "base/checksum.h"
 
 #include <unistd.h>
@@ -32,7 +35,9 @@
 #include "base/schema/schema.h"
 #include "lsm/cdc/changes.h"
 #include "lsm/lsm.h"
+#include "lsm/spill/spill.h"
 #include "node/client.h"
+#include "node/conflict/conflict.h"
 #include "node/core/changes_port.h"
 #include "node/core/core.h"
 #include "node/session/backend.h"
@@ -74,18 +79,16 @@ static uint64_t lock_partitions(struct node_session *session, uint64_t locks)
 {
     if (session->has_locks || !locks)
         return 0;
-    for (size_t i = 0; i < NODEI_CONDITION_LOCKS; i++)
-        if (locks >> i & 1)
-            pthread_mutex_lock(&session->node->condition_mutexes[i]);
+    for (uint64_t left = locks; left; left &= left - 1)
+        pthread_mutex_lock(&session->node->condition_mutexes[__builtin_ctzll(left)]);
     session->has_locks = true;
     return locks;
 }
 
 static void unlock_partitions(struct node_session *session, uint64_t locks)
 {
-    for (size_t i = 0; i < NODEI_CONDITION_LOCKS; i++)
-        if (locks >> i & 1)
-            pthread_mutex_unlock(&session->node->condition_mutexes[i]);
+    for (uint64_t left = locks; left; left &= left - 1)
+        pthread_mutex_unlock(&session->node->condition_mutexes[__builtin_ctzll(left)]);
     if (locks)
         session->has_locks = false;
 }
@@ -117,6 +120,7 @@ static uint64_t get_write_locks(const struct node_session *session, const struct
 /* Writes. Each layer calls the next:
  *  - write_with_retry() repeats an attempt that a concurrent TRUNCATE has invalidated.
  *  - write_once() makes one attempt as a counter, conditional or plain write.
+ *  - write_validated() checks it against the history of writes, and adds it.
  *  - write_in_order() adapts the mutations of tables with a change feed.
  *  - write_group() passes the resulting mutations to the store. */
 
@@ -201,6 +205,20 @@ static int write_in_order(struct node_session *session, struct base_write spec, 
     return rc;
 }
 
+/* Writes a group unless it depends on a row that has changed (invariant 7). */
+static int write_validated(struct node_session *session, struct base_write spec, bool durable,
+                           struct base_err *err)
+{
+    struct nodei_commit entry = {.mutations = spec.mutations};
+    int rc = nodei_history_begin(session->node, session, &entry, err);
+    if (rc != BASE_OK)
+        return rc;
+    spec.mutations = entry.mutations;
+    rc = write_in_order(session, spec, durable, err);
+    nodei_history_end(session->node, session, &entry);
+    return rc;
+}
+
 /* Writes t->mutations with the timestamps of their commit (invariant 4). */
 static int commit(struct node_session *session, const struct base_transaction *t, bool durable,
                   struct base_err *err)
@@ -210,8 +228,9 @@ static int commit(struct node_session *session, const struct base_transaction *t
     base_buf_init(&stamped, SIZE_MAX / 2);
     int rc = nodei_stamp_commit(session, t, &stamped, &spec.mutation_count, err);
     spec.mutations = base_buf_view(&stamped);
+    session->txn.has_given_timestamps |= session->is_committing; /* they may have been raised */
     if (rc == BASE_OK)
-        rc = write_in_order(session, spec, durable, err);
+        rc = write_validated(session, spec, durable, err);
     base_buf_fini(&stamped);
     return rc;
 }
@@ -419,7 +438,7 @@ static int write_counters(struct node_session *session, const struct base_write 
     const struct base_write results = {.mutations = base_buf_view(&c.group),
                                        .mutation_count = spec->mutation_count};
     if (rc == BASE_OK)
-        rc = write_in_order(session, results, durable, err);
+        rc = write_validated(session, results, durable, err);
     unlock_partitions(session, locks);
     if (c.results)
         lsm_overlay_release(c.results);
@@ -456,14 +475,16 @@ static int write_once(struct node_session *session, const struct base_table *tab
         return write_conditionally(session, table, spec, current, err);
     bool is_transactional;
     uint64_t locks = get_write_locks(session, spec, &is_transactional);
+    if (session->reads.is_guarded && !get_all_locks(spec->mutations, &locks))
+        return base_err_set(err, BASE_E_CORRUPT, "write: malformed mutations");
     if (BASE_LIKELY(!locks))
-        return write_group(session, spec, durable, false, err);
+        return write_validated(session, *spec, durable, err);
     const struct base_transaction t = {.mutations = spec->mutations,
                                        .mutation_count = spec->mutation_count};
     locks = lock_partitions(session, locks);
     const int rc = is_transactional && !spec->keeps_timestamps
                        ? commit(session, &t, durable, err)
-                       : write_in_order(session, *spec, durable, err);
+                       : write_validated(session, *spec, durable, err);
     unlock_partitions(session, locks);
     return rc;
 }
@@ -524,6 +545,31 @@ static int commit_load(struct node *node, struct lsm_load *load, const struct ls
     return rc;
 }
 
+/* Validates a written load and commits it. The history records it as a write of whole tables. */
+static int commit_validated_load(struct node_session *session, struct lsm_load *load,
+                                 struct lsm_spill *spill, struct base_err *err)
+{
+    struct node *node = session->node;
+    const struct lsm_wait wait = nodei_spill_make_wait(session);
+    struct nodei_commit entry = {.spill = spill};
+    const struct lsm_spill_run *runs = lsm_spill_get_runs(spill, &entry.table_count);
+    struct nodei_row_id *tables = calloc(entry.table_count + 1, sizeof *tables);
+    if (!tables)
+        return base_err_no_memory(err, "commit");
+    for (size_t i = 0; i < entry.table_count; i++)
+        tables[i] = nodei_identify_table(runs[i].table_id);
+    entry.tables = tables;
+    int rc = lsm_load_check_guards(load, node_now_s(node), &wait, err);
+    if (rc == BASE_OK)
+        rc = lsm_changes_order_load(load, node_timestamp(node), &wait, err);
+    if (rc == BASE_OK && (rc = nodei_history_begin(node, session, &entry, err)) == BASE_OK) {
+        rc = commit_load(node, load, spill, err);
+        nodei_history_end(node, session, &entry);
+    }
+    free(tables);
+    return rc;
+}
+
 /* Implements nodei_backend.commit_spill. Other writers wait only for the manifest edit, except that
  * those that lock partitions also wait while guards are checked and changes are ordered. */
 static int commit_spill(struct node_session *session, struct lsm_spill *spill, struct base_err *err)
@@ -541,13 +587,10 @@ static int commit_spill(struct node_session *session, struct lsm_spill *spill, s
     if (rc == BASE_OK)
         rc = lsm_load_write(load, &wait, err);
     if (rc == BASE_OK) {
-        const bool needs_locks = nodei_spill_has_guards(spill) || atomic_load(&node->has_feeds);
+        const bool needs_locks = nodei_spill_has_guards(spill) || session->reads.is_guarded ||
+                                 atomic_load(&node->has_feeds);
         const uint64_t locks = lock_partitions(session, needs_locks ? UINT64_MAX : 0);
-        rc = lsm_load_check_guards(load, node_now_s(node), &wait, err);
-        if (rc == BASE_OK)
-            rc = lsm_changes_order_load(load, node_timestamp(node), &wait, err);
-        if (rc == BASE_OK)
-            rc = commit_load(node, load, spill, err);
+        rc = commit_validated_load(session, load, spill, err);
         unlock_partitions(session, locks);
     }
     lsm_load_close(load);
@@ -740,14 +783,19 @@ static int transact(struct node_session *session, struct base_transaction *t, st
 static int apply_change(struct node *node, const struct base_change *change,
                         struct base_schema *after, struct base_err *err)
 {
+    const struct nodei_row_id table = nodei_identify_table(change->table_id);
+    struct nodei_commit write = {.tables = &table,
+                                 .table_count = change->kind == BASE_CHANGE_TABLE_TRUNCATE};
     struct base_buf entry;
     base_buf_init(&entry, NODEI_CHANGE_SIZE_MAX);
     int rc = base_change_encode(change, &entry);
     if (rc != BASE_OK)
         base_err_set(err, rc, "schema change: %s", base_err_describe(rc));
-    else
+    if (rc == BASE_OK && (rc = nodei_history_begin(node, NULL, &write, err)) == BASE_OK) {
         rc = nodei_schema_apply_change(node, change, base_buf_view(&entry), (struct base_slice){0},
                                        after, err);
+        nodei_history_end(node, NULL, &write);
+    }
     base_buf_fini(&entry);
     return rc;
 }

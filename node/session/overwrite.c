@@ -142,7 +142,7 @@ static int list_reads(struct commit *c, const struct base_transaction *t, struct
  * In a serializable commit, every mutation is raised above the stored data. It starts from the
  * commit's time in a transactional table, and from the later of that and its own time in any other
  * table. A commit that involves no transactional table comes from conditional inserts
- * (insert_if_absent.c). There, only mutations of partitions that were read are raised. The others
+ * (guards.c). There, only mutations of partitions that were read are raised. The others
  * are plain writes and keep their timestamps. */
 static int stamp_partition(const struct commit *c, struct base_transaction_partition partition,
                            struct base_arena *arena, struct base_slice *mutation,

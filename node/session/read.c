@@ -11,6 +11,7 @@
 #include "base/columnar/vectors.h"
 #include "base/row/index_terms.h"
 #include "node/client.h"
+#include "node/conflict/conflict.h"
 #include "node/core/core.h"
 #include "node/session/backend.h"
 #include "node/session/pages.h"
@@ -179,6 +180,21 @@ static int open_stream(struct node_read *read, const struct base_table *table, i
     return backend->read(session, table, &read->cmd, consistency, &read->stream, err);
 }
 
+/* Records the read if a write of the transaction may depend on it. A transactional table validates
+ * its reads itself, but its statements wait for each other like any others. Counters commute. */
+static int track_read(struct node_session *session, const struct base_table *table,
+                      const struct base_read *cmd, struct base_err *err)
+{
+    if (!session->tracker || session->skips_tracking || session->has_locks ||
+        !node_is_standalone(session->node))
+        return BASE_OK;
+    const enum node_tracking tracking = session->tracker->choose(session->tracker_ctx, table);
+    if (BASE_LIKELY(tracking == NODE_TRACK_NONE) || base_table_has_counters(table) ||
+        (table->options.transactional && tracking != NODE_TRACK_LOCKED))
+        return BASE_OK;
+    return nodei_track_read(session, table, cmd, tracking, err);
+}
+
 int node_read_open(struct node_session *session, const struct base_table *table,
                    const struct base_read *cmd, int consistency, struct node_read **read_io,
                    struct base_err *err)
@@ -205,9 +221,12 @@ int node_read_open(struct node_session *session, const struct base_table *table,
     /* A table that is copied by INSERT ... SELECT would otherwise fill the whole cache. */
     read->cmd.spares_cache = session->txn.open && !cmd->pkey.len;
     read->row_count = 0;
-    do {
-        rc = open_stream(read, table, consistency, err);
-    } while (rc == BASE_E_CLOSED && read->backend != session->node->backend);
+    rc = track_read(session, table, cmd, err);
+    if (rc == BASE_OK) {
+        do
+            rc = open_stream(read, table, consistency, err);
+        while (rc == BASE_E_CLOSED && read->backend != session->node->backend);
+    }
     if (rc != BASE_OK)
         return base_err_wrap(err, rc, "read %.*s.%.*s", BASE_SLICE_ARG(table->keyspace),
                              BASE_SLICE_ARG(table->name));

@@ -24,6 +24,7 @@
 #include "base/row/transaction.h"
 #include "base/schema/schema.h"
 #include "node/client.h"
+#include "node/conflict/conflict.h"
 #include "node/core/core.h"
 #include "node/session/backend.h"
 #include "node/session/pages.h"
@@ -125,6 +126,7 @@ void node_txn_discard_reads(struct node_session *session)
 {
     struct nodei_checked_reads *reads = session->checked;
     session->checked = NULL;
+    nodei_forget_reads(session);
     if (!reads)
         return;
     base_arena_fini(&reads->arena);

@@ -85,6 +85,13 @@ void node_session_on_interrupt(struct node_session *session, bool (*interrupted)
     session->interrupt_ctx = ctx;
 }
 
+void node_session_set_tracker(struct node_session *session, const struct node_tracker *tracker,
+                              void *ctx)
+{
+    session->tracker = tracker;
+    session->tracker_ctx = ctx;
+}
+
 void node_session_on_write(struct node_session *session,
                            int (*check)(void *ctx, struct base_err *err), void *ctx)
 {

@@ -48,8 +48,12 @@ struct nodei_suspended_txn {
 };
 struct nodei_suspended_txn nodei_txn_suspend(struct node_session *session);
 void nodei_txn_resume(struct node_session *session, struct nodei_suspended_txn suspended);
+/* Implements node_write(), but leaves it to the caller to set txn.has_given_timestamps. */
+BASE_MUST int nodei_write(struct node_session *session, const struct base_table *table,
+                          const struct base_write *spec, struct base_buf *current,
+                          struct base_err *err);
 /* Commits `spec`, the transaction's buffer, if its guards hold. A guard is the requirement of a
- * conditional insert that its row is still absent (insert_if_absent.c). */
+ * conditional insert that its row is still absent (guards.c). */
 BASE_MUST int nodei_write_guarded(struct node_session *session, const struct base_write *spec,
                                   struct base_err *err);
 /* Commits writes of the transaction that have no guard, after validating its reads. */

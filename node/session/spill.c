@@ -194,8 +194,9 @@ static int write_runs(struct node_session *session, const struct savepoints *sav
         for (; rc == BASE_OK && position < end &&
                (size_t)(in.p - start) < txn->buf.len_max / NODEI_SPILL_DIVISOR;
              position++) {
-            const bool is_guarded = next_guard < txn->guard_count &&
-                                    txn->guards[next_guard] == (size_t)(in.p - txn->buf.data);
+            const bool is_guarded =
+                next_guard < txn->guard_count &&
+                txn->guards[next_guard].offset == (size_t)(in.p - txn->buf.data);
             struct base_mutation m;
             const bool is_decoded = base_mutation_decode(&in, &m);
             BASE_ASSERT(is_decoded); /* this process encoded it */

@@ -27,6 +27,7 @@
 #include "lsm/lsm.h"
 #include "lsm/spill/spill.h"
 #include "node/client.h"
+#include "node/conflict/conflict.h"
 #include "node/core/core.h"
 #include "node/session/backend.h"
 #include "node/session/session.h"
@@ -170,19 +171,16 @@ static int apply_spill(struct node_session *session, struct base_err *err)
 }
 
 /* Writes the buffered mutations, and empties the buffer unless they may be sent again. */
-static int apply_buffer(struct node_session *session, struct base_err *err)
+static int send_buffer(struct node_session *session, struct base_slice mutations,
+                       struct base_err *err)
 {
     struct nodei_txn *txn = &session->txn;
-    if (txn->count == 0)
-        return BASE_OK;
-    if (BASE_UNLIKELY(txn->spill != NULL))
-        return apply_spill(session, err);
-    const struct base_write spec = {
-        .mutations = txn->first ? txn->first_mutations : base_buf_view(&txn->buf),
-        .bytes = txn->first,
-        .mutation_count = txn->count,
-        .consistency = txn->consistency,
-        .logged = !node_session_is_batch_unlogged(session) && txn->count > 1};
+    const struct base_write spec = {.mutations = mutations,
+                                    .bytes = txn->first,
+                                    .mutation_count = txn->count,
+                                    .consistency = txn->consistency,
+                                    .logged =
+                                        !node_session_is_batch_unlogged(session) && txn->count > 1};
     const int rc = txn->guard_count ? nodei_write_guarded(session, &spec, err)
                                     : nodei_write_unguarded(session, &spec, err);
     if (rc != BASE_OK && txn->counts)
@@ -192,6 +190,32 @@ static int apply_buffer(struct node_session *session, struct base_err *err)
     if (rc == BASE_E_OVERLOADED && txn->aborted) /* that code would invite a retry */
         return nodei_check_not_aborted(session, err);
     return report_unlogged_failure(session, rc, err);
+}
+
+/* Prepares to send writes of the transaction. The caller then calls nodei_end_guarded_commit(),
+ * also after a failure. */
+static int begin_commit(struct node_session *session, struct base_slice mutations,
+                        struct base_err *err)
+{
+    const int rc = nodei_begin_guarded_commit(session, mutations, err);
+    return rc == BASE_OK && session->reads.is_guarded && !node_is_standalone(session->node)
+               ? nodei_report_handover(err)
+               : rc;
+}
+
+/* Commits the writes of the transaction, unless they depend on rows that have changed. */
+static int apply_buffer(struct node_session *session, struct base_err *err)
+{
+    struct nodei_txn *txn = &session->txn;
+    if (txn->count == 0)
+        return BASE_OK;
+    const struct base_slice mutations =
+        txn->first ? txn->first_mutations : base_buf_view(&txn->buf);
+    int rc = begin_commit(session, mutations, err);
+    if (rc == BASE_OK)
+        rc = txn->spill ? apply_spill(session, err) : send_buffer(session, mutations, err);
+    nodei_end_guarded_commit(session);
+    return rc;
 }
 
 /* Spills the buffer if a write of `len` bytes to `table` requires it. */
@@ -309,17 +333,22 @@ static int write_plain(struct node_session *session, const struct base_table *ta
     }
     if (rc != BASE_OK)
         return rc;
-    if (bypasses_buffer)
-        return report_unlogged_failure(session, send_write(session, table, spec, durable, err),
-                                       err);
+    if (bypasses_buffer) {
+        rc = txn->open ? begin_commit(session, spec->mutations, err) : BASE_OK;
+        if (rc == BASE_OK)
+            rc = send_write(session, table, spec, durable, err);
+        if (txn->open)
+            nodei_end_guarded_commit(session);
+        return report_unlogged_failure(session, rc, err);
+    }
     rc = BASE_UNLIKELY(may_be_transactional(session, table, spec))
              ? append_stamped(session, table, *spec, durable, err)
              : append_write(session, table, spec, durable, err);
     return rc == BASE_OK ? rc : nodei_reject_write(session, rc, err);
 }
 
-int node_write(struct node_session *session, const struct base_table *table,
-               const struct base_write *spec, struct base_buf *current, struct base_err *err)
+int nodei_write(struct node_session *session, const struct base_table *table,
+                const struct base_write *spec, struct base_buf *current, struct base_err *err)
 {
     BASE_ASSERT(spec->mutation_count > 0 && spec->mutations.len > 0);
     int rc = nodei_begin_request(session, err);
@@ -350,6 +379,20 @@ int node_write(struct node_session *session, const struct base_table *table,
         return rc;
     return base_err_wrap(err, rc, "write to %.*s.%.*s", BASE_SLICE_ARG(table->keyspace),
                          BASE_SLICE_ARG(table->name));
+}
+
+int node_write(struct node_session *session, const struct base_table *table,
+               const struct base_write *spec, struct base_buf *current, struct base_err *err)
+{
+    session->txn.has_given_timestamps |= session->txn.open;
+    return nodei_write(session, table, spec, current, err);
+}
+
+int node_write_rows(struct node_session *session, const struct base_table *table,
+                    const struct base_write *spec, unsigned flags, struct base_err *err)
+{
+    session->txn.has_given_timestamps |= flags & NODE_WRITE_GIVEN_TIMESTAMP;
+    return nodei_write(session, table, spec, NULL, err);
 }
 
 int nodei_transact(struct node_session *session, struct base_transaction *spec,
@@ -453,7 +496,7 @@ void node_txn_rollback_to(struct node_session *session, int level)
     txn->count = mark->count;
     if (mark->count < txn->spilled_count)
         nodei_spill_rollback(session, mark->count);
-    while (txn->guard_count && txn->guards[txn->guard_count - 1] >= mark->len)
+    while (txn->guard_count && txn->guards[txn->guard_count - 1].offset >= mark->len)
         txn->guard_count--;
     txn->tally = mark->tally;
 }
@@ -476,7 +519,7 @@ void node_txn_end(struct node_session *session)
     struct nodei_txn *txn = &session->txn;
     txn->savepoint_count = 0;
     discard_writes(session);
-    txn->open = txn->aborted = false;
+    txn->open = txn->aborted = txn->has_given_timestamps = false;
     node_txn_discard_reads(session);
 }
 
@@ -484,6 +527,8 @@ void nodei_txn_fini(struct node_session *session)
 {
     node_txn_end(session);
     node_read_free(session->existence_read);
+    nodei_row_locks_close(session);
+    free(session->reads.all);
     free(session->txn.guards);
     free(session->txn.savepoints);
     base_buf_fini(&session->txn.buf);

@@ -271,7 +271,7 @@ int nodei_check_buffered_writes(struct node_session *session, const struct base_
         rc = check_partition_count(session, &tally, err);
     if (rc == BASE_OK && checks->cluster_size_max && len > checks->cluster_size_max)
         rc = report_cluster_size_exceeded(checks->cluster_size_max, err);
-    /* Unlogged writes and guarded inserts (insert_if_absent.c) are not sent as one batch. */
+    /* Unlogged writes and guarded inserts (guards.c) are not sent as one batch. */
     if (rc == BASE_OK && backend->check_batch && !node_session_is_batch_unlogged(session) &&
         !session->txn.guard_count)
         rc = backend->check_batch(session, &tally, err);

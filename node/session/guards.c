@@ -136,7 +136,8 @@ static int write_with_guard(struct node_session *session, const struct base_tabl
         txn->guarded_since_us = node_timestamp(session->node);
     txn->guards_are_local = spec->local_serial && (txn->guard_count == 0 || txn->guards_are_local);
     /* The write may have spilled the buffer, so its offset is known only now. */
-    txn->guards[txn->guard_count++] = txn->first ? 0 : txn->buf.len - spec->mutations.len;
+    txn->guards[txn->guard_count++] = (struct nodei_guard){
+        .offset = txn->first ? 0 : txn->buf.len - spec->mutations.len, .is_absent = true};
     return BASE_OK;
 }
 
@@ -155,7 +156,9 @@ int node_insert_if_absent(struct node_session *session, const struct base_table 
     if (is_alone || (scope == NODE_INSERT_ONLY_ROW && !nodei_has_validated_reads(session) &&
                      session->txn.count == 0))
         return write_if_absent(session, table, &target, spec->consistency, spec->local_serial, err);
+    session->skips_tracking = scope != NODE_INSERT_UNGUARDED;
     rc = check_absent(session, table, &target, spec->consistency, err);
+    session->skips_tracking = false;
     if (rc != BASE_OK)
         return rc;
     /* A transactional table needs no guard, because the commit validates the read. */
@@ -178,7 +181,7 @@ static int report_race(struct base_err *err)
 static void decode_guarded(const struct node_session *session, const struct base_write *spec,
                            size_t guard, int64_t now_s, struct target *out)
 {
-    const size_t offset = session->txn.guards[guard];
+    const size_t offset = session->txn.guards[guard].offset;
     decode_target(base_slice(spec->mutations.data + offset, spec->mutations.len - offset), now_s,
                   out);
 }
@@ -282,7 +285,7 @@ static int collect_unguarded(struct node_session *session, const struct base_wri
     for (size_t guard = 0; rc == BASE_OK && base_reader_left(&in);) {
         const size_t offset = (size_t)(in.p - spec->mutations.data);
         struct base_mutation m;
-        const bool is_guarded = guard < txn->guard_count && txn->guards[guard] == offset;
+        const bool is_guarded = guard < txn->guard_count && txn->guards[guard].offset == offset;
         guard += is_guarded;
         if (!base_mutation_decode(&in, &m)) {
             rc = BASE_E_CORRUPT;

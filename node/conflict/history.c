@@ -1,0 +1,401 @@
+/* The history of writes (conflict.h): the commits that are running, and a ring of the rows that
+ * were written last. Write timestamps cannot replace it, because a row is stamped when it is
+ * buffered, which may be long before it becomes visible.
+ *
+ * A blind write is one of a row that the transaction has not read. It never conflicts. If it races
+ * with a guarded write, the timestamps are changed so that the guarded write comes first:
+ *  - A blind write that commits second gets new timestamps.
+ *  - A locked statement that commits second, and cannot be run again, gets timestamps between those
+ *    of the row that it read and those of the blind write.
+ *
+ * Invariants:
+ *  1. A write is in `running` from before it becomes visible until it is in the ring or a summary.
+ *  2. The ring is in ascending order of at_us.
+ *  3. A read with a time after a write's at_us has seen that write.
+ *  4. shared_state->written_us is the at_us of the last write, or INT64_MAX while one is running.
+ *     It is all that the next owner inherits. */
+#include "base/arena.h"
+#include "base/row/overwrite/overwrite.h"
+#include "base/row/read.h"
+#include "base/timestamp/timestamp.h"
+#include "lsm/lsm.h"
+#include "lsm/spill/spill.h"
+#include "node/client.h"
+#include "node/conflict/conflict.h"
+
+#define RING_SIZE 65536
+#define TABLE_SUMMARIES 64
+/* A blind write stays this far above a guarded one, so that another fits in between. */
+#define GAP_US 3
+
+/* The values of write.blind_ts_us that are not timestamps. */
+#define WRITE_OTHER INT64_MIN          /* its timestamps may come from the application */
+#define WRITE_GUARDED (INT64_MIN + 1)  /* its transaction had read the row */
+#define WRITE_EVICTED (INT64_MIN + 2)  /* stands for writes that have left the ring */
+#define WRITE_UNLISTED (INT64_MIN + 3) /* stands for writes that never entered it */
+
+struct write {
+    struct nodei_row_id id;
+    int64_t at_us;       /* taken after the write became visible */
+    int64_t blind_ts_us; /* the timestamp of a blind write of SQL, or WRITE_* */
+    int64_t writer;      /* the transaction's read_set.first_us, or 0 if it has not read */
+};
+
+/* The times of writes whose rows are unknown. An unlogged transaction commits many times, and must
+ * not conflict with itself. */
+struct summary {
+    int64_t writer, at_us; /* of the last write */
+    int64_t others_at_us;  /* of the last write of another writer */
+};
+
+struct nodei_history {
+    pthread_mutex_t mutex;
+    struct nodei_commit *running;
+    struct write *ring;
+    uint64_t count;          /* of all writes that have entered the ring */
+    int64_t guarded_at_us;   /* of the last guarded one */
+    struct summary unlisted; /* the writes of earlier owners and of a session that was alone */
+    struct summary evicted[TABLE_SUMMARIES];
+};
+
+int nodei_history_start(struct node *node, struct base_err *err)
+{
+    struct nodei_shared_state *shared = node->shared_state;
+    if (!node->history) {
+        struct nodei_history *created = calloc(1, sizeof *created);
+        if (!created || !(created->ring = malloc(RING_SIZE * sizeof *created->ring))) {
+            free(created);
+            return base_err_no_memory(err, "open the store");
+        }
+        pthread_mutex_init(&created->mutex, NULL);
+        node->history = created;
+    }
+    int64_t written_us = atomic_load(&shared->written_us);
+    /* An owner of an earlier release leaves written_us and its generation unchanged. */
+    if (!written_us || written_us == INT64_MAX ||
+        atomic_load(&shared->written_generation) + 1 != node->identity.generation)
+        written_us = base_timestamp_next(&shared->last_us, base_clock_wall(node->clock).us);
+    atomic_store(&shared->written_us, node->settings.is_cluster_member ? INT64_MAX : written_us);
+    atomic_store(&shared->written_generation, node->identity.generation);
+    pthread_mutex_lock(&node->history->mutex);
+    node->history->unlisted = (struct summary){0, written_us, written_us};
+    pthread_mutex_unlock(&node->history->mutex);
+    return BASE_OK;
+}
+
+void nodei_history_free(struct nodei_history *history)
+{
+    if (!history)
+        return;
+    pthread_mutex_destroy(&history->mutex);
+    free(history->ring);
+    free(history);
+}
+
+static void summarize(struct summary *summary, int64_t writer, int64_t at_us)
+{
+    if (summary->writer != writer)
+        summary->others_at_us = summary->at_us;
+    summary->writer = writer;
+    summary->at_us = at_us;
+}
+
+/* Calls `visit` for each row or table that the commit writes. */
+static inline void list_writes(const struct nodei_commit *commit, int64_t at_us,
+                               void (*visit)(void *ctx, const struct write *write), void *ctx)
+{
+    const struct nodei_read_set *reads = &commit->reads;
+    struct nodei_written_rows rows = {.in = base_reader(commit->mutations)};
+    for (size_t i = 0; i < commit->table_count; i++)
+        visit(ctx, &(struct write){commit->tables[i], at_us, WRITE_OTHER, reads->first_us});
+    while (nodei_written_rows_next(&rows)) {
+        struct write write = {rows.id, at_us, WRITE_OTHER, reads->first_us};
+        if (reads->is_guarded && nodei_find_first_read(reads, rows.id) != INT64_MAX)
+            write.blind_ts_us = WRITE_GUARDED;
+        else if (commit->has_clock_timestamps && rows.write_ts_us > 0)
+            write.blind_ts_us = rows.write_ts_us;
+        visit(ctx, &write);
+    }
+}
+
+/* Validation. */
+
+/* The writes of others that matter to a commit. There are usually none. */
+struct rivals {
+    const struct nodei_commit *commit;
+    int64_t since_us; /* older writes do not matter */
+    struct write *all;
+    size_t count, cap;
+    int rc;
+};
+
+static void add_rival(void *ctx, const struct write *write)
+{
+    struct rivals *rivals = ctx;
+    const struct nodei_read_set *reads = &rivals->commit->reads;
+    const bool was_read = reads->is_guarded && nodei_find_first_read(reads, write->id) != INT64_MAX;
+    if (write->at_us < rivals->since_us || (reads->count && write->writer == reads->first_us) ||
+        !(was_read || write->blind_ts_us == WRITE_GUARDED) || rivals->rc != BASE_OK)
+        return;
+    /* To precede a blind write, the commit must know what was written just before that. */
+    if (was_read && reads->is_locked && write->at_us >= reads->first_us && write->blind_ts_us > 0 &&
+        write->blind_ts_us <= rivals->since_us)
+        rivals->since_us = write->blind_ts_us - 1;
+    rivals->rc = base_array_reserve((void **)&rivals->all, &rivals->cap, rivals->count + 1,
+                                    sizeof *rivals->all);
+    if (rivals->rc == BASE_OK)
+        rivals->all[rivals->count++] = *write;
+}
+
+static void add_summary(struct rivals *rivals, uint64_t table, const struct summary *summary,
+                        int64_t kind)
+{
+    const bool is_own = summary->writer == rivals->commit->reads.first_us;
+    add_rival(rivals, &(struct write){.id.table = table,
+                                      .at_us = is_own ? summary->others_at_us : summary->at_us,
+                                      .blind_ts_us = kind});
+}
+
+/* Fills `rivals`, sorted by row. The caller holds the mutex. */
+static void find_rivals(const struct nodei_history *history, struct rivals *rivals)
+{
+    const struct nodei_commit *commit = rivals->commit;
+    const struct nodei_read_set *reads = &commit->reads;
+    struct nodei_written_rows first = {.in = base_reader(commit->mutations)};
+    rivals->since_us = reads->is_guarded ? reads->first_us : INT64_MAX;
+    for (const struct nodei_commit *other = history->running; other; other = other->next)
+        if (reads->is_guarded || (commit->has_clock_timestamps && other->reads.is_guarded))
+            list_writes(other, INT64_MAX, add_rival, rivals);
+    if (commit->has_clock_timestamps && history->guarded_at_us && nodei_written_rows_next(&first) &&
+        first.write_ts_us > 0 && first.write_ts_us - GAP_US <= history->guarded_at_us &&
+        first.write_ts_us - GAP_US < rivals->since_us)
+        rivals->since_us = first.write_ts_us - GAP_US;
+    for (uint64_t i = history->count; i > 0 && history->count - i < RING_SIZE; i--) {
+        const struct write *write = &history->ring[(i - 1) % RING_SIZE];
+        if (write->at_us < rivals->since_us)
+            break;
+        add_rival(rivals, write);
+    }
+    for (size_t i = 0; reads->is_guarded && i < reads->count; i++) {
+        const uint64_t table = reads->all[i].id.table;
+        if (i && table == reads->all[i - 1].id.table)
+            continue;
+        add_summary(rivals, table, &history->evicted[table % TABLE_SUMMARIES], WRITE_EVICTED);
+        add_summary(rivals, table, &history->unlisted, WRITE_UNLISTED);
+    }
+    if (rivals->count)
+        qsort(rivals->all, rivals->count, sizeof *rivals->all, nodei_compare_row_ids);
+}
+
+static int report_conflict(const struct write *rival, struct base_err *err)
+{
+    return base_err_set(err, BASE_E_CONFLICT, "%s; nothing was written: run the transaction again",
+                        rival->id.partition
+                            ? "another connection changed a row after this transaction had read it"
+                            : "another connection may have changed a row after this transaction "
+                              "had read it, during a bulk write or a change of the store's owner");
+}
+
+int nodei_report_handover(struct base_err *err)
+{
+    return report_conflict(&(struct write){0}, err);
+}
+
+/* How the timestamps of a mutation must change. */
+struct retiming {
+    bool needs_later;   /* it is blind, and must follow a guarded write */
+    int64_t earlier_us; /* it must get this timestamp to precede a blind write; or INT64_MAX */
+    const struct write *seen; /* the last rival that its transaction has seen, or NULL */
+};
+
+/* Compares the write of one row with the rivals. Returns CONFLICT, or updates `retiming`. */
+static int check_row(struct rivals *rivals, struct nodei_row_id id, int64_t write_ts_us,
+                     struct retiming *retiming, struct base_err *err)
+{
+    const struct nodei_commit *commit = rivals->commit;
+    const int64_t read_us = nodei_find_first_read(&commit->reads, id);
+    for (size_t i = 0; (i = nodei_find_overlap(rivals->all, sizeof *rivals->all, rivals->count, i,
+                                               id)) < rivals->count;
+         i++) {
+        struct write *rival = &rivals->all[i];
+        if (read_us == INT64_MAX) {
+            retiming->needs_later |= commit->has_clock_timestamps && write_ts_us > 0 &&
+                                     rival->blind_ts_us == WRITE_GUARDED &&
+                                     rival->at_us >= write_ts_us - GAP_US;
+        } else if (rival->at_us < read_us) {
+            if (!retiming->seen || retiming->seen->at_us < rival->at_us)
+                retiming->seen = rival;
+        } else if (commit->reads.is_locked && commit->has_clock_timestamps &&
+                   rival->blind_ts_us > 0) {
+            const int64_t ts_us = rival->blind_ts_us > read_us ? read_us : rival->blind_ts_us - 1;
+            retiming->earlier_us = ts_us < retiming->earlier_us ? ts_us : retiming->earlier_us;
+            rival->blind_ts_us = WRITE_OTHER; /* there is no room for a second write of the row */
+        } else if (!commit->reads.is_locked || rival->blind_ts_us != WRITE_UNLISTED) {
+            return report_conflict(rival, err);
+        }
+    }
+    return retiming->seen && retiming->seen->at_us >= retiming->earlier_us
+               ? report_conflict(retiming->seen, err)
+               : BASE_OK;
+}
+
+/* Advances the timestamp counter by `count`, and returns its new value. This takes no lock, so the
+ * caller must call node_timestamp() before it stores the result. */
+static int64_t take_timestamps(struct node *node, int64_t count)
+{
+    return atomic_fetch_add(&node->shared_state->last_us, count) + count;
+}
+
+/* Checks each row of the commit, and copies its mutations to commit->retimed. After one mutation
+ * has got later timestamps, the remaining ones do too, so that they stay in order. */
+static int check_mutations(struct node *node, struct nodei_commit *commit, struct rivals *rivals,
+                           struct base_err *err)
+{
+    struct base_reader in = base_reader(commit->mutations);
+    struct retiming retiming = {0};
+    struct base_arena arena;
+    struct base_mutation m;
+    int rc = BASE_OK;
+    base_arena_init(&arena);
+    for (const uint8_t *start = in.p;
+         rc == BASE_OK && base_reader_left(&in) && base_mutation_decode(&in, &m); start = in.p) {
+        struct base_slice bytes = base_slice(start, (size_t)(in.p - start));
+        struct nodei_written_rows rows = {.in = base_reader(bytes)};
+        retiming = (struct retiming){retiming.needs_later, INT64_MAX, NULL};
+        while (rc == BASE_OK && nodei_written_rows_next(&rows))
+            rc = check_row(rivals, rows.id, rows.write_ts_us, &retiming, err);
+        struct base_overwrite rule = {.time = BASE_OVERWRITE_COMMIT_TIME,
+                                      .commit_us = retiming.earlier_us};
+        if (rule.commit_us == INT64_MAX && retiming.needs_later)
+            rule.commit_us = take_timestamps(node, GAP_US + 1);
+        base_arena_reset(&arena);
+        if (rc == BASE_OK && rule.commit_us != INT64_MAX)
+            rc = base_overwrite_apply(bytes, &rule, &arena, &bytes, err);
+        if (rc == BASE_OK && base_buf_put_slice(&commit->retimed, bytes) != BASE_OK)
+            rc = base_err_no_memory(err, "commit");
+    }
+    base_arena_fini(&arena);
+    if (rc == BASE_OK)
+        commit->mutations = base_buf_view(&commit->retimed);
+    return rc;
+}
+
+/* Checks each row that the commit's spill has in one table. */
+static int check_spilled_table(struct rivals *rivals, struct base_uuid table_id,
+                               struct base_err *err)
+{
+    struct base_read cmd = BASE_READ_INIT;
+    struct base_source *rows = NULL;
+    struct base_partition partition;
+    struct base_item item;
+    struct retiming unused = {.earlier_us = INT64_MAX};
+    cmd.table_id = table_id;
+    cmd.slices = base_slices_all;
+    struct lsm_overlay *empty = lsm_overlay_new(); /* the spill is read merged with a source */
+    if (!empty)
+        return base_err_no_memory(err, "commit");
+    int rc = lsm_overlay_read(empty, &cmd, &rows, err);
+    if (rc == BASE_OK)
+        rc = lsm_spill_read(rivals->commit->spill, &cmd, &rows, err);
+    while (rc == BASE_OK && (rc = rows->ops->partition(rows, &partition, err)) == BASE_OK &&
+           partition.pkey.len) {
+        const struct nodei_row_id id = nodei_identify_partition(table_id, partition.pkey);
+        if (!base_deletion_is_none(partition.deletion))
+            rc = check_row(rivals, id, 0, &unused, err);
+        else if (partition.static_row.len)
+            rc = check_row(rivals, nodei_identify_row(id, (struct base_slice){0}), 0, &unused, err);
+        while (rc == BASE_OK && (rc = rows->ops->next(rows, &item, err)) == BASE_OK &&
+               item.kind != BASE_ITEM_END)
+            rc = check_row(rivals,
+                           item.kind == BASE_ITEM_ROW ? nodei_identify_row(id, item.ckey) : id, 0,
+                           &unused, err);
+    }
+    if (rows)
+        rows->ops->close(rows);
+    lsm_overlay_release(empty);
+    return rc;
+}
+
+static int check_spill(struct rivals *rivals, struct base_err *err)
+{
+    size_t count;
+    const struct lsm_spill_run *runs = lsm_spill_get_runs(rivals->commit->spill, &count);
+    int rc = BASE_OK;
+    for (size_t i = 0; rc == BASE_OK && i < count; i++) {
+        size_t first = 0;
+        while (!base_uuid_equal(runs[first].table_id, runs[i].table_id))
+            first++;
+        if (first == i)
+            rc = check_spilled_table(rivals, runs[i].table_id, err);
+    }
+    return rc;
+}
+
+/* Recording. */
+
+static void append_write(void *ctx, const struct write *write)
+{
+    struct nodei_history *history = ctx;
+    struct write *slot = &history->ring[history->count % RING_SIZE];
+    if (history->count++ >= RING_SIZE)
+        summarize(&history->evicted[slot->id.table % TABLE_SUMMARIES], slot->writer, slot->at_us);
+    if (write->blind_ts_us == WRITE_GUARDED)
+        history->guarded_at_us = write->at_us;
+    *slot = *write;
+}
+
+void nodei_history_end(struct node *node, const struct node_session *session,
+                       struct nodei_commit *commit)
+{
+    struct nodei_history *history = node->history;
+    struct nodei_commit **at = &history->running;
+    pthread_mutex_lock(&history->mutex);
+    const int64_t now_us = atomic_load(&node->shared_state->last_us);
+    /* A session that arrives after this test reads after now_us, so it needs no list of rows. */
+    if (session && nodei_is_only_session(session))
+        summarize(&history->unlisted, commit->reads.first_us, now_us);
+    else
+        list_writes(commit, now_us, append_write, history);
+    while (*at != commit)
+        at = &(*at)->next;
+    *at = commit->next;
+    if (!history->running)
+        atomic_store_explicit(&node->shared_state->written_us, now_us, memory_order_release);
+    pthread_mutex_unlock(&history->mutex);
+    base_buf_fini(&commit->retimed);
+}
+
+int nodei_history_begin(struct node *node, struct node_session *session,
+                        struct nodei_commit *commit, struct base_err *err)
+{
+    struct nodei_history *history = node->history;
+    struct rivals rivals = {.commit = commit};
+    if (session && session->is_committing) {
+        commit->reads = session->reads;
+        commit->has_clock_timestamps = !session->txn.has_given_timestamps && !commit->spill;
+    }
+    base_buf_init(&commit->retimed, SIZE_MAX / 2);
+    pthread_mutex_lock(&history->mutex);
+    find_rivals(history, &rivals);
+    int rc = rivals.rc == BASE_OK ? BASE_OK : base_err_no_memory(err, "commit");
+    if (rc == BASE_OK && rivals.count && !commit->spill)
+        rc = check_mutations(node, commit, &rivals, err);
+    if (rc == BASE_OK) {
+        commit->next = history->running;
+        history->running = commit;
+        atomic_store_explicit(&node->shared_state->written_us, INT64_MAX, memory_order_release);
+    }
+    pthread_mutex_unlock(&history->mutex);
+    if (rc != BASE_OK) {
+        base_buf_fini(&commit->retimed);
+    } else if (rivals.count && !commit->spill) {
+        (void)node_timestamp(node); /* see take_timestamps() */
+    } else if (rivals.count && (rc = check_spill(&rivals, err)) != BASE_OK) {
+        pthread_mutex_lock(&history->mutex);
+        commit->table_count = 0; /* nothing is written */
+        pthread_mutex_unlock(&history->mutex);
+        nodei_history_end(node, NULL, commit);
+    }
+    free(rivals.all);
+    return rc;
+}

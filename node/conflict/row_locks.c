@@ -1,0 +1,130 @@
+/* Row locks (conflict.h) are open file description locks on the bytes of an empty file. They
+ * therefore end with their process, need no request to the owner, and outlast a change of owner. A
+ * row is one byte. Its offset consists of bits of the three hashes of its ID, so that a partition
+ * and a table are ranges.
+ *
+ * Invariants:
+ *  1. Each session has its own description of the file, which a forked child closes.
+ *  2. Of the sessions that wait while they hold locks, only the holder of the gate byte does so for
+ *     long. The others release their locks, so every deadlock ends.
+ *  3. A session that cannot lock the file, as on a full disk, continues without locks. */
+#include <errno.h>
+#include <fcntl.h>
+#include <stdio.h>
+#include <unistd.h>
+
+#include "net/fork.h"
+#include "node/conflict/conflict.h"
+#include "node/os/os.h"
+
+enum { TABLE_BITS = 16, PARTITION_BITS = 25, ROW_BITS = 20 };
+#define GATE_OFFSET ((off_t)1 << (TABLE_BITS + PARTITION_BITS + ROW_BITS))
+/* The kernel searches a list of all locks, so a session that has this many locks whole tables. */
+#define LOCKS_MAX 256
+#define POLL_MIN_US 20
+#define POLL_MAX_US 1000
+#define DEADLOCK_NS UINT64_C(20000000) /* a longer wait may be a deadlock */
+
+bool nodei_is_only_session(const struct node_session *session)
+{
+    struct node *node = session->node;
+    if (atomic_load(&node->remote_owner))
+        return false;
+    pthread_mutex_lock(&node->sessions_mutex); /* the owner has sessions for other processes */
+    const bool is_only = !session->prev && !session->next;
+    pthread_mutex_unlock(&node->sessions_mutex);
+    return is_only;
+}
+
+static bool open_file(struct node_session *session)
+{
+    char path[NODEI_PATH_LEN_MAX];
+    struct base_err unused = {0};
+    struct nodei_row_locks *locks = &session->row_locks;
+    if (locks->is_open)
+        return true;
+    snprintf(path, sizeof path, "%s/catalog/row_locks", session->node->dir);
+    net_block_forks();
+    locks->is_open = nodei_open_file(path, O_RDWR | O_CREAT, &locks->fd, &unused) == BASE_OK;
+    net_close_on_fork(locks->fd);
+    net_unblock_forks();
+    return locks->is_open;
+}
+
+/* Locks or unlocks `len` bytes, or all if that is 0. Returns false if another session has one. */
+static bool set_lock(const struct nodei_row_locks *locks, short type, off_t start, off_t len)
+{
+    struct flock lock = {.l_type = type, .l_whence = SEEK_SET, .l_start = start, .l_len = len};
+    return fcntl(locks->fd, F_OFD_SETLK, &lock) == 0 || (errno != EAGAIN && errno != EACCES);
+}
+
+static bool try_lock(struct nodei_row_locks *locks, struct nodei_row_id id)
+{
+    const uint64_t start = id.table >> (64 - TABLE_BITS) << (PARTITION_BITS + ROW_BITS) |
+                           id.partition >> (64 - PARTITION_BITS) << ROW_BITS |
+                           id.row >> (64 - ROW_BITS);
+    const int width = !id.partition ? PARTITION_BITS + ROW_BITS : !id.row ? ROW_BITS : 0;
+    if (!set_lock(locks, F_WRLCK, (off_t)start, (off_t)1 << width))
+        return false;
+    locks->count++;
+    locks->has_table = !id.partition;
+    locks->table = id.table;
+    return true;
+}
+
+static int wait_for_lock(struct node_session *session, struct nodei_row_id id, bool *has_released,
+                         struct base_err *err)
+{
+    struct nodei_row_locks *locks = &session->row_locks;
+    const uint64_t timeout_ns = session->tracker->get_busy_timeout_ns(session->tracker_ctx);
+    const uint64_t start_ns = base_clock_mono(session->node->clock).ns;
+    int rc = BASE_OK;
+    for (unsigned poll_us = POLL_MIN_US; rc == BASE_OK && !try_lock(locks, id);) {
+        const uint64_t waited_ns = base_clock_mono(session->node->clock).ns - start_ns;
+        if (waited_ns >= DEADLOCK_NS && locks->count && !set_lock(locks, F_WRLCK, GATE_OFFSET, 1)) {
+            nodei_unlock_rows(session);
+            *has_released = true;
+        }
+        if (waited_ns >= timeout_ns)
+            rc = base_err_set(err, BASE_E_BUSY,
+                              "database is locked: another connection is changing these rows; "
+                              "run the statement again, or raise PRAGMA busy_timeout");
+        else if (nodei_interrupted(session))
+            rc = base_err_set(err, BASE_E_INTERRUPTED, "interrupted");
+        else
+            usleep(poll_us);
+        poll_us += poll_us < POLL_MAX_US ? poll_us / 2 : 0;
+    }
+    (void)set_lock(locks, F_UNLCK, GATE_OFFSET, 1);
+    return rc;
+}
+
+int nodei_lock_rows(struct node_session *session, struct nodei_row_id id, bool *has_released,
+                    struct base_err *err)
+{
+    struct nodei_row_locks *locks = &session->row_locks;
+    /* A statement that reads by key is too short for another session to be likely to arrive. */
+    if (session->node->temporary || (id.partition && nodei_is_only_session(session)) ||
+        (locks->has_table && locks->table == id.table) || !open_file(session))
+        return BASE_OK;
+    if (locks->count >= LOCKS_MAX)
+        id = (struct nodei_row_id){.table = id.table};
+    return try_lock(locks, id) ? BASE_OK : wait_for_lock(session, id, has_released, err);
+}
+
+void nodei_unlock_rows(struct node_session *session)
+{
+    struct nodei_row_locks *locks = &session->row_locks;
+    if (locks->count)
+        (void)set_lock(locks, F_UNLCK, 0, 0);
+    locks->count = 0;
+    locks->has_table = false;
+}
+
+void nodei_row_locks_close(struct node_session *session)
+{
+    nodei_unlock_rows(session);
+    if (session->row_locks.is_open)
+        close(session->row_locks.fd);
+    session->row_locks.is_open = false;
+}
