@@ -510,6 +510,10 @@ static void changes_trim_function(sqlite3_context *context, int argc, sqlite3_va
     struct vtabi_link *link;
     (void)argc;
     int rc = open_feed_link(context, argv[0], &link, &err);
+    if (rc == BASE_OK && !sqlite3_get_autocommit(sqlite3_context_db_handle(context)))
+        rc = base_err_set(&err, BASE_E_INVALID,
+                          "ringlet_changes_trim: cannot run in a transaction, because ROLLBACK "
+                          "would not bring the changes back; COMMIT first");
     if (rc == BASE_OK)
         rc = node_events_trim(link->session, vtabi_value_get_text(argv[0]),
                               vtabi_value_get_text(argv[1]), &err);

@@ -69,11 +69,32 @@ static int disconnect_table(sqlite3_vtab *vtab)
     return SQLITE_OK;
 }
 
+/* Returns true if the query depends on the order of the cursors' texts, which has no meaning.
+ * SQLite passes min() and max() of a column as an ORDER BY. */
+static bool orders_cursors(sqlite3_index_info *info)
+{
+    for (int i = 0; i < info->nConstraint; i++) {
+        const int op = info->aConstraint[i].op;
+        if (info->aConstraint[i].iColumn == COLUMN_CURSOR &&
+            (op == SQLITE_INDEX_CONSTRAINT_GT || op == SQLITE_INDEX_CONSTRAINT_GE ||
+             op == SQLITE_INDEX_CONSTRAINT_LT || op == SQLITE_INDEX_CONSTRAINT_LE))
+            return true;
+    }
+    return info->nOrderBy > 0 && info->aOrderBy[0].iColumn == COLUMN_CURSOR &&
+           sqlite3_vtab_distinct(info) == 0;
+}
+
 /* Implements xBestIndex. xFilter receives the table's name, and the cursor if there is one. */
 static int choose_plan(sqlite3_vtab *vtab, sqlite3_index_info *info)
 {
     int at[ARGUMENT_COUNT] = {-1, -1};
-    (void)vtab;
+    if (orders_cursors(info)) {
+        sqlite3_free(vtab->zErrMsg);
+        vtab->zErrMsg = sqlite3_mprintf(
+            "ringlet_changes: cursors have no order; pass a cursor as the second argument to get "
+            "the events after it, and use ORDER BY rowid to sort events");
+        return SQLITE_ERROR;
+    }
     for (int i = 0; i < info->nConstraint; i++) {
         const struct sqlite3_index_constraint *c = &info->aConstraint[i];
         if (c->iColumn < COLUMN_SOURCE || c->op != SQLITE_INDEX_CONSTRAINT_EQ)

@@ -56,3 +56,12 @@ SELECT op FROM ringlet_changes('renamed');
 SELECT ringlet_changes_cursor('renamed');
 COMMIT;
 SELECT op, key FROM ringlet_changes('renamed');
+-- Cursors have no order, and ROLLBACK could not undo a trim.
+SELECT max(cursor) FROM ringlet_changes('renamed');
+SELECT op FROM ringlet_changes('renamed') WHERE cursor > 'x';
+SELECT op FROM ringlet_changes('renamed') ORDER BY cursor DESC;
+SELECT count(*) FROM (SELECT DISTINCT cursor FROM ringlet_changes('renamed'));
+BEGIN;
+SELECT ringlet_changes_trim('renamed', ringlet_changes_cursor('renamed'));
+ROLLBACK;
+SELECT count(*) FROM ringlet_changes('renamed');
