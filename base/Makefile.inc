@@ -117,6 +117,8 @@ libbase_la_SOURCES = \
 	base/schema/tombstone_gc.c \
 	base/schema/tombstone_gc.h \
 	base/schema/view_rules.c \
+	base/sql/column.c \
+	base/sql/column.h \
 	base/text/analyzer.c \
 	base/text/analyzer.h \
 	base/type/arith.c \

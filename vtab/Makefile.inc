@@ -48,6 +48,8 @@ libvtab_la_SOURCES = \
 	vtab/sqlite/grouping.h \
 	vtab/sqlite/statement.c \
 	vtab/sqlite/statement.h \
+	vtab/sqlite/time.c \
+	vtab/sqlite/time.h \
 	vtab/sqlite/token.c \
 	vtab/sqlite/token.h \
 	vtab/sqlite/update_from.c \

@@ -17,7 +17,7 @@
 #include "base/row/multicell.h"
 #include "base/row/row.h"
 #include "base/schema/schema.h"
-#include "base/type/type.h"
+#include "base/sql/column.h"
 
 /* Expiry. */
 
@@ -245,6 +245,19 @@ bool vtabi_is_new_value_null(struct vtabi_write *w, int column)
     return value.kind == BASE_SQL_NULL;
 }
 
+int vtabi_serialize_new_value(struct vtabi_write *w, int column, const struct base_sql_value *value)
+{
+    const struct base_type *type = vtabi_write_get_column(w, column)->type;
+    if (type->kind == BASE_TYPE_DOUBLE && value->kind == BASE_SQL_INTEGER &&
+        w->table->declared[column - w->table->first_user_column].format == VTABI_FORMAT_NUMBER &&
+        (__int128)(double)value->integer != value->integer)
+        return base_err_set(w->err, BASE_E_INVALID,
+                            "NUMERIC is stored as a double, which would round %lld: declare the "
+                            "column as INTEGER, or as DECIMAL without a size",
+                            (long long)value->integer);
+    return base_sql_to_column(type, value, &w->w->value, w->err);
+}
+
 int vtabi_wrap_write_error(const struct vtabi_write *w, int column, int rc)
 {
     return base_err_wrap(w->err, rc, "%s.%.*s", w->table->name,
@@ -327,7 +340,7 @@ static int put_column(struct vtabi_write *w, struct base_row_builder *row, int c
     if (sql.kind == BASE_SQL_NULL && w->insert)
         return BASE_OK;
     if (sql.kind != BASE_SQL_NULL) {
-        int rc = base_value_from_sql(c->type, &sql, &w->w->value, w->err);
+        int rc = vtabi_serialize_new_value(w, column, &sql);
         if (rc != BASE_OK)
             return vtabi_wrap_write_error(w, column, rc);
         value = base_buf_view(&w->w->value);

@@ -12,6 +12,7 @@ SQLITE_EXTENSION_INIT1
 
 #include "vtab/extension.h"
 #include "vtab/sqlite/collation.h"
+#include "vtab/sqlite/time.h"
 #include "vtab/vtab_private.h"
 
 /* Tests whether the extension was loaded into this connection before. PRAGMA function_list would
@@ -63,6 +64,8 @@ int vtab_load(sqlite3 *db, char **message, const sqlite3_api_routines *api, stru
     int rc = vtabi_module_register(host);
     if (rc == SQLITE_OK)
         rc = vtabi_collations_register(db);
+    if (rc == SQLITE_OK)
+        rc = vtabi_time_functions_register(db);
     if (rc == SQLITE_OK)
         rc = vtabi_functions_register(host);
     if (rc == SQLITE_OK)

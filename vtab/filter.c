@@ -7,8 +7,6 @@
 #include "vtab/sqlite/collation.h"
 #include "vtab/vtab_private.h"
 
-#include <float.h>
-
 #define PUSHED_LIST_BYTES_MAX ((size_t)4 << 20) /* a longer IN list is evaluated by a scan */
 
 int vtabi_wrap_column_error(const struct vtabi_table *table, const struct base_column *column,
@@ -134,29 +132,9 @@ static void apply_affinity(const struct base_type *type, sqlite3_value *in,
         *out = (struct base_sql_value){.kind = BASE_SQL_TEXT, .bytes = vtabi_value_get_text(in)};
 }
 
-/* Converts a text operand that is not a number for comparison with a float or double column. SQLite
- * sorts such a text after every number. The column's values Infinity and NaN, however, appear in
- * SQL as the texts 'Infinity' and 'NaN', so SQLite compares the operand with those as text. If the
- * operand sorts after both, nothing changes. Otherwise this appends the greatest column value below
- * it to `out` and sets *operand to BASE_OPERAND_ROUNDED_DOWN. */
-static int convert_text_for_float_column(const struct base_type *type, struct base_slice text,
-                                         enum base_operand *operand, struct base_buf *out,
-                                         struct base_err *err)
-{
-    if (base_slice_compare(text, base_slice_str("NaN")) > 0)
-        return BASE_OK;
-    struct base_sql_value below = {.kind = BASE_SQL_TEXT, .bytes = base_slice_str("Infinity")};
-    if (base_slice_compare(text, below.bytes) < 0)
-        below = (struct base_sql_value){.kind = BASE_SQL_REAL,
-                                        .real = type->kind == BASE_TYPE_FLOAT ? (double)FLT_MAX
-                                                                              : DBL_MAX};
-    *operand = BASE_OPERAND_ROUNDED_DOWN;
-    return base_value_from_sql(type, &below, out, err);
-}
-
 int vtabi_convert_operand(const struct vtabi_table *table, const struct base_column *column,
-                          sqlite3_value *in, enum base_operand *operand, struct base_buf *out,
-                          struct base_err *err)
+                          sqlite3_value *in, enum vtabi_comparison comparison,
+                          enum base_operand *operand, struct base_buf *out, struct base_err *err)
 {
     struct base_sql_value sql;
     const enum vtabi_format format = get_format(table, column);
@@ -164,19 +142,9 @@ int vtabi_convert_operand(const struct vtabi_table *table, const struct base_col
         vtabi_value_get_numeric(in, &sql);
     else
         apply_affinity(column->type, in, &sql);
-    int rc = sql.kind == BASE_SQL_TEXT
-                 ? vtabi_convert_text_operand(column->type, format == VTABI_FORMAT_DATETIME,
-                                              sql.bytes, operand, out, err)
-                 : base_operand_from_sql(column->type, &sql, operand, out, err);
-    if (rc == BASE_OK && *operand == BASE_OPERAND_ABOVE_ALL &&
-        sqlite3_value_type(in) == SQLITE_TEXT &&
-        base_type_traits[column->type->kind]->sql == BASE_SQL_REAL)
-        rc = convert_text_for_float_column(column->type, sql.bytes, operand, out, err);
-    if (rc != BASE_OK)
-        return vtabi_wrap_column_error(table, column, rc, err);
-    if (*operand == BASE_OPERAND_ABOVE_ALL && column->type->kind == BASE_TYPE_BLOB)
-        *operand = BASE_OPERAND_BELOW_ALL; /* numbers and text sort before every blob */
-    return BASE_OK;
+    const int rc = vtabi_locate_operand(column->type, format == VTABI_FORMAT_DATETIME, &sql,
+                                        comparison, operand, out, err);
+    return rc == BASE_OK ? rc : vtabi_wrap_column_error(table, column, rc, err);
 }
 
 int vtabi_convert_equality_operand(const struct vtabi_table *table,
@@ -185,7 +153,7 @@ int vtabi_convert_equality_operand(const struct vtabi_table *table,
 {
     enum base_operand operand;
     size_t from = out->len;
-    int rc = vtabi_convert_operand(table, column, in, &operand, out, err);
+    int rc = vtabi_convert_operand(table, column, in, VTABI_EQUALITY, &operand, out, err);
     *none = operand != BASE_OPERAND_EXACT;
     if (*none)
         out->len = from;
@@ -272,7 +240,11 @@ static int set_single_operand(const struct vtabi_table *table, struct vtabi_filt
                               struct base_err *err)
 {
     enum base_operand operand;
-    int rc = vtabi_convert_operand(table, column, in, &operand, &filter->values, err);
+    const enum vtabi_comparison comparison =
+        filter->op == '<' || filter->op == 'g'   ? VTABI_CUT_BEFORE
+        : filter->op == 'l' || filter->op == '>' ? VTABI_CUT_AFTER
+                                                 : VTABI_EQUALITY;
+    int rc = vtabi_convert_operand(table, column, in, comparison, &operand, &filter->values, err);
     if (rc != BASE_OK)
         return rc;
     if (filter->op == '!')
@@ -430,8 +402,8 @@ static int compare_values(const struct base_type *type, struct base_slice a, str
 static bool value_passes_filter(const struct vtabi_filter *filter, const struct base_type *type,
                                 struct base_slice value)
 {
-    if (value.len == 0 && !base_type_is_string(type))
-        return false; /* CQL's empty value is NULL in SQL */
+    if (vtabi_reads_as_null(type, value))
+        return false;
     if (filter->always || filter->never)
         return filter->always;
     if (filter->op == '~')

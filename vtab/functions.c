@@ -5,6 +5,7 @@
  * cluster as one SQLite connection uses it. */
 #include "vtab/backup/backup.h"
 #include "vtab/sqlite/collation.h"
+#include "vtab/sqlite/time.h"
 #include "vtab/vtab_private.h"
 
 #include <errno.h>
@@ -14,6 +15,7 @@
 #include "config.h"
 
 #include "base/consistency.h"
+#include "base/row/multicell.h"
 #include "base/type/key.h"
 #include "cql/cql.h"
 #include "node/cdc/events.h"
@@ -345,13 +347,6 @@ static void allow_filtering_function(sqlite3_context *context, int argc, sqlite3
 
 /* Identifiers and tokens. */
 
-static void result_uuid(sqlite3_context *context, struct base_uuid id)
-{
-    char text[37];
-    base_uuid_print(id, text);
-    sqlite3_result_text(context, text, 36, SQLITE_TRANSIENT);
-}
-
 static void uuid_function(sqlite3_context *context, int argc, sqlite3_value **argv)
 {
     struct base_uuid id;
@@ -360,36 +355,32 @@ static void uuid_function(sqlite3_context *context, int argc, sqlite3_value **ar
     node_random(id.b, sizeof id.b);
     id.b[6] = (uint8_t)((id.b[6] & 0x0F) | 0x40);
     id.b[8] = (uint8_t)((id.b[8] & 0x3F) | 0x80);
-    result_uuid(context, id);
+    vtabi_set_uuid_result(context, id);
 }
-
-#define UUID_EPOCH_TICKS UINT64_C(0x01B21DD213814000) /* 1582-10-15 to 1970, in 100 ns units */
 
 /* Implements ringlet_timeuuid, which returns a version 1 UUID. The clock sequence and the node are
  * random, and the node has the multicast bit set because it is not a hardware address. */
 static void timeuuid_function(sqlite3_context *context, int argc, sqlite3_value **argv)
 {
     struct vtabi_host *host = vtabi_function_host(context);
-    struct base_uuid id;
-    uint64_t ticks;
-    if (argc > 1 || (argc == 1 && sqlite3_value_numeric_type(argv[0]) != SQLITE_INTEGER)) {
-        sqlite3_result_error(context, "usage: ringlet_timeuuid([milliseconds since 1970])", -1);
-        return;
-    }
-    node_random(id.b, sizeof id.b);
+    uint8_t node[8];
+    int64_t ticks; /* in units of 100 ns since 1970 */
     if (argc == 1) {
-        ticks = (uint64_t)sqlite3_value_int64(argv[0]) * 10000 + UUID_EPOCH_TICKS;
+        struct base_err err = {0};
+        const int rc = vtabi_get_timeuuid_time(argv[0], &ticks, &err);
+        if (rc != BASE_OK) {
+            vtabi_fail_function(context, base_err_wrap(&err, rc, "ringlet_timeuuid"), &err);
+            return;
+        }
+        ticks *= 10000;
     } else {
-        ticks = (uint64_t)node_wall_us() * 10 + UUID_EPOCH_TICKS;
-        ticks = ticks > host->uuid_ticks ? ticks : host->uuid_ticks + 1;
-        host->uuid_ticks = ticks;
+        const uint64_t now = (uint64_t)node_wall_us() * 10;
+        host->uuid_ticks = now > host->uuid_ticks ? now : host->uuid_ticks + 1;
+        ticks = (int64_t)host->uuid_ticks;
     }
-    base_put_be32(id.b, (uint32_t)ticks);
-    base_put_be16(id.b + 4, (uint16_t)(ticks >> 32));
-    base_put_be16(id.b + 6, (uint16_t)((ticks >> 48 & 0x0FFF) | 0x1000));
-    id.b[8] = (uint8_t)((id.b[8] & 0x3F) | 0x80);
-    id.b[10] |= 1;
-    result_uuid(context, id);
+    node_random(node, sizeof node);
+    node[2] |= 1;
+    vtabi_set_uuid_result(context, base_list_position(ticks, node));
 }
 
 /* Returns the table named "keyspace.table", or NULL. The name is split at the first dot and both
@@ -804,7 +795,8 @@ static const struct function {
     {"ringlet_batch", -1, SQLITE_DIRECTONLY, batch_function, ANY_SQL},
     {"ringlet_allow_filtering", -1, SQLITE_DIRECTONLY, allow_filtering_function, ANY_SQL},
     {"ringlet_uuid", 0, SQLITE_INNOCUOUS, uuid_function, ANY_SQL},
-    {"ringlet_timeuuid", -1, SQLITE_INNOCUOUS, timeuuid_function, ANY_SQL},
+    {"ringlet_timeuuid", 0, SQLITE_INNOCUOUS, timeuuid_function, ANY_SQL},
+    {"ringlet_timeuuid", 1, SQLITE_INNOCUOUS, timeuuid_function, ANY_SQL},
     {"ringlet_token", -1, SQLITE_DIRECTONLY | SQLITE_SUBTYPE, token_function, ANY_SQL},
     {"ringlet_endpoints", -1, SQLITE_DIRECTONLY | SQLITE_SUBTYPE | SQLITE_RESULT_SUBTYPE,
      endpoints_function, ANY_SQL},

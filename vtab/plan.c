@@ -142,8 +142,9 @@ static bool compares_by_type(const struct planner *p, int i)
     if (!is_equality(p->info->aConstraint[i].op) && !sorts_as_stored(p, column->type))
         return false;
     const char *collation = sqlite3_vtab_collation(p->info, i);
-    if (vtabi_has_signed_zeros(column->type) && !is_equality(p->info->aConstraint[i].op))
-        /* NaN and Infinity appear in SQL as text, so the collation affects their order. */
+    if (strcmp(vtabi_sql_type(column->type), "TEXT") != 0 &&
+        !is_equality(p->info->aConstraint[i].op))
+        /* SQLite derives a range of texts from LIKE, which xFilter would refuse. */
         return sqlite3_stricmp(collation, "BINARY") == 0;
     if (strcmp(vtabi_sql_type(column->type), "TEXT") != 0 ||
         sqlite3_stricmp(collation, vtabi_get_declaration(p->table, column)->collation) == 0)
@@ -429,6 +430,8 @@ static char choose_filter_op(const struct planner *p, int i)
     if (op == SQLITE_INDEX_CONSTRAINT_NE) {
         const int other = vtabi_alternative_storage_class(p->table, column);
         sqlite3_value *literal = literal_operand(p, i);
+        if (column->type->kind == BASE_TYPE_TIMEUUID)
+            return '!'; /* xFilter refuses a time */
         return other && (!literal || sqlite3_value_type(literal) == other) ? '!' : 0;
     }
     if (!can_use_constraint(p, i) || may_repeat_rows(p, i))

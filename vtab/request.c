@@ -376,7 +376,9 @@ static int convert_bound(const struct vtabi_request *request, struct bound *boun
                                 vtabi_plan_is_literal(request->plan, argument)))
         return BASE_OK;
     base_buf_init(&value, VTABI_BUF_MAX);
-    int rc = vtabi_convert_operand(request->table, column, argv[argument], &operand, &value, err);
+    int rc = vtabi_convert_operand(request->table, column, argv[argument],
+                                   is_lower == strict ? VTABI_CUT_AFTER : VTABI_CUT_BEFORE,
+                                   &operand, &value, err);
     switch (rc == BASE_OK ? operand : BASE_OPERAND_BELOW_ALL) {
     case BASE_OPERAND_NONE:
         *matches_nothing = true;
@@ -549,6 +551,15 @@ static int convert_bounds(const struct vtabi_request *request, const struct vtab
     if (rc == BASE_OK && plan->upper)
         rc = convert_bound(request, upper, false, plan->upper == VTABI_BOUND_STRICT, column, argv,
                            (size_t)(*used)++, matches_nothing, err);
+    /* NaN is stored after infinity, but is in no range. */
+    if (rc == BASE_OK && !upper->is_bounded && vtabi_has_signed_zeros(column->type)) {
+        upper->is_bounded = true;
+        rc = base_ckey_put_bound(column->type, column->descending,
+                                 column->type->kind == BASE_TYPE_FLOAT
+                                     ? BASE_SLICE_LIT("\x7f\x80\0\0")
+                                     : BASE_SLICE_LIT("\x7f\xf0\0\0\0\0\0\0"),
+                                 0, &upper->bytes, err);
+    }
     return rc;
 }
 

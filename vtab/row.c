@@ -7,7 +7,7 @@
  * 3. Static and regular columns share the slot array, because no column is both.
  * 4. If the row belongs to a batch, its clustering and regular values come from the batch's
  *    vectors. */
-#include "vtab/sqlite/collation.h"
+#include "vtab/sqlite/time.h"
 #include "vtab/vtab_private.h"
 
 #include "base/row/multicell.h"
@@ -345,7 +345,8 @@ bool vtabi_row_try_fast_result(struct vtabi_row *row, const struct base_column *
             return true;
         base_buf_reset(&row->scratch);
         if (!base_value_to_sql_quick(column->type, bytes, &value) &&
-            base_value_to_sql(column->type, bytes, &value, &row->scratch, NULL) != BASE_OK)
+            (base_value_to_sql(column->type, bytes, &value, &row->scratch, NULL) != BASE_OK ||
+             value.kind == BASE_SQL_NULL))
             return false;
         vtabi_set_result(context, &value);
         return true;
@@ -402,14 +403,20 @@ static int get_standard_value(struct vtabi_row *row, const struct base_column *c
         return BASE_OK;
     base_buf_reset(&row->scratch);
     rc = base_value_to_sql(column->type, value, out, &row->scratch, err);
+    /* As NULL, a NaN in the key would be out of order and could not identify its row. */
+    if (rc == BASE_OK && out->kind == BASE_SQL_NULL && value.len &&
+        (column->kind == BASE_COLUMN_PARTITION_KEY || column->kind == BASE_COLUMN_CLUSTERING))
+        rc = base_err_set(err, BASE_E_INVALID,
+                          "a key is NaN, which SQLite lacks: exclude the row with a range such as "
+                          "<= 9e999, or read or delete it with ringlet_cql");
     if (rc != BASE_OK)
         rc = base_err_wrap(err, rc, "%.*s.%.*s", BASE_SLICE_ARG(row->binding->table->name),
                            BASE_SLICE_ARG(column->name));
     return rc;
 }
 
-/* Replaces *value, the text of a decimal, with the INTEGER that equals it or else with the nearest
- * REAL. */
+/* Replaces *value, a REAL or the text of a decimal, with the INTEGER that equals it or else with
+ * the nearest REAL. */
 static int convert_to_number(struct vtabi_row *row, struct base_sql_value *value,
                              struct base_err *err)
 {
@@ -496,8 +503,9 @@ int vtabi_row_prepare_batch_column(struct vtabi_row *row, const struct vtabi_tab
     const int rc = column && is_in_vectors(row, column)
                        ? base_vectors_get_column(&row->vectors, column, &out->values, err)
                        : prepare_constant(row, column, table->declared[index].format, out, err);
-    if (column)
-        out->kind = column->type->kind;
+    if (column) /* NUMERIC must not take the fast path of doubles */
+        out->kind = table->declared[index].format == VTABI_FORMAT_NUMBER ? BASE_TYPE_DECIMAL
+                                                                         : column->type->kind;
     out->number = rc == BASE_OK ? row->vectors.number : 0;
     return rc;
 }

@@ -166,7 +166,7 @@ static int put_key_value(struct vtabi_write *w, int column)
                                            c->kind == BASE_COLUMN_PARTITION_KEY
                                                ? "a partition key column cannot be NULL"
                                                : "a clustering column cannot be NULL"));
-    int rc = base_value_from_sql(c->type, &sql, &w->w->value, w->err);
+    int rc = vtabi_serialize_new_value(w, column, &sql);
     return rc == BASE_OK ? rc : vtabi_wrap_write_error(w, column, rc);
 }
 

@@ -29,6 +29,7 @@
 #include "vtab/definition/definition.h"
 #include "vtab/plan.h"
 #include "vtab/sqlite/boundary.h"
+#include "vtab/sqlite/collation.h"
 #include "vtab/sqlite/grouping.h"
 #include "vtab/sqlite/update_from.h"
 #include "vtab/sqlite/value.h"
@@ -546,14 +547,11 @@ BASE_MUST int vtabi_check_text_operand(const struct vtabi_table *table,
  * class (SQLITE_*) of that second form, or 0 if the type has none. */
 int vtabi_alternative_storage_class(const struct vtabi_table *table,
                                     const struct base_column *column);
-/* Converts a comparison's operand to the column's type, after applying the column's affinity to
- * `in`. As with base_operand_from_sql(), *operand tells whether the operand is a value of the type,
- * lies between two values, or lies below or above all of them. Appends the serialized value to
- * `out`. */
+/* Applies the column's affinity to `in`, and then calls vtabi_locate_operand(). */
 BASE_MUST int vtabi_convert_operand(const struct vtabi_table *table,
                                     const struct base_column *column, sqlite3_value *in,
-                                    enum base_operand *operand, struct base_buf *out,
-                                    struct base_err *err);
+                                    enum vtabi_comparison comparison, enum base_operand *operand,
+                                    struct base_buf *out, struct base_err *err);
 /* Appends the serialized operand of an equality to `out`. If no value of the column's type equals
  * the operand, it sets *none and appends nothing. */
 BASE_MUST int vtabi_convert_equality_operand(const struct vtabi_table *table,
@@ -725,7 +723,7 @@ static inline bool vtabi_row_try_batch_result(const struct vtabi_row *row,
             uint64_t bits;
             double real;
         } number = {base_get_be64(value.data)};
-        if (!__builtin_isfinite(number.real))
+        if (__builtin_isnan(number.real))
             return false;
         sqlite3_result_double(context, number.real);
     } else if (kind == BASE_TYPE_BIGINT && value.len == sizeof(int64_t)) {
@@ -806,6 +804,10 @@ bool vtabi_is_assigned(const struct vtabi_write *w, int column);
 void vtabi_get_new_value(struct vtabi_write *w, int column, struct base_sql_value *out);
 /* Returns true if that value is NULL. */
 bool vtabi_is_new_value_null(struct vtabi_write *w, int column);
+/* Appends a result of vtabi_get_new_value() other than NULL to the writer's `value`. Returns
+ * INVALID if the column cannot hold it. */
+BASE_MUST int vtabi_serialize_new_value(struct vtabi_write *w, int column,
+                                        const struct base_sql_value *value);
 /* Prefixes the error's text with "table.column: " and returns rc. */
 int vtabi_wrap_write_error(const struct vtabi_write *w, int column, int rc);
 /* Returns the write's current time in seconds. The clock is read at the first call. */

@@ -19,6 +19,7 @@ struct formatter {
     const struct base_event *event;
     const struct base_table *table;
     struct base_json_writer json;
+    enum basei_json_style style;
     struct base_buf value; /* a decoded key component, element or collection */
     struct base_buf text;  /* the text of one JSON value */
     int rc;
@@ -42,12 +43,10 @@ static bool check_decoded(struct formatter *f, bool is_decoded)
 
 /* Values. */
 
-/* Writes a value as SQL shows it. Cassandra's style would turn NaN and infinities into null. */
 static void put_value(struct formatter *f, const struct base_type *type, struct base_slice value)
 {
     base_buf_reset(&f->text);
-    if (f->rc == BASE_OK &&
-        check(f, basei_value_put_json(type, value, BASEI_JSON_SQL, &f->text, NULL)))
+    if (f->rc == BASE_OK && check(f, basei_value_put_json(type, value, f->style, &f->text, NULL)))
         base_json_raw(&f->json, base_buf_view(&f->text));
     else
         base_json_null(&f->json);
@@ -586,6 +585,9 @@ int base_event_format(const struct base_event_view *view, enum base_event_form f
 {
     struct formatter f = {.view = view, .event = view->event, .table = view->table, .err = err};
     const size_t start = out->len;
+    f.style = form == BASE_EVENT_KEY || form == BASE_EVENT_CELLS
+                  ? BASEI_JSON_SQL /* SQL's columns */
+                  : BASEI_JSON_LOSSLESS;
     base_json_writer_init(&f.json, out);
     base_buf_init(&f.value, out->len_max);
     base_buf_init(&f.text, out->len_max);

@@ -655,7 +655,7 @@ const struct basei_kind basei_kind_time = {
                .literals = BASE_LITERAL_STRING | BASE_LITERAL_INTEGER,
                .parse_error_format =
                    "(TimeType) Unable to coerce '%.*s' to a formatted time (long)"},
-    .accepts = "a time such as '10:00:00.5', or nanoseconds since midnight",
+    .accepts = "a time such as '10:00:00.5'",
     .can_read = {[BASEI_COMPATIBLE_AS_FIELD] = BASEI_KIND_BIT(BASE_TYPE_BIGINT)},
     .min = 0,
     .max = DAY_NS - 1,

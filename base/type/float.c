@@ -51,9 +51,34 @@ float base_float_get(struct base_slice value)
     return v;
 }
 
+/* Returns the double that is nearest to the shortest decimal form of `f`, so that SQL reads the
+ * float 0.1 as its own 0.1. The result converts back to `f`, and so keeps the order of floats. */
+static double widen(float f)
+{
+    static const double powers[] = {1e0,  1e1,  1e2,  1e3,  1e4,  1e5,  1e6,  1e7,
+                                    1e8,  1e9,  1e10, 1e11, 1e12, 1e13, 1e14, 1e15,
+                                    1e16, 1e17, 1e18, 1e19, 1e20, 1e21, 1e22};
+    const double v = (double)f;
+    if (f == 0 || !isfinite(f))
+        return v;
+    /* Rounds to ever more decimal places, from at most six significant digits. The powers are
+     * exact, so each candidate is correctly rounded. Other magnitudes go through text. */
+    for (int places = 4 - (int)floor(ilogbf(f) * 0.30103); abs(places) < (int)BASE_COUNT(powers);
+         places++) {
+        const double power = powers[abs(places)];
+        const double candidate = places < 0 ? rint(v / power) * power : rint(v * power) / power;
+        if ((float)candidate == f)
+            return candidate;
+    }
+    char text[32];
+    basei_float_print(f, text);
+    const double parsed = strtod_l(text, NULL, basei_c_locale());
+    return (float)parsed == f ? parsed : v;
+}
+
 static double float_to_real(struct base_slice value)
 {
-    return (double)base_float_get(value);
+    return widen(base_float_get(value));
 }
 
 /* Compares like Java's Float.compare and Double.compare: -0.0 sorts before 0.0, and all NaNs are
@@ -78,7 +103,7 @@ static int double_compare(struct base_slice a, struct base_slice b)
 
 static int float_compare(struct base_slice a, struct base_slice b)
 {
-    return compare(float_to_real(a), float_to_real(b));
+    return compare((double)base_float_get(a), (double)base_float_get(b));
 }
 
 /* Order-preserving encoding. All NaNs have the same encoding, which sorts after every number. */
@@ -268,24 +293,24 @@ static bool is_double(const struct basei_kind *kind)
 }
 
 /* Parses the text as a double or a float, according to `kind`, and appends the serialized value. */
-static int put_parsed(const struct basei_kind *kind, struct base_slice text, bool may_be_infinite,
-                      struct base_buf *out)
+static int put_parsed(const struct basei_kind *kind, struct base_slice text,
+                      bool float_may_be_infinite, struct base_buf *out)
 {
     double d;
     float f;
     if (is_double(kind))
-        return basei_double_parse(text, &d) && (may_be_infinite || !isinf(d))
-                   ? base_double_put(d, out)
-                   : BASE_E_INVALID;
-    return float_parse(text, &f) && (may_be_infinite || !isinf(f)) ? base_float_put(f, out)
-                                                                   : BASE_E_INVALID;
+        return basei_double_parse(text, &d) ? base_double_put(d, out) : BASE_E_INVALID;
+    return float_parse(text, &f) && (float_may_be_infinite || !isinf(f)) ? base_float_put(f, out)
+                                                                         : BASE_E_INVALID;
 }
 
-/* Parses a SQL number. A finite literal that would overflow to infinity is out of range. */
+/* Parses a SQL number. As in SQLite, one that overflows a double, such as 9e999, is infinite. One
+ * that overflows only a float is out of range. */
 static int from_text(const struct basei_kind *kind, struct base_slice text, struct base_buf *out)
 {
-    const uint8_t last = text.data[text.len - 1];
-    return put_parsed(kind, text, !basei_is_digit(last) && last != '.', out);
+    double d;
+    return put_parsed(kind, text, !is_double(kind) && basei_double_parse(text, &d) && isinf(d),
+                      out);
 }
 
 /* Parses as Java does, accepting surrounding whitespace, the case-sensitive names NaN and Infinity,
@@ -357,9 +382,9 @@ static int double_convert_real_operand(double v, enum base_operand *operand, str
 static int float_convert_real_operand(double v, enum base_operand *operand, struct base_buf *out)
 {
     float f = (float)v;
-    if ((double)f > v)
+    if (widen(f) > v)
         f = nextafterf(f, -INFINITY);
-    *operand = (double)f == v ? BASE_OPERAND_EXACT : BASE_OPERAND_ROUNDED_DOWN;
+    *operand = widen(f) == v ? BASE_OPERAND_EXACT : BASE_OPERAND_ROUNDED_DOWN;
     return base_float_put(f, out);
 }
 
@@ -406,8 +431,8 @@ static int float_sample(uint64_t a, uint64_t b, struct base_buf *out)
     .number = true, .floating = true, .inexact = true, .sql = BASE_SQL_REAL,                       \
     .literals = BASE_LITERAL_INTEGER | BASE_LITERAL_FLOAT
 #define FLOATING                                                                                   \
-    .accepts = "a number within the type's range, or TEXT 'NaN', 'Infinity' or '-Infinity'",       \
-    .from_text = from_text, .from_cql = from_cql, .to_text = to_text
+    .accepts = "a number within the type's range", .from_text = from_text, .from_cql = from_cql,   \
+    .to_text = to_text
 
 const struct basei_kind basei_kind_double = {
     .traits = {.name = "double",

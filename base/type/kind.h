@@ -273,10 +273,20 @@ BASE_MUST int basei_scalar_to_text(const struct base_type *type, struct base_sli
 int basei_report_conversion_error(const struct base_type *type, const struct base_sql_value *in,
                                   struct base_err *err);
 
+/* Works like base_value_from_json(), but first passes the text of each scalar to `check`, unless
+ * that is NULL, and fails with its error. */
+typedef int basei_value_check(const struct base_type *type, const struct base_sql_value *in,
+                              struct base_err *err);
+BASE_MUST int basei_value_from_json(const struct base_type *type, struct base_slice json,
+                                    enum base_json_rules rules, basei_value_check *check,
+                                    struct base_buf *out, struct base_err *err);
+
 /* Styles of JSON output. */
 enum basei_json_style {
-    BASEI_JSON_CASSANDRA, /* like toJson: a space in timestamps, null for NaN */
+    BASEI_JSON_CASSANDRA, /* like toJson: a space in timestamps, null for NaN and infinities */
+    BASEI_JSON_RESULT,    /* the same, but an infinity is 9e999 or -9e999 */
     BASEI_JSON_SQL,       /* elements look like SQL columns of their type (docs/sql.md) */
+    BASEI_JSON_LOSSLESS,  /* the same, but NaN and infinities are strings */
 };
 /* Appends a value as JSON in the given style. Returns CORRUPT if the value is invalid. */
 BASE_MUST int basei_value_put_json(const struct base_type *type, struct base_slice value,

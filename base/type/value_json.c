@@ -14,7 +14,8 @@ struct from_json {
     struct base_json_reader reader;
     struct base_buf text; /* the current unescaped string */
     enum base_json_rules rules;
-    bool is_embedded; /* the document came from a string in another document */
+    basei_value_check *check; /* may be NULL */
+    bool is_embedded;         /* the document came from a string in another document */
     struct base_err *err;
 };
 
@@ -50,7 +51,10 @@ static bool has_upper(struct base_slice name)
 static int read_scalar_text(struct from_json *f, const struct base_type *type,
                             struct base_slice text, struct base_buf *out)
 {
-    int rc;
+    const struct base_sql_value sql = {.kind = BASE_SQL_JSON, .bytes = text};
+    int rc = f->check ? f->check(type, &sql, f->err) : BASE_OK;
+    if (rc != BASE_OK)
+        return rc;
     if (f->rules == BASE_JSON_OF_CQL)
         rc = basei_is_blob(type) && text.len > 1 && text.data[1] == 'X'
                  ? BASE_E_INVALID
@@ -158,9 +162,9 @@ static int read_key(struct from_json *f, const struct base_type *map,
         rc = base_json_unescape(token, &f->text);
     if (rc != BASE_OK)
         return fail(f, map, rc);
-    rc = basei_is_scalar(type)
-             ? read_scalar_text(f, type, base_buf_view(&f->text), out)
-             : base_value_from_json(type, base_buf_view(&f->text), f->rules, out, f->err);
+    rc = basei_is_scalar(type) ? read_scalar_text(f, type, base_buf_view(&f->text), out)
+                               : basei_value_from_json(type, base_buf_view(&f->text), f->rules,
+                                                       f->check, out, f->err);
     if (rc != BASE_OK)
         return rc;
     rc = basei_element_end(map, type, out, at);
@@ -390,7 +394,14 @@ static int read_document(struct from_json *f, const struct base_type *type, stru
 int base_value_from_json(const struct base_type *type, struct base_slice json,
                          enum base_json_rules rules, struct base_buf *out, struct base_err *err)
 {
-    struct from_json f = {.rules = rules, .err = err};
+    return basei_value_from_json(type, json, rules, NULL, out, err);
+}
+
+int basei_value_from_json(const struct base_type *type, struct base_slice json,
+                          enum base_json_rules rules, basei_value_check *check,
+                          struct base_buf *out, struct base_err *err)
+{
+    struct from_json f = {.rules = rules, .check = check, .err = err};
     size_t start = out->len;
     int rc = read_document(&f, type, json, out);
     if (rc == BASE_OK)
@@ -413,6 +424,11 @@ static int report_corrupt(const struct base_type *type, struct base_err *err)
                         basei_format_type(type, name, sizeof name));
 }
 
+static bool has_sql_spelling(enum basei_json_style style)
+{
+    return style == BASEI_JSON_SQL || style == BASEI_JSON_LOSSLESS;
+}
+
 /* Appends a scalar, in quotes if JSON has no native representation for it. */
 static int put_scalar(const struct base_type *type, struct base_slice value,
                       enum basei_json_style style, bool quoted, struct base_buf *out)
@@ -424,13 +440,15 @@ static int put_scalar(const struct base_type *type, struct base_slice value,
         return base_json_put_string(out, value);
     if (basei_is_blob(type) && value.len == 0)
         return base_buf_put_str(out, "\"0x\"");
-    quoted = quoted || value.len == 0 ||
-             !(kind->traits.number || type->kind == BASE_TYPE_BOOLEAN) ||
-             (style == BASEI_JSON_SQL && kind->to_real && !isfinite(kind->to_real(value)));
+    quoted = quoted || value.len == 0 || !(kind->traits.number || type->kind == BASE_TYPE_BOOLEAN);
+    const double real = !quoted && kind->to_real ? kind->to_real(value) : 0;
+    if (!isfinite(real) && (style == BASEI_JSON_SQL || style == BASEI_JSON_RESULT))
+        return base_buf_put_str(out, isnan(real) ? "null" : real > 0 ? "9e999" : "-9e999");
+    quoted = quoted || (!isfinite(real) && style == BASEI_JSON_LOSSLESS);
     int rc = quoted ? base_buf_put_u8(out, '"') : BASE_OK;
     if (rc == BASE_OK && value.len)
-        rc = style == BASEI_JSON_CASSANDRA && kind->to_json ? kind->to_json(value, out)
-                                                            : kind->to_text(kind, value, out);
+        rc = !has_sql_spelling(style) && kind->to_json ? kind->to_json(value, out)
+                                                       : kind->to_text(kind, value, out);
     return rc == BASE_OK && quoted ? base_buf_put_u8(out, '"') : rc;
 }
 
@@ -453,7 +471,7 @@ static int put_key(const struct base_type *type, struct base_slice value,
  * has upper-case letters. */
 static int put_field_name(struct base_slice name, enum basei_json_style style, struct base_buf *out)
 {
-    if (style == BASEI_JSON_SQL || !has_upper(name))
+    if (has_sql_spelling(style) || !has_upper(name))
         return base_json_put_string(out, name);
     struct base_buf quoted;
     base_buf_init(&quoted, name.len + 3);

@@ -262,20 +262,6 @@ static int report_corrupt(const struct base_type *type, struct base_slice value,
                          : base_err_wrap(err, BASE_E_CORRUPT, "corrupt value");
 }
 
-/* Converts a double to REAL, or to TEXT if it is NaN or infinite. */
-static int floating_to_sql(double v, struct base_sql_value *out)
-{
-    static const char *const names[] = {"NaN", "Infinity", "-Infinity"};
-    if (isfinite(v)) {
-        out->kind = BASE_SQL_REAL;
-        out->real = v;
-    } else {
-        out->kind = BASE_SQL_TEXT;
-        out->bytes = base_slice_str(names[isnan(v) ? 0 : v > 0 ? 1 : 2]);
-    }
-    return BASE_OK;
-}
-
 int base_value_to_sql(const struct base_type *type, struct base_slice value,
                       struct base_sql_value *out, struct base_buf *scratch, struct base_err *err)
 {
@@ -294,7 +280,9 @@ int base_value_to_sql(const struct base_type *type, struct base_slice value,
             out->integer = out->integer != 0;
         return BASE_OK;
     case BASE_SQL_REAL:
-        return floating_to_sql(kind->to_real(value), out);
+        out->real = kind->to_real(value);
+        out->kind = isnan(out->real) ? BASE_SQL_NULL : BASE_SQL_REAL; /* as in SQLite */
+        return BASE_OK;
     case BASE_SQL_BLOB:
         out->kind = BASE_SQL_BLOB;
         out->bytes = value;

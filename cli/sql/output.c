@@ -1,6 +1,7 @@
 /* Result output of `ringlet sql` (sql_private.h). Rows are printed as SQLite produces them, so a
  * result of any length needs memory for only one page. */
 #include <inttypes.h>
+#include <math.h>
 #include <stdio.h>
 #include <string.h>
 
@@ -150,9 +151,14 @@ static int put_row(struct result_printer *printer, struct base_buf *line)
         case SQLITE_INTEGER:
             base_json_i64(&w, sqlite3_column_int64(printer->statement, i));
             break;
-        case SQLITE_FLOAT:
-            base_json_double(&w, sqlite3_column_double(printer->statement, i));
+        case SQLITE_FLOAT: {
+            const double real = sqlite3_column_double(printer->statement, i);
+            if (isinf(real))
+                base_json_raw(&w, base_slice_str(real > 0 ? "9e999" : "-9e999"));
+            else
+                base_json_double(&w, real);
             break;
+        }
         case SQLITE_NULL:
             base_json_null(&w);
             break;

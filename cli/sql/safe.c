@@ -43,7 +43,7 @@ static const char *const allowed_functions[] = {
     "percentile_disc", "rank", "row_number", "string_agg", "sum", "total",
     /* Date and time */
     "current_date", "current_time", "current_timestamp", "date", "datetime", "julianday",
-    "strftime", "time", "timediff", "unixepoch",
+    "strftime", "time", "time_bucket", "timediff", "unixepoch",
     /* Mathematics */
     "acos", "acosh", "asin", "asinh", "atan", "atan2", "atanh", "ceil", "ceiling", "cos", "cosh",
     "degrees", "exp", "floor", "ln", "log", "log10", "log2", "mod", "pi", "pow", "power", "radians",

@@ -8,7 +8,7 @@
 
 #include "base/consistency.h"
 #include "base/json.h"
-#include "base/type/type.h"
+#include "base/sql/column.h"
 #include "cql/cql.h"
 #include "cql/exec.h"
 #include "node/client.h"
@@ -676,7 +676,7 @@ int node_query_row_json(const struct cql_result *result, size_t *at, struct base
             rc = base_buf_put(out, "null", 4);
             continue;
         }
-        rc = base_value_to_json(column->type, base_slice(in.p, (size_t)len), out, err);
+        rc = base_sql_put_result_json(column->type, base_slice(in.p, (size_t)len), out, err);
         if (rc != BASE_OK)
             return rc;
         in.p += len;

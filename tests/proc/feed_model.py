@@ -37,7 +37,7 @@ class OrderedMirror(Mirror):
 
 def normalize(value):
     """Removes the differences between the JSON of the feed and that of CQL, which spells exponents, timestamps and IPv6
-    addresses differently, and has null for NaN and the infinities."""
+    addresses differently, and has null for NaN. Outside SQL, the feed has NaN and the infinities as strings."""
     if isinstance(value, dict):
         return drop_nulls({normalize(name): normalize(member) for name, member in value.items()})
     if isinstance(value, list):
@@ -49,7 +49,9 @@ def normalize(value):
     if ":" in value:
         with contextlib.suppress(ValueError):
             return str(ipaddress.IPv6Address(value))
-    return None if value in ("NaN", "Infinity", "-Infinity") else re.sub(r"(-\d\d)T(\d\d:)", r"\1 \2", value)
+    if value in ("Infinity", "-Infinity"):
+        return decimal.Decimal(value.replace("Infinity", "9e999"))
+    return None if value == "NaN" else re.sub(r"(-\d\d)T(\d\d:)", r"\1 \2", value)
 
 
 def read_table(db, table):

@@ -144,7 +144,8 @@ static void check_partition_key(struct vtabi_parser *p)
 {
     for (size_t i = 0; p->rc == BASE_OK && i < p->partition_key_count; i++) {
         const struct vtabi_declared_column *column = find_column(p, p->key[i].name);
-        if (column && column->format == VTABI_FORMAT_NUMBER)
+        if (column && column->format == VTABI_FORMAT_NUMBER &&
+            strcmp(column->sql_type, "TEXT") == 0)
             vtabi_parser_fail(p, BASE_E_INVALID,
                               "partition key column %.*s cannot be %.*s, because 1.5 and 1.50 are "
                               "different partitions; declare it as INTEGER, as REAL, or as DECIMAL "

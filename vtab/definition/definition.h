@@ -28,7 +28,7 @@ struct vtabi_default {
 enum vtabi_format {
     VTABI_FORMAT_STANDARD, /* as base_value_to_sql() returns them */
     VTABI_FORMAT_DATETIME, /* a timestamp that has SQLite's format and precision */
-    VTABI_FORMAT_NUMBER,   /* a decimal that is an INTEGER or a REAL, as under NUMERIC affinity */
+    VTABI_FORMAT_NUMBER,   /* a decimal or double that is INTEGER or REAL, by NUMERIC affinity */
 };
 
 /* A user column as it is declared to SQLite. */

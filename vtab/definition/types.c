@@ -6,8 +6,8 @@
  * storage class comes first because hosts choose their conversion by the first word: Python's
  * converter for TIMESTAMP and SQLAlchemy's for DECIMAL fail on the texts of these CQL types.
  *
- * DATETIME and a short DECIMAL(p,s) are declared as written, and have NUMERIC affinity. Their
- * values have the format that hosts expect of these names (enum vtabi_format). */
+ * DATETIME, NUMERIC and a short DECIMAL(p,s) are declared as written, and have NUMERIC affinity.
+ * Their values have the format that hosts expect of these names (enum vtabi_format). */
 #include "base/schema/schema.h"
 #include "vtab/definition/parser.h"
 #include "vtab/sqlite/collation.h"
@@ -210,6 +210,7 @@ const struct base_type *vtabi_parse_type(struct vtabi_parser *p,
     const size_t from = p->columns.len;
     base_buf_init_in_arena(&written, p->arena, p->columns.len_max);
     const bool is_datetime = vtabi_parser_is_at(p, "datetime") && find_alias(p);
+    const bool is_numeric = vtabi_parser_is_at(p, "numeric") && find_alias(p);
     parse_type_name(p, &written);
     const size_t name_len = written.len;
     const bool fits_real =
@@ -233,7 +234,7 @@ const struct base_type *vtabi_parse_type(struct vtabi_parser *p,
     if (is_datetime) {
         column->format = VTABI_FORMAT_DATETIME;
         column->written_type = BASE_SLICE_LIT("DATETIME");
-    } else if (type->kind == BASE_TYPE_DECIMAL && fits_real) {
+    } else if (is_numeric || (type->kind == BASE_TYPE_DECIMAL && fits_real)) {
         column->format = VTABI_FORMAT_NUMBER;
         column->written_type = base_buf_view(&written);
     } else if (type->kind < BASE_TYPE_LIST && !memchr(written.data, '"', written.len)) {

@@ -3,25 +3,28 @@
  * with these collations, so that the comparisons that SQLite makes itself (terms of an OR, retested
  * terms, sorting, min() and max()) agree with the order of the keys.
  *
- * Text that is not a value of the type is ordered in the same way as an operand of a key lookup:
- * '1.5' sorts between the varints 1 and 2, and 'abc' after all of them. Ties are broken by the
- * bytes, which makes the order total. SQLite orders operands that are not text, such as
- * milliseconds for a timestamp, by storage class, without calling a collation. */
+ * A collation cannot fail and must be a total order, so it gives every text a place, even one that
+ * vtabi_locate_operand() refuses: '1.5' sorts between the varints 1 and 2, 'abc' after all of them,
+ * and a time just before the time UUIDs of its millisecond. Ties are broken by the bytes. SQLite
+ * orders operands that are not text by storage class, without calling a collation. */
 #include "vtab/sqlite/collation.h"
+
+#include "base/sql/column.h"
+#include "vtab/sqlite/time.h"
+
+#include <ctype.h>
+#include <math.h>
 
 SQLITE_EXTENSION_INIT3
 
-/* The first days of the years 0 and 10000, counted from 1970. Years between them have four
- * digits. */
-#define YEAR_0_DAY INT64_C(-719528)
-#define YEAR_10000_DAY INT64_C(2932897)
-#define DAY_MS INT64_C(86400000)
-#define DATE_OF_1970 (INT64_C(1) << 31) /* the stored form of the date 1970-01-01 */
+/* Numbers in this range are Julian days from 1976 BC to the end of the year 9999. */
+#define JULIAN_DAY_MIN 1e6
+#define JULIAN_DAY_END 5373484.5
+#define JULIAN_DAY_OF_1970 2440587.5
 
 /* The state of one collation on one connection. SQLite calls it under the connection's mutex. */
 struct collation {
     const struct base_type *type;
-    bool for_datetime;
     struct base_buf a, b; /* scratch buffers for the two serialized operands */
 };
 
@@ -42,12 +45,6 @@ const char *vtabi_collation_name(const struct base_type *type)
     return vtabi_has_collation(type) ? collation_names[type->kind] : "BINARY";
 }
 
-size_t vtabi_rewrite_as_datetime(uint8_t *text, size_t len)
-{
-    text[len - strlen("THH:MM:SS.SSSZ")] = ' ';
-    return len - strlen("Z");
-}
-
 /* The values of a type whose texts sort in the same order as they do, in the integer form that SQL
  * accepts for the type. */
 struct text_ordered_range {
@@ -57,11 +54,11 @@ struct text_ordered_range {
 /* Returns the range of a type for dates or times, or NULL for any other type. */
 static const struct text_ordered_range *get_text_ordered_range(const struct base_type *type)
 {
-    static const struct text_ordered_range timestamps = {YEAR_0_DAY * DAY_MS,
-                                                         YEAR_10000_DAY * DAY_MS - 1};
-    static const struct text_ordered_range dates = {DATE_OF_1970 + YEAR_0_DAY,
-                                                    DATE_OF_1970 + YEAR_10000_DAY - 1};
-    static const struct text_ordered_range times = {0, DAY_MS * 1000000 - 1};
+    static const struct text_ordered_range timestamps = {BASE_YEAR_0_DAY * BASE_DAY_MS,
+                                                         BASE_YEAR_10000_DAY * BASE_DAY_MS - 1};
+    static const struct text_ordered_range dates = {BASE_DATE_OF_1970 + BASE_YEAR_0_DAY,
+                                                    BASE_DATE_OF_1970 + BASE_YEAR_10000_DAY - 1};
+    static const struct text_ordered_range times = {0, BASE_DAY_MS * 1000000 - 1};
     return type->kind == BASE_TYPE_TIMESTAMP ? &timestamps
            : type->kind == BASE_TYPE_DATE    ? &dates
            : type->kind == BASE_TYPE_TIME    ? &times
@@ -76,11 +73,13 @@ static int put_integer_form(const struct base_type *type, int64_t integer, struc
 }
 
 /* Sets *found to the last value in `range` whose text sorts before `text`, by binary search, or to
- * range->first - 1 if there is none. */
-static int find_last_value_before(const struct base_type *type, bool is_datetime,
+ * range->first - 1 if there is none. Timestamps are written with the separator that `text` has. */
+static int find_last_value_before(const struct base_type *type,
                                   const struct text_ordered_range *range, struct base_slice text,
                                   int64_t *found, struct base_err *err)
 {
+    const bool is_datetime =
+        type->kind == BASE_TYPE_TIMESTAMP && text.len && memchr(text.data, ' ', text.len);
     struct base_buf value, scratch;
     int64_t before = range->first - 1, after = range->last + 1;
     int rc = BASE_OK;
@@ -109,23 +108,148 @@ static int find_last_value_before(const struct base_type *type, bool is_datetime
     return rc;
 }
 
-int vtabi_convert_text_operand(const struct base_type *type, bool is_datetime,
-                               struct base_slice text, enum base_operand *operand,
-                               struct base_buf *out, struct base_err *err)
+/* Returns true if the operand has the shape of the beginning of a date or time, such as '2026-02'.
+ * It needs at least the year or the hour, and need not exist: '2026-02-31' is a common bound. */
+static bool is_time_prefix(const struct base_type *type, const struct base_sql_value *in)
 {
-    const struct base_sql_value sql = {.kind = BASE_SQL_TEXT, .bytes = text};
+    const char *shape = type->kind == BASE_TYPE_TIME ? "00:00:00." : "0000-00-00T00:00:00.";
+    if (in->kind != BASE_SQL_TEXT || in->bytes.len < strspn(shape, "0") ||
+        in->bytes.len > strlen(shape))
+        return false;
+    for (size_t i = 0; i < in->bytes.len; i++) {
+        const uint8_t c = in->bytes.data[i];
+        if ((isdigit(c) ? '0' : c == ' ' ? 'T' : c) != shape[i])
+            return false;
+    }
+    return true;
+}
+
+/* Locates milliseconds since 1970 among timestamps or dates. */
+static int locate_ms(const struct base_type *type, double ms, enum base_operand *operand,
+                     struct base_buf *out, struct base_err *err)
+{
+    struct base_sql_value sql = {.kind = BASE_SQL_REAL, .real = floor(ms)};
+    if (type->kind == BASE_TYPE_TIMESTAMP)
+        return base_operand_from_sql(type, &sql, operand, out, err);
+    const double day = floor(sql.real / (double)BASE_DAY_MS);
+    const bool is_midnight = day * (double)BASE_DAY_MS == sql.real;
+    sql.real = day + (double)BASE_DATE_OF_1970 + (is_midnight ? 0 : 0.5);
+    return base_operand_from_sql(type, &sql, operand, out, err);
+}
+
+/* Converts a number to milliseconds since 1970. Only a collation passes an ambiguous one, which is
+ * then read much as SQLite's modifier 'auto' reads it. */
+static double convert_to_ms(double n)
+{
+    if (n >= JULIAN_DAY_MIN && n < JULIAN_DAY_END)
+        return round((n - JULIAN_DAY_OF_1970) * (double)BASE_DAY_MS);
+    return fabs(n) < BASE_AMBIGUOUS_TIME_END ? n * 1000 : n;
+}
+
+/* Locates an operand among timestamps, dates or times. Text that is no time sorts as it would among
+ * their texts. *is_valid is cleared unless the operand is a time or a prefix of one. */
+static int locate_time(const struct base_type *type, const struct base_sql_value *in,
+                       bool *is_valid, enum base_operand *operand, struct base_buf *out,
+                       struct base_err *err)
+{
     const struct text_ordered_range *range = get_text_ordered_range(type);
+    const bool is_prefix = is_time_prefix(type, in), has_date = type->kind != BASE_TYPE_TIME;
+    double n;
     int64_t found;
-    int rc = base_operand_from_sql(type, &sql, operand, out, err);
-    if (rc == BASE_OK && is_datetime && *operand == BASE_OPERAND_ROUNDED_DOWN)
-        *operand = BASE_OPERAND_EXACT;
-    if (rc != BASE_OK || !range || *operand != BASE_OPERAND_ABOVE_ALL)
+    int rc = BASE_OK;
+    if (has_date && in->kind == BASE_SQL_TEXT && vtabi_parse_timeuuid(in->bytes, &found))
+        return locate_ms(type, (double)found, operand, out, err);
+    const bool is_number = base_sql_get_number(in, &n);
+    if (is_number && !is_prefix && has_date && !isnan(n) &&
+        (type->kind == BASE_TYPE_TIMESTAMP || base_sql_check_value(type, in, NULL) != BASE_OK))
+        return locate_ms(type, convert_to_ms(n), operand, out, err);
+    *operand = BASE_OPERAND_ABOVE_ALL;
+    if (!is_number || !is_prefix)
+        rc = base_operand_from_sql(type, in, operand, out, err);
+    if (type->kind == BASE_TYPE_TIMESTAMP && *operand == BASE_OPERAND_ROUNDED_DOWN)
+        *operand = BASE_OPERAND_EXACT; /* a write truncates the fraction too */
+    if (rc != BASE_OK || *operand != BASE_OPERAND_ABOVE_ALL)
         return rc;
-    rc = find_last_value_before(type, is_datetime, range, text, &found, err);
+    *is_valid = is_prefix;
+    if (in->kind != BASE_SQL_TEXT)
+        return BASE_OK;
+    rc = find_last_value_before(type, range, in->bytes, &found, err);
     if (rc != BASE_OK || found == range->last)
         return rc;
     *operand = found < range->first ? BASE_OPERAND_BELOW_ALL : BASE_OPERAND_ROUNDED_DOWN;
     return found < range->first ? BASE_OK : put_integer_form(type, found, out, err);
+}
+
+/* Locates a time before or after the time UUIDs of its millisecond. */
+static int locate_among_timeuuids(const struct base_sql_value *in, bool is_after, bool *is_valid,
+                                  enum base_operand *operand, struct base_buf *out,
+                                  struct base_err *err)
+{
+    uint8_t bytes[8];
+    struct base_buf time = {.data = bytes, .cap = sizeof bytes, .len_max = sizeof bytes};
+    const int rc =
+        locate_time(base_type_scalar(BASE_TYPE_TIMESTAMP), in, is_valid, operand, &time, err);
+    if (rc != BASE_OK || time.len == 0)
+        return rc;
+    const int64_t ms = (int64_t)base_get_be64(bytes);
+    const bool is_before = *operand == BASE_OPERAND_EXACT && !is_after;
+    *operand = ms < VTABI_TIMEUUID_MS_MIN + is_before ? BASE_OPERAND_BELOW_ALL
+               : ms > VTABI_TIMEUUID_MS_MAX           ? BASE_OPERAND_ABOVE_ALL
+                                                      : BASE_OPERAND_ROUNDED_DOWN;
+    if (*operand != BASE_OPERAND_ROUNDED_DOWN)
+        return BASE_OK;
+    const struct base_uuid last = vtabi_bound_timeuuid(ms - is_before, true);
+    return base_buf_put(out, last.b, sizeof last.b);
+}
+
+/* Locates any operand, and sets *is_valid to whether it is comparable with the type's values. */
+static int locate(const struct base_type *type, const struct base_sql_value *in, bool is_after,
+                  bool *is_valid, enum base_operand *operand, struct base_buf *out,
+                  struct base_err *err)
+{
+    *is_valid = true;
+    if (get_text_ordered_range(type))
+        return locate_time(type, in, is_valid, operand, out, err);
+    const int rc = base_operand_from_sql(type, in, operand, out, err);
+    if (rc != BASE_OK || *operand != BASE_OPERAND_ABOVE_ALL)
+        return rc;
+    if (type->kind == BASE_TYPE_TIMEUUID)
+        return locate_among_timeuuids(in, is_after, is_valid, operand, out, err);
+    *is_valid = (in->kind == BASE_SQL_INTEGER || in->kind == BASE_SQL_REAL) &&
+                (base_type_traits[type->kind]->number || type->kind == BASE_TYPE_BOOLEAN);
+    return BASE_OK;
+}
+
+int vtabi_locate_operand(const struct base_type *type, bool is_datetime,
+                         const struct base_sql_value *in, enum vtabi_comparison comparison,
+                         enum base_operand *operand, struct base_buf *out, struct base_err *err)
+{
+    struct base_sql_value sql = *in;
+    bool is_valid;
+    if (sql.kind == BASE_SQL_JSON) /* the collation sees no subtype */
+        sql.kind = BASE_SQL_TEXT;
+    int rc = locate(type, &sql, comparison == VTABI_CUT_AFTER, &is_valid, operand, out, err);
+    const bool is_time_for_uuid = type->kind == BASE_TYPE_TIMEUUID && is_valid &&
+                                  *operand != BASE_OPERAND_EXACT && *operand != BASE_OPERAND_NONE;
+    /* A year alone is a prefix, except for a DATETIME, whose affinity makes it a number. */
+    if (rc == BASE_OK && (is_datetime || !is_time_prefix(type, &sql)))
+        rc = base_sql_check_value(is_time_for_uuid ? base_type_scalar(BASE_TYPE_TIMESTAMP) : type,
+                                  &sql, err);
+    if (rc != BASE_OK)
+        return rc;
+    if (comparison == VTABI_EQUALITY && is_time_for_uuid)
+        return base_err_set(err, BASE_E_INVALID,
+                            "many time UUIDs have the same time: use a range, or compare "
+                            "ringlet_timeuuid_time() of the column with the time");
+    if (comparison == VTABI_EQUALITY || is_valid)
+        return BASE_OK;
+    /* The conversion fails too, with a message that names the valid forms. */
+    rc = base_value_from_sql(type, &sql, out, err);
+    return rc == BASE_OK ? rc
+                         : base_err_wrap(err, rc, "the bound of a range must be %s",
+                                         type->kind == BASE_TYPE_TIMEUUID
+                                             ? "a time UUID or a time such as '2026-01-01 10:00'"
+                                             : "of the column's type");
 }
 
 /* Converts the text to a serialized value in `out`. Returns BASE_OPERAND_EXACT if the text is a
@@ -134,10 +258,11 @@ int vtabi_convert_text_operand(const struct base_type *type, bool is_datetime,
 static enum base_operand convert_text_operand(const struct collation *collation,
                                               struct base_slice text, struct base_buf *out)
 {
+    const struct base_sql_value sql = {.kind = BASE_SQL_TEXT, .bytes = text};
     enum base_operand operand;
+    bool is_valid;
     base_buf_reset(out);
-    const int rc = vtabi_convert_text_operand(collation->type, collation->for_datetime, text,
-                                              &operand, out, NULL);
+    const int rc = locate(collation->type, &sql, false, &is_valid, &operand, out, NULL);
     return rc == BASE_OK ? operand : BASE_OPERAND_ABOVE_ALL;
 }
 
@@ -172,13 +297,12 @@ static void collation_free(void *arg)
     sqlite3_free(collation);
 }
 
-static int register_collation(sqlite3 *db, const char *name, const struct base_type *type,
-                              bool for_datetime)
+static int register_collation(sqlite3 *db, const char *name, const struct base_type *type)
 {
     struct collation *collation = sqlite3_malloc64(sizeof *collation);
     if (!collation)
         return SQLITE_NOMEM;
-    *collation = (struct collation){.type = type, .for_datetime = for_datetime};
+    *collation = (struct collation){.type = type};
     base_buf_init(&collation->a, SIZE_MAX / 2);
     base_buf_init(&collation->b, SIZE_MAX / 2);
     const int rc =
@@ -191,12 +315,12 @@ static int register_collation(sqlite3 *db, const char *name, const struct base_t
 
 int vtabi_collations_register(sqlite3 *db)
 {
-    int rc = register_collation(db, VTABI_DATETIME_COLLATION, base_type_scalar(BASE_TYPE_TIMESTAMP),
-                                true);
+    int rc =
+        register_collation(db, VTABI_DATETIME_COLLATION, base_type_scalar(BASE_TYPE_TIMESTAMP));
     for (enum base_type_kind kind = 0; rc == SQLITE_OK && kind < BASE_TYPE_LIST; kind++) {
         const struct base_type *type = base_type_scalar(kind);
         if (type && vtabi_has_collation(type))
-            rc = register_collation(db, collation_names[kind], type, false);
+            rc = register_collation(db, collation_names[kind], type);
     }
     return rc;
 }

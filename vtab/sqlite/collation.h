@@ -1,4 +1,5 @@
-/* Collations that make SQLite compare a column's values as its CQL type does. */
+/* Collations that make SQLite compare a column's values as its CQL type does, and the conversion of
+ * operands that makes the cursor agree with them. */
 #ifndef VTAB_SQLITE_COLLATION_H
 #define VTAB_SQLITE_COLLATION_H
 
@@ -7,21 +8,25 @@
 
 #include "base/type/type.h"
 
-/* The collation of DATETIME columns. It orders like that of timestamps, but ignores fractions of a
- * millisecond. */
+/* The collation of DATETIME columns. It orders like that of timestamps. */
 #define VTABI_DATETIME_COLLATION "ringlet_datetime"
 
-/* Changes the SQL text of a timestamp, "YYYY-MM-DDTHH:MM:SS.SSSZ", to the format of DATETIME in
- * place, and returns its new length. */
-size_t vtabi_rewrite_as_datetime(uint8_t *text, size_t len);
-/* Converts text for comparison with a column, like base_operand_from_sql(), with two additions. For
- * a DATETIME column, a time is truncated to milliseconds, as in a write. For a date, time or
- * timestamp, text that is not a value of the type, such as '2026-01', sorts among the values as it
- * would among their texts in a plain SQLite table. Appends the serialized value, if there is one,
- * to `out`. */
-BASE_MUST int vtabi_convert_text_operand(const struct base_type *type, bool is_datetime,
-                                         struct base_slice text, enum base_operand *operand,
-                                         struct base_buf *out, struct base_err *err);
+/* What a comparison does with the values that equal its operand. */
+enum vtabi_comparison {
+    VTABI_EQUALITY,   /* =, <> or IN */
+    VTABI_CUT_BEFORE, /* < or >= */
+    VTABI_CUT_AFTER,  /* <= or > */
+};
+/* Locates the operand of a comparison among the values of a column's type, as
+ * base_operand_from_sql() does, and appends the serialized value, if there is one, to `out`. Times,
+ * dates and time UUIDs compare with each other by the millisecond, and a prefix such as '2026-02'
+ * sorts before the values that begin with it. Returns INVALID if base_sql_check_value() refuses the
+ * operand, if a range has an operand of another type, or if an equality compares a time UUID with a
+ * time, which many keys may equal. */
+BASE_MUST int vtabi_locate_operand(const struct base_type *type, bool is_datetime,
+                                   const struct base_sql_value *in,
+                                   enum vtabi_comparison comparison, enum base_operand *operand,
+                                   struct base_buf *out, struct base_err *err);
 
 /* Registers all collations on the connection. Returns an SQLite result code. */
 int vtabi_collations_register(sqlite3 *db);

@@ -11,7 +11,7 @@ SELECT ringlet_cql('SELECT ts FROM lab.t WHERE p = 1 LIMIT 1');
 -- Each operand selects the same rows in all three ways.
 CREATE TABLE operands(x);
 INSERT INTO operands VALUES ('2026-12-01 10:00:00.123'), ('2026-12-01 10:00:00.123999'), ('2026-12-01T05:00:00.1234-05:00'),
-  ('2026-12-01'), ('2026-12-01 10:30Z'), ('later'), (''), ('2026-12'), ('2026-11-31'), ('2026-12-01 1'), ('2026-12-01 24:00:01');
+  ('2026-12-01'), ('2026-12-01 10:30Z'), ('2026-12'), ('2026-11-31'), ('2026-12-01 1'), ('2026-12-01 24:00:01');
 SELECT '=', group_concat((SELECT count(*) FROM t WHERE p = 1 AND ts = x) || (SELECT count(*) FROM t WHERE p = 1 AND v = x)
   || (SELECT sum(ts = x) FROM t WHERE p = 1), ' ') FROM operands;
 SELECT '<', group_concat((SELECT count(*) FROM t WHERE p = 1 AND ts < x) || (SELECT count(*) FROM t WHERE p = 1 AND v < x)
@@ -26,8 +26,8 @@ SELECT min(v), max(v) FROM t WHERE p = 1;
 -- Integers are milliseconds.
 SELECT ts FROM t WHERE p = 1 AND ts = 1796169600000;
 SELECT count(*) FROM t WHERE p = 1 AND v BETWEEN 0 AND 1796169599999;
-SELECT count(*) FROM t WHERE p = 1 AND v <> -1;
-SELECT count(*) FROM t WHERE p = 1 AND v IN (-1, 1796169600000);
+SELECT count(*) FROM t WHERE p = 1 AND v <> 1796169600000;
+SELECT count(*) FROM t WHERE p = 1 AND v IN (0, 1796169600000);
 -- As the only key.
 CREATE VIRTUAL TABLE k USING ringlet(keyspace='lab', at DATETIME PRIMARY KEY, n INTEGER);
 INSERT INTO k VALUES ('2026-12-01 10:00:00.123456', 1);
@@ -47,7 +47,7 @@ SELECT '=', group_concat((SELECT count(*) FROM d WHERE p = 1 AND day = x) || (SE
   || (SELECT sum(day = x) FROM d WHERE p = 1), ' ') FROM operands;
 SELECT '>=', group_concat((SELECT count(*) FROM d WHERE p = 1 AND day >= x) || (SELECT count(*) FROM d WHERE p = 1 AND v >= x)
   || (SELECT sum(day >= x) FROM d WHERE p = 1), ' ') FROM operands;
--- Text that is not a date or a time is compared with the returned text, as in an ordinary table. For each operand the
+-- A prefix of a date or a time is compared with the returned text, as in an ordinary table. For each operand the
 -- four digits must agree: a clustering column, a filter, the collation and an ordinary table.
 CREATE VIRTUAL TABLE days USING ringlet(keyspace='lab', p INT, k DATE, v DATE, PRIMARY KEY (p, k));
 CREATE VIRTUAL TABLE s USING ringlet(keyspace='lab', p INT, k TIMESTAMP, v TIMESTAMP, PRIMARY KEY (p, k));
@@ -59,11 +59,13 @@ CREATE TABLE texts(t TEXT, k TEXT);
 INSERT INTO texts SELECT 'days', k FROM days WHERE p = 1 UNION ALL SELECT 's', k FROM s WHERE p = 1
   UNION ALL SELECT 'c', k FROM c WHERE p = 1;
 DELETE FROM operands;
-INSERT INTO operands VALUES ('2026-02'), ('2026-02-31'), ('2026-'), ('09:00:00Z'), ('09:'), ('later'), ('!');
+INSERT INTO operands VALUES ('2026-02'), ('2026-02-31'), ('2026-'), ('2026'), ('0000-00'), ('9999-99');
 SELECT 'days', group_concat((SELECT count(*) FROM days WHERE p = 1 AND k < x) || (SELECT count(*) FROM days WHERE p = 1 AND v < x)
   || (SELECT sum(k < x) FROM days WHERE p = 1) || (SELECT sum(k < x) FROM texts WHERE t = 'days'), ' ') FROM operands;
 SELECT 's', group_concat((SELECT count(*) FROM s WHERE p = 1 AND k < x) || (SELECT count(*) FROM s WHERE p = 1 AND v < x)
   || (SELECT sum(k < x) FROM s WHERE p = 1) || (SELECT sum(k < x) FROM texts WHERE t = 's'), ' ') FROM operands;
+DELETE FROM operands;
+INSERT INTO operands VALUES ('09:'), ('09'), ('09:00:0'), ('24:00');
 SELECT 'c', group_concat((SELECT count(*) FROM c WHERE p = 1 AND k < x) || (SELECT count(*) FROM c WHERE p = 1 AND v < x)
   || (SELECT sum(k < x) FROM c WHERE p = 1) || (SELECT sum(k < x) FROM texts WHERE t = 'c'), ' ') FROM operands;
 CREATE VIRTUAL TABLE bad USING ringlet(keyspace='lab', p INT PRIMARY KEY, day DATE DEFAULT CURRENT_TIMESTAMP);

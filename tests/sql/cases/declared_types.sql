@@ -16,7 +16,7 @@ INSERT INTO plain SELECT x, x, x FROM forms;
 SELECT group_concat(quote(v) = (SELECT quote(v) FROM plain WHERE plain.p = t.p), ' ') FROM t;
 SELECT min(v), max(v), sum(v < 10) FROM t;
 -- Each operand selects the same rows as a key, as a slice, as a filter and in SQLite.
-INSERT INTO forms VALUES (1.5), ('1.500'), (100.0), ('1e2'), ('0.3'), (' 9 '), ('nine'), (''), (NULL);
+INSERT INTO forms VALUES (1.5), ('1.500'), (100.0), ('1e2'), ('0.3'), (' 9 '), (NULL);
 SELECT count(*) FROM forms WHERE
   (SELECT count(*) FROM t WHERE g = 0 AND p = x) = (SELECT count(*) FROM plain WHERE p = x) AND
   (SELECT count(*) FROM t WHERE g = 0 AND p = 1.5 AND c < x) = (SELECT count(*) FROM plain WHERE p = 1.5 AND c < x) AND

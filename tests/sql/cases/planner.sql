@@ -53,7 +53,7 @@ SELECT count(*) FROM r WHERE a = 'x' AND b = 1 AND c = 1 AND d = 1767225600000;
 -- a timestamp in another spelling, on a column that no key takes
 SELECT v FROM r WHERE a = 'x' AND b = 1 AND d = '2026-01-02' ORDER BY c;
 SELECT v FROM r WHERE a = 'x' AND b = 1 AND d <> '2026-01-01' ORDER BY c;
-SELECT v FROM r WHERE a = 'x' AND b = 1 AND d IN ('2026-01-02', 5) ORDER BY c;
+SELECT v FROM r WHERE a = 'x' AND b = 1 AND d IN ('2026-01-02', 0) ORDER BY c;
 -- collations and LIKE must not narrow the key
 SELECT count(*) FROM r WHERE a = 'X' COLLATE NOCASE AND b = 1;
 SELECT count(*) FROM r WHERE a = 'X' COLLATE NOCASE AND b = 1 AND allow_filtering = 1;

@@ -55,7 +55,7 @@ SELECT count(*) FROM k WHERE p = 'a' AND +c IN (SELECT 'b' COLLATE NOCASE);
 CREATE VIRTUAL TABLE y USING ringlet(keyspace='lab', p INT, day DATE, b BLOB, n VARINT, price DECIMAL, PRIMARY KEY (p, day));
 INSERT INTO y VALUES (1, '2026-11-23', x'00', 2, '10.0');
 -- Expect 1 in every column.
-SELECT (SELECT count(*) FROM y WHERE p = 1 AND b > 'a'), (SELECT count(*) FROM y WHERE p = 1 AND b > 1.5), (SELECT count(*) FROM y WHERE p = 1 AND (n > 1.5 OR n IS NULL)),
+SELECT (SELECT count(*) FROM y WHERE p = 1 AND (n > 1.5 OR n IS NULL)),
   (SELECT count(*) FROM y WHERE p = 1 AND day GLOB '2026-11*'), (SELECT count(*) FROM y WHERE p = 1 AND price < '2' COLLATE BINARY), (SELECT count(*) FROM y WHERE p = '1e0');
 -- A frozen collection sorts as its JSON text, whatever the plan: expect [10] first, then 0.
 CREATE VIRTUAL TABLE f USING ringlet(keyspace='lab', p INT, c frozen<list<int>>, PRIMARY KEY (p, c));
@@ -89,13 +89,6 @@ SELECT count(*) FROM listed;
 DROP VIEW listed;
 -- The remedy works: expect 1.
 SELECT count(*) FROM z WHERE (c, p) IN (SELECT CAST(x AS TEXT), 2 FROM untyped);
--- 'Infinity' and 'NaN' compare with other text as text, in a key and in a filter: expect 1|2|3|2|1|0 twice.
-CREATE VIRTUAL TABLE n USING ringlet(keyspace='lab', p INT, c DOUBLE, w FLOAT, PRIMARY KEY (p, c));
-INSERT INTO n VALUES (1, 1, 1), (1, 'Infinity', 'Infinity'), (1, 'NaN', 'NaN');
-SELECT (SELECT count(*) FROM n WHERE p = 1 AND c < ''), (SELECT count(*) FROM n WHERE p = 1 AND c <= 'K'), (SELECT count(*) FROM n WHERE p = 1 AND c < 'a'),
-  (SELECT count(*) FROM n WHERE p = 1 AND c >= 'A'), (SELECT count(*) FROM n WHERE p = 1 AND c > 'K'), (SELECT count(*) FROM n WHERE p = 1 AND c = 'K');
-SELECT (SELECT count(*) FROM n WHERE p = 1 AND w < ''), (SELECT count(*) FROM n WHERE p = 1 AND w <= 'K'), (SELECT count(*) FROM n WHERE p = 1 AND w < 'a'),
-  (SELECT count(*) FROM n WHERE p = 1 AND w >= 'A'), (SELECT count(*) FROM n WHERE p = 1 AND w > 'K'), (SELECT count(*) FROM n WHERE p = 1 AND w = 'K');
 -- A text key is not looked up by its bytes if it is compared as a decimal: expect a refusal, then 1.
 CREATE VIRTUAL TABLE amounts USING ringlet(keyspace='lab', a DECIMAL PRIMARY KEY, b DECIMAL);
 CREATE VIRTUAL TABLE mixed USING ringlet(keyspace='lab', q DECIMAL, p TEXT, PRIMARY KEY (q, p));

@@ -4,9 +4,9 @@ CREATE VIRTUAL TABLE t USING ringlet(keyspace='lab', id INT PRIMARY KEY, a ASCII
 INSERT INTO t VALUES (1, 'ascii', 'tëxt', -128, -32768, -2147483648, -9223372036854775808, '-170141183460469231731687303715884105728', 1.5, 2.25, '123456789012345678901234567890.1234567890', 1, x'00ff', '2026-11-23T10:00:00', '2026-11-23', '10:00:00.5', 'C5B19D14-8A0B-4BB5-A8C1-54ED1F37A7BB', '0f5bb6e0-1e3b-11ee-be56-0242ac120002', '10.0.0.1', '1y2mo3d4h5m6s');
 SELECT * FROM t WHERE id = 1;
 SELECT typeof(a), typeof(c), typeof(f), typeof(g), typeof(h), typeof(i), typeof(j), typeof(l), typeof(m), typeof(n), typeof(q), typeof(s), typeof(u) FROM t WHERE id = 1;
-INSERT INTO t(id, c, e, f, g, h, i, j, l, m, n, o, p, q) VALUES (2, '7', '42', 43.0, 44, 1, '2.5', 1.25, 'true', '0xCAFE', 1767225600000, '2026-01-01', 3600000000000, x'c5b19d148a0b4bb5a8c154ed1f37a7bb');
+INSERT INTO t(id, c, e, f, g, h, i, j, l, m, n, o, p, q) VALUES (2, '7', '42', 43.0, 44, 1, '2.5', 1.25, 'true', '0xCAFE', 1767225600000, '2026-01-01', '01:00', x'c5b19d148a0b4bb5a8c154ed1f37a7bb');
 SELECT c, e, f, g, h, i, j, l, m, n, o, p, q FROM t WHERE id = 2;
-INSERT INTO t(id, h, i) VALUES (3, 'NaN', '-Infinity'), (4, 'Infinity', 9e999);
+INSERT INTO t(id, h, i) VALUES (3, -9e999, '-Infinity'), (4, 'Infinity', 9e999);
 SELECT id, h, i, typeof(h), typeof(i) FROM t WHERE id IN (3, 4) ORDER BY id;
 INSERT INTO t(id, n) VALUES (5, '2026-11-23 10:00:00+02:00'), (6, '2026-11-23T10:00:00.123456Z'), (7, '1969-12-31');
 SELECT id, n, datetime(n) FROM t WHERE id IN (5, 6, 7) ORDER BY id;

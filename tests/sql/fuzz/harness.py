@@ -22,6 +22,8 @@ REFUSAL = re.compile("|".join([
     "only by partition key",  # A scan of a transactional table inside a transaction.
     "cannot look up a TEXT column by a number",  # SQLite hides whether 5 equals '05'.
     "SQLite does not report to a virtual table",  # It hides the collation of some comparisons.
+    "the bound of a range must be",  # The operand is not of the column's type.
+    "many time UUIDs have the same time",  # An equality compares a time UUID with a time.
     "treated it as a rowid table",  # SQLite 3.40 compiled UPDATE or DELETE with LIMIT before it knew the table.
     "cannot also insert into an ordinary table",  # A transaction has ON CONFLICT ABORT and a transactional table.
     "also SET ringlet_ttl",  # Over cassandra://, the expiry of a row without values is unknown.

@@ -8,6 +8,7 @@ import datetime
 import decimal
 import functools
 import ipaddress
+import math
 import re
 import struct
 
@@ -22,6 +23,7 @@ UUID = re.compile(r"([0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}|[0-9a-f]{32})$", 
 EPOCH = datetime.datetime(1970, 1, 1, tzinfo=datetime.timezone.utc)
 MILLISECOND = datetime.timedelta(milliseconds=1)
 DAY_OF_EPOCH = 2**31
+UUID_TICKS_OF_EPOCH = 0x01B21DD213814000
 
 
 def literal(value):
@@ -32,7 +34,7 @@ def literal(value):
         return "'" + value.replace("'", "''") + "'"
     if isinstance(value, bytes):
         return f"x'{value.hex()}'"
-    return repr(value)
+    return repr(value).replace("inf", "9e999")
 
 
 class Type:
@@ -102,16 +104,22 @@ def parse_decimal(value):
 
 def parse_integer(value, low=None, high=None):
     number = decimal.Decimal(value) if isinstance(value, float) else parse_decimal(value)
-    require(number == int(number) and (low is None or low <= number <= high))
+    require(number.is_finite() and number == int(number) and (low is None or low <= number <= high))
     return int(number)
 
 
 def parse_double(value):
-    return value if value in ("NaN", "Infinity", "-Infinity") else float(parse_decimal(value))
+    return float(parse_decimal(value))
 
 
-def round_to_float(value):
-    return value if isinstance(value, str) else struct.unpack("f", struct.pack("f", value))[0]
+def parse_float(value):
+    """Rounds to 32 bits, and returns the shortest decimal number that rounds to the same bits."""
+    exact = parse_double(value)
+    bits = struct.pack("f", exact)
+    candidates = (float(f"{struct.unpack('f', bits)[0]:.{digits}g}") for digits in range(6, 10))
+    kept = next(candidate for candidate in candidates if struct.pack("f", candidate) == bits)
+    require(kept == exact or kept != 0 and not isinstance(value, int))
+    return kept
 
 
 def parse_text(value):
@@ -140,7 +148,9 @@ def parse_blob(value):
 def parse_timestamp(value):
     """Returns milliseconds since 1970."""
     if not (isinstance(value, str) and TIMESTAMP.match(value)):
-        return parse_integer(value, -2**63, 2**63 - 1)
+        number = parse_integer(value)
+        require(number == 0 or abs(number) >= 10**11)  # A smaller number may be seconds.
+        return number
     moment = datetime.datetime.fromisoformat(value.replace("Z", "+00:00"))
     return (moment.replace(tzinfo=moment.tzinfo or datetime.timezone.utc) - EPOCH) // MILLISECOND
 
@@ -157,7 +167,7 @@ def parse_date(value):
     """Returns days since 1970 plus 2**31."""
     if isinstance(value, str) and re.match(r"\d{4}-\d\d-\d\d$", value):
         return (datetime.date.fromisoformat(value) - EPOCH.date()).days + DAY_OF_EPOCH
-    return parse_integer(value, 0, 2**32 - 1)
+    return parse_integer(value, DAY_OF_EPOCH - 719528, DAY_OF_EPOCH + 2932896)
 
 
 def show_date(days):
@@ -168,7 +178,7 @@ def parse_time(value):
     """Returns nanoseconds since midnight."""
     match = isinstance(value, str) and TIME.match(value)
     if not match:
-        return parse_integer(value, 0, 86400 * 10**9 - 1)
+        return parse_integer(value, 0, 0)
     seconds = int(match[1]) * 3600 + int(match[2]) * 60 + int(match[3])
     return seconds * 10**9 + int((match[4] or "").ljust(9, "0"))
 
@@ -202,9 +212,11 @@ def order_uuid(text):
 
 
 def order_timeuuid(text):
-    """Cassandra's TimeUUIDType: by time, then by signed bytes."""
+    """Cassandra's TimeUUIDType: by time, then by signed bytes. A time precedes the UUIDs of its millisecond."""
+    if TIMESTAMP.match(text):
+        return parse_timestamp(text) * 10000 + UUID_TICKS_OF_EPOCH, ()
     data = parse_timeuuid(text)
-    return data[6:8] + data[4:6] + data[:4], struct.unpack("8b", data[8:])
+    return int.from_bytes(data[6:8] + data[4:6] + data[:4], "big") % 2**60, struct.unpack("8b", data[8:])
 
 
 def parse_inet(value):
@@ -220,12 +232,11 @@ def integer_type(name, bits):
                 bounds=[-0.0, 0.5, 9.99, low, high, low - 0.5, high + 0.5])
 
 
-def floating_type(name, show):
-    return Type(name, "REAL", [1.0, 2.0, 1.5, 10.0, 0.0, -1.0, 2.5, -0.25, 1024.0, "NaN", "Infinity"],
-                parse_double, show,
-                spellings=[1, 2, "1", "2.0", "1.5", "1.50", 10, "1e1", 0, -1, "2.5"],
-                outliers=[0.1, 1.75, 16777217, "abc", "", b"1"], family="number",
-                bounds=[0.0, -0.0, 0, "-0.0", 1e-50, -1e-50, 1e300, -1e300, "Infinity", "J", "NaN", "z"])
+def floating_type(name, parse):
+    return Type(name, "REAL", [1.0, 2.0, 1.5, 10.0, 0.0, -1.0, 2.5, -0.25, 1024.0, 0.1, -math.inf, math.inf], parse,
+                spellings=[1, 2, "1", "2.0", "1.5", "1.50", 10, "1e1", 0, -1, "2.5", "0.1", "9e999"],
+                outliers=[0.100000001, 1.75, 16777217, "abc", "", b"1"], family="number",
+                bounds=[0.0, -0.0, 0, "-0.0", 1e-50, -1e-50, 1e300, -1e300, 0.099999999])
 
 
 def listed_type(name, values, aliases=None, empty=None, can_be_key=False):
@@ -259,8 +270,8 @@ TYPES = [
     integer_type("tinyint", 8),
     integer_type("smallint", 16),
     integer_type("bigint", 64),
-    floating_type("float", round_to_float),
-    floating_type("double", None),
+    floating_type("float", parse_float),
+    floating_type("double", parse_double),
     Type("ascii", "TEXT", TEXTS, parse_ascii, **TEXT_FORMS, groups=[LONG_TEXTS]),
     Type("varint", "TEXT", ["1", "2", "10", "9", "-1", "0", "100", "-20", "123456789012345678901234567890"],
          parse_integer, str, spellings=[1, 2, 10, 9, -1, 0, "01", "+2", "1e1", 9.0], outliers=[5, "abc", b"1", 1.5],
@@ -278,9 +289,9 @@ TYPES = [
          ["2026-01-01T00:00:00.000Z", "2026-01-02T00:00:00.000Z", "2026-01-01T00:00:00.001Z",
           "1970-01-01T00:00:00.000Z", "1969-12-31T23:59:59.999Z", "2026-01-01T10:30:00.000Z"],
          parse_timestamp, show_timestamp,
-         spellings=["2026-01-01", "2026-01-02", 1767225600000, 1767225600001, "2026-01-01T01:00:00+01:00", 0, -1,
-                    "2026-01-01 10:30:00", "2026-01-01T05:30:00-05:00"],
-         outliers=["2025-06-01", 5, "abc", b"1"], order=parse_timestamp),
+         spellings=["2026-01-01", "2026-01-02", 1767225600000, 1767225600001, "2026-01-01T01:00:00+01:00", 0,
+                    "2026-01-01 10:30:00.000500", "2026-01-01T05:30:00-05:00"],
+         outliers=["2025-06-01", 1750000000000, "abc", b"1"], order=parse_timestamp),
     # Milliseconds are only an alias, because the declared type DATETIME has NUMERIC affinity.
     Type("datetime", "NUMERIC",
          ["2026-01-01 00:00:00.000", "2026-01-02 00:00:00.000", "2026-01-01 00:00:00.001", "1970-01-01 00:00:00.000",
@@ -289,17 +300,17 @@ TYPES = [
          spellings=["2026-01-01", "2026-01-02", "2026-01-01 00:00:00.000999", "2026-01-01 00:00:00.001500",
                     "2026-01-01T01:00:00+01:00", "1969-12-31 23:59:59.999999", "2026-01-01 10:30",
                     "2026-01-01T10:30:00.000Z", "2026-01-01 05:30:00.000001-05:00"],
-         aliases=[1767225600000, 1767225600001, 0, -1], outliers=["2025-06-01", "abc", b"1"], order=parse_timestamp,
+         aliases=[1767225600000, 1767225600001, 0], outliers=["2025-06-01", "abc", b"1"], order=parse_timestamp,
          stored_as="timestamp"),
     Type("date", "TEXT", ["2026-01-01", "2026-01-02", "1970-01-01", "1969-12-31", "2024-02-29", "2026-10-01"],
          parse_date, show_date, spellings=[DAY_OF_EPOCH, DAY_OF_EPOCH - 1, DAY_OF_EPOCH + 20454],
          outliers=["2025-06-01", "abc", b"1"], order=parse_date),
     Type("time", "TEXT", ["00:00:00.000000000", "01:02:03.000000000", "01:02:03.500000000", "10:00:00.000000000",
                           "23:59:59.999999999", "00:00:00.000000009"],
-         parse_time, show_time, spellings=["00:00:00", "01:02:03", "01:02:03.5", "10:00:00", 0, 9],
+         parse_time, show_time, spellings=["00:00:00", "01:02:03", "01:02:03.5", "10:00:00", 0],
          outliers=["05:00:00", "abc", b"1"], order=parse_time),
     Type("uuid", "TEXT", UUIDS, parse_uuid, show_uuid, outliers=["abc", 5, b"1"], order=order_uuid, **UUID_FORMS),
-    Type("timeuuid", "TEXT", UUIDS[:6], parse_timeuuid, show_uuid, outliers=["abc", 5, b"1", UUIDS[6]],
+    Type("timeuuid", "TEXT", UUIDS[:6], parse_timeuuid, show_uuid, outliers=["abc", b"1", UUIDS[6], "1582-10-16", "2026-01-01"],
          order=order_timeuuid, **UUID_FORMS),
     Type("inet", "TEXT", ["10.0.0.9", "10.0.0.10", "9.1.1.1", "192.168.0.1", "::1", "2001:db8::1"], parse_inet, str,
          spellings=["0:0:0:0:0:0:0:1", "2001:DB8::1"], outliers=["10.0.0.5", "abc", b"1"],
@@ -322,7 +333,7 @@ TYPES = [
 # The names that CREATE VIRTUAL TABLE accepts for a CQL type besides its own.
 SQLITE_TYPE_NAMES = {
     "bigint": ["INTEGER", "INT8", "UNSIGNED BIG INT"],
-    "double": ["REAL", "DOUBLE PRECISION", "NUMERIC(10,2)"],
+    "double": ["REAL", "DOUBLE PRECISION"],
     "text": ["VARCHAR(1)", "CHARACTER(20)", "CLOB"],
     "boolean": ["BOOL"],
     "decimal": ["DECIMAL(30,2)"],

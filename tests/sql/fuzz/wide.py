@@ -4,6 +4,7 @@ The other tables of a seed are too small for that, and joins would take too long
 favours one encoding: `i` and `b` fixed, `r` and `f` decimal, `s` dictionary and `u` plain. Values rise with the
 clustering key, so that the bounds of a block can decide a filter. Reals are multiples of 0.25, so sums are exact.
 """
+import math
 import random
 
 from schema import cql
@@ -75,7 +76,7 @@ class WideTable:
         values = [f"n + {shift}", f"(n / 100 + {shift}) * 4000000000", f"(n + {shift}) * 0.25", f"(n % 90 + {shift}) * 0.5",
                   "CASE n % 7 WHEN 0 THEN 'é' WHEN 1 THEN '' ELSE 'a common value' END", "'u' || (n * 7919 % 1009) || n"]
         if rng.random() < 0.3:
-            special = rng.choice(["-0.0", "'NaN'", "'Infinity'"])
+            special = rng.choice(["-0.0", "-9e999", "9e999"])
             values[2] = f"iif(n % 97 = 3, {special}, {values[2]})"
         values = [f"iif(n % {rng.choice([1, 2, 30])}, {value}, NULL)" if rng.random() < 0.15 else value for value in values]
         return (f"WITH RECURSIVE k(n) AS (VALUES ({begin}) UNION ALL SELECT n + {step} FROM k WHERE n + {step} < {end})"
@@ -109,7 +110,7 @@ class WideTable:
         """Returns a filter. In SQL, the operand may also lie between two values or have another type."""
         rng = self.rng
         column, n = rng.choice("iibfsc" if in_cql else "iibrrfscdq"), rng.randint(-300, KEY_END)
-        operands = {"i": [n], "b": [n // 3 * 4000000000], "r": [n / 4, 0, -0.0, "NaN", "Infinity"], "f": [n // 4 + 0.5],
+        operands = {"i": [n], "b": [n // 3 * 4000000000], "r": [n / 4, 0, -0.0, -math.inf, math.inf], "f": [n // 4 + 0.5],
                     "s": ["é", "", "b"], "c": [n // 2], "d": ["", "x"], "q": [1, 2]}[column]
         operand = literal(rng.choice(operands))
         if not in_cql and column in "ibrf" and rng.random() < 0.2:

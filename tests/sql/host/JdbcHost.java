@@ -221,7 +221,7 @@ public class JdbcHost {
         TimeZone.setDefault(TimeZone.getTimeZone(zone));
         try (Connection c = connect("times.db", options)) {
             create(c, "times", "id INTEGER, ts " + type + ", v " + type + ", PRIMARY KEY (id, ts)");
-            for (String text : List.of("1969-12-31T23:59:59.999999999Z", "2026-12-01T23:30:00.123456789Z")) {
+            for (String text : List.of("1959-12-31T23:59:59.999999999Z", "2026-12-01T23:30:00.123456789Z")) {
                 Instant instant = Instant.parse(text);
                 Timestamp at = Timestamp.from(instant), later = Timestamp.from(instant.plusMillis(1));
                 update(c, "INSERT INTO times VALUES (1, ?1, ?1), (1, ?2, ?2)", at, later);

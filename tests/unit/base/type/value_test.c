@@ -213,12 +213,12 @@ static const struct conversion conversions[] = {
     {"decimal", I(7), "T 7"},
     {"decimal", R(0.1), "T 0.1"},
     {"double", R(0.1), "R 0.1"},
-    {"double", T("Infinity"), "T Infinity"},
-    {"double", T("nan"), "T NaN"},
+    {"double", T("Infinity"), "R Infinity"},
+    {"float", T("-9e999"), "R -Infinity"},
     {"double", I(3), "R 3.0"},
     {"double", R(-0.0), "R -0.0"},
     {"float", R(0.5), "R 0.5"},
-    {"float", T("0.1"), "R 0.10000000149011612"},
+    {"float", T("0.1"), "R 0.1"},
     {"boolean", I(1), "I 1"},
     {"boolean", T("TRUE"), "I 1"},
     {"boolean", T("false"), "I 0"},
@@ -268,7 +268,7 @@ static const struct conversion conversions[] = {
     {"map<frozen<list<int>>, text>", T("{\"[1, 2]\": \"x\"}"), "J {\"[1, 2]\": \"x\"}"},
     {"list<timestamp>", T("[0, \"2026-11-23\"]"),
      "J [\"1970-01-01T00:00:00.000Z\", \"2026-11-23T00:00:00.000Z\"]"},
-    {"list<double>", T("[1.5, \"NaN\", 1e300]"), "J [1.5, \"NaN\", 1e+300]"},
+    {"list<double>", T("[1.5, \"Infinity\", 1e300]"), "J [1.5, 9e999, 1e+300]"},
     {"list<varint>", T("[123456789012345678901234567890]"), "J [123456789012345678901234567890]"},
     {"list<blob>", T("[\"0xff\"]"), "J [\"0xff\"]"},
     {"list<text>", T("[\"a\\n\\u00e9\"]"), "J [\"a\\n\xc3\xa9\"]"},
@@ -328,7 +328,6 @@ START_TEST(sql_refusals)
         {"decimal", T("1e9999999999"), NULL},
         {"float", R(1e300), NULL},
         {"float", T("1e39"), NULL},
-        {"double", T("1e999"), NULL},
         {"double", T("0x10"), NULL},
         {"boolean", I(2), "cannot convert INTEGER 2 to boolean: expected 0, 1, 'true' or 'false'"},
         {"text", T("\xff"), NULL},
@@ -429,7 +428,8 @@ START_TEST(operands)
         {"double", I(INT64_MAX), BASE_OPERAND_ROUNDED_DOWN, "9.223372036854775e+18"},
         {"double", R(INFINITY), BASE_OPERAND_EXACT, "Infinity"},
         {"float", R(0.5), BASE_OPERAND_EXACT, "0.5"},
-        {"float", R(0.1), BASE_OPERAND_ROUNDED_DOWN, "0.099999994"},
+        {"float", R(0.1), BASE_OPERAND_EXACT, "0.1"},
+        {"float", R(0.099999999), BASE_OPERAND_ROUNDED_DOWN, "0.099999994"},
         {"float", R(1e300), BASE_OPERAND_ROUNDED_DOWN, "3.4028235e+38"},
         {"float", R(-1e300), BASE_OPERAND_ROUNDED_DOWN, "-Infinity"},
         {"float", T("0.1"), BASE_OPERAND_EXACT, "0.1"},
@@ -521,8 +521,8 @@ static bool same_but_nan(const struct base_type *type, struct base_slice a, stru
     return base_slice_equal(a, b) || base_value_compare(type, a, b) == 0;
 }
 
-/* Random values survive a round trip through SQL byte for byte, except for NaN payloads and varints
- * that become shorter. */
+/* Random values survive a round trip through SQL byte for byte, except for NaN, which becomes NULL,
+ * and varints that become shorter. */
 START_TEST(random_values_round_trip)
 {
     struct rng r = {10};
@@ -537,7 +537,9 @@ START_TEST(random_values_round_trip)
         ck_assert_int_eq(base_value_normalize(type, base_buf_view(&out), &value, &err), BASE_OK);
         int rc = base_value_to_sql(type, base_buf_view(&value), &sql, &scratch, &err);
         ck_assert_msg(rc == BASE_OK, "%s", err.text);
-        if (sql.kind != BASE_SQL_NULL) {
+        out.len = 0;
+        ck_assert_int_eq(base_value_to_text(type, base_buf_view(&value), &out, &err), BASE_OK);
+        if (sql.kind != BASE_SQL_NULL && !(out.len && memmem(out.data, out.len, "NaN", 3))) {
             rc = base_value_from_sql(type, &sql, &back, &err);
             ck_assert_msg(rc == BASE_OK, "%s", err.text);
             ck_assert(same_but_nan(type, base_buf_view(&value), base_buf_view(&back)));
@@ -545,6 +547,23 @@ START_TEST(random_values_round_trip)
         base_arena_reset(&arena);
         base_buf_fini(&value);
         base_buf_fini(&back);
+    }
+}
+END_TEST
+
+/* SQL reads a float as the number that its text denotes, at every magnitude. */
+START_TEST(floats_read_as_their_text)
+{
+    const struct base_type *type = base_type_scalar(BASE_TYPE_FLOAT);
+    for (uint32_t bits = 1; bits < 0x7F800000; bits += 99991) {
+        uint8_t bytes[4];
+        struct base_sql_value sql;
+        base_put_be32(bytes, bits);
+        out.len = 0;
+        ck_assert(base_value_to_sql(type, base_slice(bytes, 4), &sql, &scratch, &err) == BASE_OK &&
+                  base_value_to_text(type, base_slice(bytes, 4), &out, &err) == BASE_OK &&
+                  base_buf_put_u8(&out, 0) == BASE_OK &&
+                  sql.real == strtod((const char *)out.data, NULL));
     }
 }
 END_TEST
@@ -717,6 +736,7 @@ int main(int argc, char **argv)
     tcase_add_test(tc, operands);
     tcase_add_test(tc, literals_and_cassandra_json);
     tcase_add_test(tc, random_values_round_trip);
+    tcase_add_test(tc, floats_read_as_their_text);
     tcase_add_test(tc, texts_of_cql);
     tcase_add_test(tc, damaged_values_are_refused);
     tcase_add_test(tc, locale_does_not_matter);
