@@ -114,6 +114,7 @@ libbase_la_SOURCES = \
 	base/schema/schema.h \
 	base/schema/schema_private.h \
 	base/schema/table_options.c \
+	base/schema/sql_definition.h \
 	base/schema/tombstone_gc.c \
 	base/schema/tombstone_gc.h \
 	base/schema/view_rules.c \

@@ -213,6 +213,7 @@ libnode_la_SOURCES = \
 	node/query/authorizer.h \
 	node/query/blocking.c \
 	node/query/create_table.c \
+	node/query/create_table.h \
 	node/query/disk_usage.c \
 	node/query/guardrails.c \
 	node/query/guardrails.h \

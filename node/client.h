@@ -116,12 +116,6 @@ bool node_is_cluster_replaced(const struct node *node);
  * JSON array of objects, or one line of text such as "created table lab.readings". */
 BASE_MUST int node_cql(struct node_session *session, struct base_slice text,
                        struct base_buf *result, struct base_err *err);
-/* Creates a table from column definitions (see cql_analyze_table()). If an equivalent table exists,
- * succeeds and sets *attached. If a different one exists, returns EXISTS with a message that
- * describes the difference. */
-BASE_MUST int node_create_table(struct node_session *session, struct base_slice keyspace,
-                                struct base_slice name, struct base_slice definitions,
-                                struct base_slice with, bool *attached, struct base_err *err);
 
 /* Makes unqualified names in the session's CQL statements refer to the default keyspace until a USE
  * selects another. */
@@ -132,16 +126,10 @@ bool node_is_standalone(const struct node *node);
 /* Owned tables (docs/decisions/0057) are tables of the default keyspace of a standalone store that
  * record an owner, which is an arbitrary string. */
 
-/* Creates a table with the ID `id`, like node_create_table(). Returns EXISTS if the name is
- * taken. */
-BASE_MUST int node_create_owned_table(struct node_session *session, struct base_uuid id,
-                                      const char *owner, struct base_slice name,
-                                      struct base_slice definitions, struct base_slice with,
-                                      struct base_err *err);
 bool node_is_table_owner(const struct base_table *table, const char *owner);
 /* These drop a table with its materialized views, and rename a table. They succeed without effect
- * if the table does not exist or has another owner, if the node is not standalone, or if the new
- * name is taken. The caller must have checked that it may write. */
+ * if the table does not exist or has another owner, or if the node is not standalone. The table
+ * keeps its name if the new one is taken. The caller must have checked that it may write. */
 BASE_MUST int node_drop_owned_table(struct node *node, struct base_uuid id, const char *owner,
                                     struct base_err *err);
 BASE_MUST int node_rename_owned_table(struct node *node, struct base_uuid id, const char *owner,

@@ -20,6 +20,7 @@ libvtab_la_SOURCES = \
 	vtab/definition/options.c \
 	vtab/definition/parser.c \
 	vtab/definition/parser.h \
+	vtab/definition/stored.c \
 	vtab/definition/types.c \
 	vtab/eponymous.c \
 	vtab/extension.c \

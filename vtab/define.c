@@ -1,9 +1,11 @@
-/* Declares a table's columns to SQLite, and keeps the shadow table that records them for the attach
- * form. vtab/definition/ parses the definition from which they come.
+/* Declares a table's columns to SQLite, applies and stores the definition that its CQL table keeps
+ * (docs/decisions/0084), and keeps the shadow table of the attach form. vtab/definition/ parses
+ * definitions.
  *
  * NOT NULL and DEFAULT are not declared. SQLite enforces neither for a virtual table, but it would
  * take `x IS NULL` to be false, although CQL and expiry can leave such a column NULL. */
-#include "base/schema/schema.h"
+#include "base/schema/sql_definition.h"
+#include "node/query/create_table.h"
 #include "vtab/sqlite/collation.h"
 #include "vtab/vtab_private.h"
 
@@ -27,42 +29,115 @@ bool vtabi_is_declared_as(const struct vtabi_declared_column *declared,
            strcmp(declared->collation, vtabi_collation_name(type)) == 0;
 }
 
-/* Returns the column's place in the primary key, counted from 1, or 0 if it is outside the key. */
-static size_t get_key_position(const struct base_table *schema, const struct base_column *column)
+/* Returns the declaration for a column of the schema. If `definition` lists the column, it supplies
+ * the properties that fit the schema. If `keeps_type` is set, a listed type is kept although the
+ * column has another scalar type. The result borrows from `column` and `definition`. */
+static struct vtabi_declared_column describe_column(const struct base_table *schema,
+                                                    const struct base_column *column,
+                                                    const struct vtabi_definition *definition,
+                                                    bool keeps_type)
 {
-    if (column->kind == BASE_COLUMN_CLUSTERING)
-        return schema->partition_key_count + (size_t)column->position + 1;
-    return column->kind == BASE_COLUMN_PARTITION_KEY ? (size_t)column->position + 1 : 0;
-}
-
-struct vtabi_declared_column vtabi_describe_column(const struct base_table *schema,
-                                                   const struct base_column *column,
-                                                   const struct vtabi_declared_column *recorded,
-                                                   int recorded_count, bool keeps_type)
-{
-    struct vtabi_declared_column declared = {.name = column->name};
-    const size_t key_position = get_key_position(schema, column);
-    bool has_recorded_type = false;
-    for (int i = 0; i < recorded_count; i++) {
-        const bool has_same_name = base_slice_equal(recorded[i].name, column->name);
-        if (recorded[i].key_position != key_position || (!key_position && !has_same_name))
-            continue;
-        declared = recorded[i];
-        declared.name = column->name;
-        if (!has_same_name)
-            declared.written_name.len = 0;
-        /* A definition is parsed without the user types, so only its scalar types are certain. */
-        has_recorded_type = vtabi_is_declared_as(&declared, column->type) ||
-                            (keeps_type && column->type->kind < BASE_TYPE_LIST);
-    }
-    if (!has_recorded_type) {
+    const size_t key_position = vtabi_get_key_position(schema, column);
+    const struct vtabi_declared_column *listed =
+        vtabi_definition_find_column(definition, column->name, key_position);
+    struct vtabi_declared_column declared = listed ? *listed : (struct vtabi_declared_column){0};
+    if (!base_slice_equal(declared.name, column->name))
+        declared.written_name.len = 0;
+    declared.name = column->name;
+    declared.key_position = key_position;
+    /* A definition is parsed without the user types, so only its scalar types are certain. */
+    if (!listed || !(vtabi_is_declared_as(listed, column->type) ||
+                     (keeps_type && column->type->kind < BASE_TYPE_LIST))) {
         declared.sql_type = vtabi_sql_type(column->type);
         declared.collation = vtabi_collation_name(column->type);
-        declared.written_type.len = 0;
+        declared.written_type.len = declared.source_type.len = 0;
         declared.format = VTABI_FORMAT_STANDARD;
     }
     declared.is_sql_key &= vtabi_can_be_sql_key(schema, column);
     return declared;
+}
+
+/* The stored definition. */
+
+int vtabi_check_definition(const struct vtabi_table *table,
+                           const struct vtabi_definition *definition,
+                           const struct base_schema *schema, const struct base_table *found,
+                           struct base_err *err)
+{
+    const struct node_definition cql = {.columns = definition->columns, .with = definition->with};
+    struct vtabi_definition stored;
+    struct base_arena arena;
+    base_arena_init(&arena);
+    int rc = vtabi_definition_parse_stored(&arena, found, &stored, err);
+    unsigned ignored = 0;
+    if (stored.column_count)
+        ignored = NODE_IGNORE_COLUMN_NAMES |
+                  (base_slice_equal(stored.with, definition->with) ? NODE_IGNORE_OPTIONS : 0);
+    if (rc == BASE_OK)
+        rc = node_compare_table(table->link->session, schema, found, &cql, ignored, err);
+    if (rc == BASE_OK && stored.column_count)
+        rc = vtabi_definition_compare(definition, &stored, found, err);
+    base_arena_fini(&arena);
+    return rc;
+}
+
+int vtabi_load_constraints(struct vtabi_table *table, const struct vtabi_binding *binding,
+                           struct base_err *err)
+{
+    struct vtabi_definition stored;
+    base_arena_reset(&table->constraint_arena);
+    const int rc =
+        vtabi_definition_parse_stored(&table->constraint_arena, binding->table, &stored, err);
+    table->rejects_duplicates =
+        stored.rejects_duplicates && !base_table_has_counters(binding->table);
+    table->has_not_null = false;
+    for (int i = 0; i < table->column_count; i++) {
+        const struct base_column *column = binding->columns[i];
+        const struct vtabi_declared_column *listed =
+            column ? vtabi_definition_find_column(&stored, column->name,
+                                                  vtabi_get_key_position(binding->table, column))
+                   : NULL;
+        table->declared[i].is_not_null = listed && listed->is_not_null;
+        table->declared[i].default_value =
+            listed ? listed->default_value : (struct vtabi_default){0};
+        table->has_not_null |= table->declared[i].is_not_null;
+    }
+    return rc;
+}
+
+/* Stores the definition of one table if its CQL table has none. Returns true if it has done so. */
+static bool store_definition(struct vtabi_table *table)
+{
+    const struct base_slice text = table->definition_to_store;
+    struct base_err err = {0};
+    table->definition_to_store.len = 0;
+    if (vtabi_table_bind_for_plan(table, &err) != BASE_OK ||
+        base_table_get_sql_definition(table->binding->table).len ||
+        vtabi_check_writable(table->link, NULL) != BASE_OK)
+        return false;
+    const int rc = node_store_definition(table->link->session, table->binding->table, text, &err);
+    if (rc != BASE_OK)
+        sqlite3_log(SQLITE_WARNING,
+                    "ringlet: the constraints and declared types of %s apply only to this "
+                    "database, because its definition was not stored: %s",
+                    table->name, base_err_message(&err, rc));
+    return rc == BASE_OK;
+}
+
+void vtabi_store_definitions(struct vtabi_table *table, bool includes_others)
+{
+    const struct vtabi_link *link = table->link;
+    /* A schema change could disturb the transaction or a running scan. */
+    if (link->joined_count || link->cursor_count || !store_definition(table) || !includes_others)
+        return;
+    /* This statement makes SQLite connect the tables that the application does not use. */
+    (void)!vtabi_exec(table->host->db, NULL,
+                      "SELECT count(*) FROM \"%w\".sqlite_schema s, pragma_table_info(s.name, %Q) "
+                      "WHERE s.rootpage = 0 AND instr(lower(s.sql), 'ringlet(')",
+                      table->schema, table->schema);
+    for (struct vtabi_table *other = table->host->tables; other; other = other->next)
+        if (other->definition_to_store.len && other->link == link && other->may_use_link)
+            store_definition(other);
 }
 
 /* The declaration. */
@@ -265,7 +340,10 @@ int vtabi_declare_table(struct vtabi_table *table, struct vtabi_declared_column 
  *     refuse to create or write it. The rows are therefore untrusted: they are validated here, and
  *     vtabi_table_bind compares the declaration with the real schema before any row is read.
  *  3. The `type` of a TEXT column includes its collation ("TEXT COLLATE ringlet_decimal"). Release
- *     0.2.0 wrote a bare "TEXT", and reads every type that it does not know as TEXT. */
+ *     0.2.0 wrote a bare "TEXT", and reads every type that it does not know as TEXT.
+ *  4. If the stored definition lists the column, its `type` is a definition of that column alone,
+ *     which starts with its quoted name. Constraints are not recorded, because a write needs the
+ *     store anyway. */
 
 #define SHADOW_DEFINITION "(position INTEGER PRIMARY KEY, name TEXT NOT NULL, type TEXT NOT NULL)"
 #define TEXT_COLLATE "TEXT COLLATE "
@@ -311,6 +389,19 @@ static int fail_collision(const char *operation, const struct vtabi_table *table
                         operation, table->name, name, table->schema);
 }
 
+/* Returns the `type` of a column, which the caller frees, or NULL if memory is exhausted. */
+static char *format_type(const struct vtabi_declared_column *column)
+{
+    const struct base_slice name = vtabi_get_sql_name(column);
+    if (column->source_type.len)
+        return sqlite3_mprintf("\"%.*w\" %.*s%s", BASE_SLICE_ARG(name),
+                               BASE_SLICE_ARG(column->source_type),
+                               column->is_sql_key ? " PRIMARY KEY" : "");
+    return strcmp(column->sql_type, "TEXT") == 0
+               ? sqlite3_mprintf(TEXT_COLLATE "%s", column->collation)
+               : sqlite3_mprintf("%s", column->sql_type);
+}
+
 int vtabi_shadow_create(const struct vtabi_table *table,
                         const struct vtabi_declared_column *columns, int count,
                         struct base_err *err)
@@ -327,21 +418,30 @@ int vtabi_shadow_create(const struct vtabi_table *table,
                         table->schema, table->name);
     const sqlite3_int64 last_rowid = sqlite3_last_insert_rowid(db);
     for (int i = 0; rc == BASE_OK && i < count; i++) {
-        const bool is_text = strcmp(columns[i].sql_type, "TEXT") == 0;
-        rc = vtabi_exec(db, err, "INSERT INTO \"%w\".\"%w_columns\" VALUES(%d, '%.*q', '%q%q')",
-                        table->schema, table->name, i, BASE_SLICE_ARG(columns[i].name),
-                        is_text ? TEXT_COLLATE : columns[i].sql_type,
-                        is_text ? columns[i].collation : "");
+        char *type = format_type(&columns[i]);
+        rc = type ? vtabi_exec(db, err, "INSERT INTO \"%w\".\"%w_columns\" VALUES(%d, '%.*q', %Q)",
+                               table->schema, table->name, i, BASE_SLICE_ARG(columns[i].name), type)
+                  : base_err_no_memory(err, NULL);
+        sqlite3_free(type);
     }
     sqlite3_set_last_insert_rowid(db, last_rowid);
     return rc;
 }
 
-/* Sets the type and the collation of a column to our own static strings, whatever `text` holds.
- * Returns false if the text does not determine the collation. */
-static bool parse_type(const char *text, struct vtabi_declared_column *column)
+/* Sets the declaration of a column from its `type`, whatever that holds. Returns false if the text
+ * does not determine the collation. */
+static bool parse_type(struct base_arena *arena, const char *text,
+                       struct vtabi_declared_column *column)
 {
     static const char *const types[] = {"INTEGER", "REAL", "BLOB"};
+    struct vtabi_definition definition;
+    if (text[0] == '"' &&
+        vtabi_definition_parse_columns(arena, base_slice_str(text), &definition, NULL) == BASE_OK) {
+        definition.declared->name = column->name;
+        definition.declared->key_position = 0;
+        *column = *definition.declared;
+        return true;
+    }
     column->collation = "BINARY";
     for (size_t i = 0; i < BASE_COUNT(types); i++) {
         column->sql_type = types[i];
@@ -390,7 +490,8 @@ static int read_shadow_columns(struct vtabi_table *table, struct vtabi_shadow *o
                                                     &out->columns[out->count].name) != BASE_OK) {
             rc = base_err_no_memory(err, NULL);
         } else {
-            out->lacks_collations |= !parse_type(type, &out->columns[out->count++]);
+            out->lacks_collations |= !parse_type(&table->arena, type, &out->columns[out->count]);
+            out->has_definition |= out->columns[out->count++].source_type.len > 0;
         }
     }
     if (rc == BASE_OK)
@@ -444,7 +545,7 @@ int vtabi_shadow_drop(const struct vtabi_table *table, struct base_err *err)
                       table->name);
 }
 
-/* The default order of columns. */
+/* The columns and their order. */
 
 /* Orders columns of one table as DESCRIBE does: by kind, with multi-cell columns last in each.
  * Their addresses give the remaining order, because base_table.columns is sorted. */
@@ -457,8 +558,11 @@ static int compare_as_described(const void *a, const void *b)
     return (x > y) - (x < y);
 }
 
-const struct base_column **vtabi_sort_columns(struct vtabi_table *table,
-                                              const struct base_table *found)
+/* Returns the columns in their default order, or NULL if memory is exhausted. The order is that of
+ * their ids, except for a table without a stored definition over cassandra://, whose ids depend on
+ * the schemas that this process has seen. */
+static const struct base_column **sort_columns(struct vtabi_table *table,
+                                               const struct base_table *found)
 {
     const struct base_column **sorted =
         base_arena_alloc(&table->arena, found->column_count * sizeof *sorted);
@@ -466,7 +570,92 @@ const struct base_column **vtabi_sort_columns(struct vtabi_table *table,
         return NULL;
     for (size_t i = 0; i < found->column_count; i++)
         sorted[i] = &found->columns[found->columns_by_id[i]];
-    if (node_is_foreign(table->link->node))
+    if (node_is_foreign(table->link->node) && !base_table_get_sql_definition(found).len)
         qsort(sorted, found->column_count, sizeof *sorted, compare_as_described);
     return sorted;
+}
+
+/* Returns the place of the column among the recorded ones, or -1. */
+static int find_recorded(const struct vtabi_shadow *recorded,
+                         const struct vtabi_declared_column *column)
+{
+    int by_name = -1;
+    for (int i = 0; i < recorded->count; i++) {
+        if (column->key_position && column->key_position == recorded->columns[i].key_position)
+            return i;
+        if (!recorded->columns[i].key_position &&
+            base_slice_equal(column->name, recorded->columns[i].name))
+            by_name = i;
+    }
+    return by_name;
+}
+
+/* Sorts the columns into their recorded order, followed by those that were added. The default order
+ * is not enough, because Apache Cassandra lists columns by name. A shadow table does not identify a
+ * key column that has been renamed, so that column stays behind its predecessor. */
+static int order_as_recorded(struct vtabi_table *table, const struct vtabi_shadow *recorded,
+                             struct vtabi_declared_column *columns, int count)
+{
+    int *places = base_arena_alloc(&table->arena, (size_t)count * sizeof *places);
+    if (!places)
+        return BASE_E_NOMEM;
+    for (int i = 0, previous = -1; i < count; i++) {
+        const struct vtabi_declared_column column = columns[i];
+        int place = find_recorded(recorded, &column), at = i;
+        if (place < 0)
+            place = column.key_position ? previous : recorded->count;
+        for (; at > 0 && places[at - 1] > place; at--) {
+            places[at] = places[at - 1];
+            columns[at] = columns[at - 1];
+        }
+        places[at] = previous = place;
+        columns[at] = column;
+    }
+    return BASE_OK;
+}
+
+/* Returns true if the recorded primary key has other columns than that of `found`. A key column
+ * that `found` lacks may have been renamed. */
+static bool is_other_key(const struct vtabi_shadow *recorded, const struct base_table *found)
+{
+    size_t key_count = 0;
+    bool has_moved_column = false;
+    for (int i = 0; i < recorded->count; i++) {
+        const struct base_column *column = base_table_column(found, recorded->columns[i].name);
+        const bool was_key = recorded->columns[i].key_position > 0;
+        key_count += was_key;
+        has_moved_column |= column && was_key != (column->kind == BASE_COLUMN_PARTITION_KEY ||
+                                                  column->kind == BASE_COLUMN_CLUSTERING);
+    }
+    return key_count > 0 &&
+           (has_moved_column || key_count != found->partition_key_count + found->clustering_count);
+}
+
+struct vtabi_declared_column *vtabi_list_columns(struct vtabi_table *table,
+                                                 const struct base_table *found,
+                                                 struct vtabi_definition definition,
+                                                 const struct vtabi_shadow *recorded,
+                                                 bool may_be_replaced)
+{
+    const struct base_column **sorted = sort_columns(table, found);
+    struct vtabi_declared_column *columns =
+        base_arena_alloc(&table->arena, found->column_count * sizeof *columns);
+    if (!sorted || !columns)
+        return NULL;
+    /* The attach form uses the stored definition, unless its shadow table was made without one. Its
+     * declaration must not depend on whether the store is available. */
+    if (table->attached && (!recorded->count || recorded->has_definition) &&
+        vtabi_definition_parse_stored(&table->arena, found, &definition, NULL) == BASE_E_NOMEM)
+        return NULL;
+    if (definition.column_count)
+        table->definition_declared = definition.arguments;
+    table->has_other_key = may_be_replaced && is_other_key(recorded, found);
+    for (size_t i = 0; i < found->column_count; i++) {
+        columns[i] = describe_column(found, sorted[i], &definition, may_be_replaced);
+        if (base_arena_copy(&table->arena, sorted[i]->name, &columns[i].name) != BASE_OK)
+            return NULL;
+    }
+    return order_as_recorded(table, recorded, columns, (int)found->column_count) == BASE_OK
+               ? columns
+               : NULL;
 }

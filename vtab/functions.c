@@ -3,6 +3,7 @@
  *
  * The host is the extension's state for one SQLite connection. A link is a data directory or
  * cluster as one SQLite connection uses it. */
+#include "base/schema/sql_definition.h"
 #include "vtab/backup/backup.h"
 #include "vtab/sqlite/collation.h"
 #include "vtab/sqlite/time.h"
@@ -560,10 +561,13 @@ static int attach_memory_database(sqlite3 *db, const char *name, struct base_err
     return BASE_OK;
 }
 
-/* Tests whether an imported table declares exactly the columns of `table`, in the order of ids. */
+/* Tests whether an imported table declares exactly the columns of `table`, in the order of ids, and
+ * from the definition that it stores. */
 static bool has_same_columns(const struct vtabi_table *imported, const struct base_table *table)
 {
     int count = 0;
+    if (!base_slice_equal(imported->definition_declared, base_table_get_sql_definition(table)))
+        return false;
     for (uint32_t id = 0; id < table->next_column_id; id++) {
         const struct base_column *column = base_table_column_by_id(table, id);
         if (!column)

@@ -7,8 +7,8 @@
  *     was attempted, the table must also be empty. xSync has then applied the transaction's writes,
  *     which may have moved the only copy of some rows to it, and the record may have been deleted
  *     rather than rolled back.
- *  3. It has no record, no rows and no definition that attaches it, and a statement that holds the
- *     database's write lock finds it.
+ *  3. It is marked as uncommitted, has no record, no rows and no definition that attaches it, and a
+ *     statement that holds the database's write lock finds it.
  *
  * The records include those that vtabi_read_ownership() infers after the registry was emptied.
  *
@@ -16,6 +16,7 @@
  * registry is therefore read in xSync, when nothing can change it before the commit. */
 #include "vtab/vtab_private.h"
 
+#include "node/query/create_table.h"
 #include "node/query/owned_tables.h"
 #include "vtab/owned/ownership.h"
 #include "vtab/owned/reconcile.h"
@@ -282,36 +283,25 @@ static bool is_owned_by_sibling(const struct vtabi_table *table, const struct vt
     return owner && node_is_table_owner(holder, owner);
 }
 
-/* Makes the CQL name `name` available to `table`, now or at the commit. Sets *is_free if it is free
- * now. An orphan of this database, such as a failed migration leaves, is set aside. Returns EXISTS
- * if the name would never become free. */
-static int free_name(const struct vtabi_table *table, struct vtabi_link *link, const char *owner,
-                     const struct vtabi_records *records, const char *name,
-                     struct base_arena *arena, bool *is_free, struct base_err *err)
+static int fail_name_taken(const struct vtabi_link *link, const struct base_table *holder,
+                           const char *reason, struct base_err *err)
 {
-    struct base_schema *schema = node_schema(link->node);
-    const struct base_table *holder = base_schema_table(schema, KEYSPACE, base_slice_str(name));
-    int rc = BASE_OK;
-    *is_free = !holder || vtabi_is_orphan(holder, records, owner);
-    if (holder && *is_free && vtabi_may_be_attached(link->host->db, table->schema, holder))
-        rc = base_err_set(err, BASE_E_EXISTS,
-                          "table " NODE_DEFAULT_KEYSPACE
-                          ".%s already exists in %s, and another virtual table is attached to it; "
-                          "choose another name",
-                          name, link->dir);
-    else if (holder && *is_free)
-        rc = vtabi_set_orphan_aside(link->node, holder, owner, err);
-    else if (holder && (vtabi_lacks_record(holder, records, owner) ||
-                        (!node_is_table_owner(holder, owner) &&
-                         !is_owned_by_sibling(table, link, holder, arena))))
-        rc = base_err_set(err, BASE_E_EXISTS,
-                          "table " NODE_DEFAULT_KEYSPACE ".%s already exists in %s, but no "
-                          "definition in this database owns it; keep its rows with USING "
-                          "ringlet(" NODE_DEFAULT_KEYSPACE ".%s), or delete them with SELECT "
-                          "ringlet_cql('DROP TABLE " NODE_DEFAULT_KEYSPACE ".%s')",
-                          name, link->dir, name, name);
-    base_schema_release(schema);
-    return rc;
+    return base_err_set(err, BASE_E_EXISTS,
+                        "table " NODE_DEFAULT_KEYSPACE ".%.*s already exists in %s, and %s; keep "
+                        "its rows with USING ringlet(" NODE_DEFAULT_KEYSPACE ".%.*s), or delete "
+                        "them with SELECT ringlet_cql('DROP TABLE " NODE_DEFAULT_KEYSPACE ".%.*s')",
+                        BASE_SLICE_ARG(holder->name), link->dir, reason,
+                        BASE_SLICE_ARG(holder->name), BASE_SLICE_ARG(holder->name));
+}
+
+/* Returns true if the table's database may take over `stored` from another owner, or from none. A
+ * database without a file may not, unless the store ends with it. */
+static bool may_take_over(const struct vtabi_table *table, const struct vtabi_link *link,
+                          const struct base_table *stored)
+{
+    const char *file = sqlite3_db_filename(table->host->db, table->schema);
+    return ((file && file[0]) || link->temporary) && !table->is_temporary && !stored->view &&
+           vtabi_is_abandoned(stored, node_dir(link->node));
 }
 
 /* Records `name` as the SQL name of the table. SQLite has checked that no other table has that
@@ -325,23 +315,88 @@ static int record_name(const struct vtabi_table *table, const char *name, struct
                          : rc;
 }
 
-/* Records `name` as the SQL name of the table, and calls free_name() for its preferred CQL name.
- * After a failure, SQLite undoes the record with the statement. */
-static int claim_name(const struct vtabi_table *table, struct vtabi_link *link, const char *name,
-                      bool *is_free, struct base_err *err)
+/* Makes a new definition use `holder`, a table of its name that was restored or copied, or whose
+ * database file was lost. A ROLLBACK removes only the record. */
+static int adopt_table(struct vtabi_table *table, const struct vtabi_definition *definition,
+                       const char *owner, const struct base_schema *schema,
+                       const struct base_table *holder, struct base_err *err)
+{
+    const struct vtabi_link *link = table->link;
+    const bool is_own = node_is_table_owner(holder, owner);
+    if (!is_own && (table->is_temporary || !vtabi_is_abandoned(holder, node_dir(link->node))))
+        return fail_name_taken(link, holder, "belongs to another database", err);
+    int rc = vtabi_check_definition(table, definition, schema, holder, err);
+    if (rc == BASE_E_EXISTS && err)
+        return base_err_set(err, rc,
+                            "%s; to delete the table and its rows, run SELECT ringlet_cql('DROP "
+                            "TABLE " NODE_DEFAULT_KEYSPACE ".%.*s')",
+                            base_err_text(err), BASE_SLICE_ARG(holder->name));
+    if (rc != BASE_OK)
+        return rc;
+    if (!is_own && !may_take_over(table, link, holder))
+        return vtabi_registry_forget(table->host->db, table->schema, table->name, err);
+    table->is_owned = true;
+    table->id = is_own ? node_get_original_id(holder) : holder->id;
+    rc = record_name(table, table->name, err);
+    return rc == BASE_OK && !is_own
+               ? node_adopt_table(link->node, holder->id, owner, table->id, err)
+               : rc;
+}
+
+/* The outcomes of claim_name(). */
+enum claim {
+    CLAIM_FREE,    /* no table has the preferred CQL name */
+    CLAIM_PENDING, /* a table that is being dropped or renamed has it, or one of temp or main */
+    CLAIM_ADOPTED, /* the definition uses the table that has it */
+};
+
+/* Records `name` as the SQL name of the table, and makes its CQL name available, now or at the
+ * commit. `definition` is NULL for a RENAME. An orphan, which a failed migration leaves, is set
+ * aside. Returns EXISTS if the name would never become free, and the table that has it cannot be
+ * adopted. After a failure, SQLite undoes the record with the statement. */
+static int claim_name(struct vtabi_table *table, struct vtabi_link *link, const char *name,
+                      const struct vtabi_definition *definition, enum claim *claim,
+                      struct base_err *err)
 {
     const struct vtabi_owned_changes *changes = *find_changes(link, table->schema);
-    const struct node_cql_name preferred = node_make_preferred_name(name, table->id);
+    const char *owner = changes->owner;
+    const struct base_table *holder = NULL;
+    sqlite3 *db = table->host->db;
     struct base_arena arena;
     struct vtabi_records records;
     base_arena_init(&arena);
     int rc = record_name(table, name, err);
     if (rc == BASE_OK)
-        rc = read_records(link, table->schema, changes->owner, &arena, &records, err);
+        rc = read_records(link, table->schema, owner, &arena, &records, err);
     if (rc == BASE_OK)
         rc = remove_leftovers(table, link, changes, &records, err);
+    struct base_schema *schema = node_schema(link->node);
     if (rc == BASE_OK)
-        rc = free_name(table, link, changes->owner, &records, preferred.text, &arena, is_free, err);
+        rc = vtabi_find_namesake(schema, &records, name, &holder, err);
+    if (rc == BASE_OK && definition)
+        rc = vtabi_registry_check_detached(db, table->schema, &records, table->cql_name,
+                                           table->node_spec, holder != NULL, err);
+    if (rc != BASE_OK || !holder) {
+        *claim = CLAIM_FREE;
+    } else if (node_is_table_owner(holder, owner)
+                   ? vtabi_find_record(&records, holder) != NULL
+                   : is_owned_by_sibling(table, link, holder, &arena)) {
+        *claim = CLAIM_PENDING;
+    } else if (vtabi_may_be_attached(db, table->schema, holder)) {
+        rc = base_err_set(err, BASE_E_EXISTS,
+                          "table " NODE_DEFAULT_KEYSPACE ".%.*s already exists in %s, and another "
+                          "virtual table is attached to it; choose another name",
+                          BASE_SLICE_ARG(holder->name), link->dir);
+    } else if (vtabi_is_orphan(holder, &records, owner)) {
+        *claim = CLAIM_FREE;
+        rc = vtabi_set_orphan_aside(link->node, holder, owner, err);
+    } else {
+        *claim = CLAIM_ADOPTED;
+        rc = definition
+                 ? adopt_table(table, definition, owner, schema, holder, err)
+                 : fail_name_taken(link, holder, "no definition in this database owns it", err);
+    }
+    base_schema_release(schema);
     base_arena_fini(&arena);
     return rc;
 }
@@ -355,25 +410,51 @@ static struct base_uuid make_table_id(void)
     return id;
 }
 
-int vtabi_owned_create(struct vtabi_table *table, struct base_slice columns, struct base_slice with,
+int vtabi_owned_create(struct vtabi_table *table, const struct vtabi_definition *definition,
                        struct base_err *err)
 {
     struct vtabi_link *link = table->link;
     struct vtabi_owned_changes *changes = get_changes(link, table->schema);
-    bool is_free = false;
+    enum claim claim = CLAIM_FREE;
     table->id = make_table_id();
     int rc = changes ? node_prepare_write(link->session, err) : base_err_no_memory(err, NULL);
     if (rc == BASE_OK)
-        rc = claim_name(table, link, table->name, &is_free, err);
-    if (rc == BASE_OK && base_buf_put(&changes->created, &table->id, sizeof table->id) != BASE_OK)
-        rc = base_err_no_memory(err, NULL);
-    if (rc != BASE_OK)
+        rc = claim_name(table, link, table->name, definition, &claim, err);
+    if (rc != BASE_OK || claim == CLAIM_ADOPTED)
         return rc;
-    const struct node_cql_name name = is_free ? node_make_preferred_name(table->name, table->id)
-                                              : node_make_provisional_name(table->name, table->id);
+    if (base_buf_put(&changes->created, &table->id, sizeof table->id) != BASE_OK)
+        return base_err_no_memory(err, NULL);
+    const struct node_cql_name name = claim == CLAIM_FREE
+                                          ? node_make_preferred_name(table->name, table->id)
+                                          : node_make_provisional_name(table->name, table->id);
+    /* Outside a transaction the table needs no mark. If the CREATE does not commit, the table stays
+     * empty, and the next attempt adopts it. */
+    const struct node_definition cql = {.keyspace = KEYSPACE,
+                                        .name = base_slice_str(name.text),
+                                        .columns = definition->columns,
+                                        .with = definition->with,
+                                        .sql = definition->stored_text,
+                                        .owner = changes->owner,
+                                        .id = table->id,
+                                        .is_uncommitted = !sqlite3_get_autocommit(table->host->db)};
+    bool exists;
     table->is_owned = true;
-    return node_create_owned_table(link->session, table->id, changes->owner,
-                                   base_slice_str(name.text), columns, with, err);
+    rc = node_create_table(link->session, &cql, &exists, err);
+    return rc == BASE_OK && exists
+               ? base_err_set(err, BASE_E_EXISTS,
+                              "table " NODE_DEFAULT_KEYSPACE ".%s was created meanwhile; try again",
+                              name.text)
+               : rc;
+}
+
+int vtabi_owned_detach(const struct vtabi_table *table, struct base_err *err)
+{
+    sqlite3 *db = table->host->db;
+    const int rc = vtabi_registry_forget(db, table->schema, table->name, err);
+    return rc == BASE_OK && base_slice_equal(table->keyspace, KEYSPACE)
+               ? vtabi_registry_put_detached(db, table->schema, table->cql_name, table->node_spec,
+                                             err)
+               : rc;
 }
 
 int vtabi_owned_prepare_attach(const struct vtabi_table *table, struct base_err *err)
@@ -392,6 +473,9 @@ int vtabi_owned_prepare_attach(const struct vtabi_table *table, struct base_err 
             "the CQL table %.*s.%.*s belongs to a table that was renamed or dropped, which the "
             "store could not complete before it joined a cluster; choose another name",
             BASE_SLICE_ARG(stored->keyspace), BASE_SLICE_ARG(stored->name));
+    if (rc == BASE_OK && base_slice_equal(table->keyspace, KEYSPACE))
+        rc = vtabi_registry_check_detached(table->host->db, table->schema, &records,
+                                           table->cql_name, table->node_spec, stored != NULL, err);
     base_arena_fini(&arena);
     base_schema_release(schema);
     return rc;
@@ -401,24 +485,32 @@ void vtabi_owned_cancel_create(struct vtabi_table *table)
 {
     struct base_err err = {0};
     struct vtabi_owned_changes *changes = *find_changes(table->link, table->schema);
-    BASE_ASSERT(changes && was_created(changes, table->id));
+    if (!was_created(changes, table->id))
+        return; /* it was adopted */
     changes->created.len -= sizeof table->id;
     log_failure(table->link,
                 node_drop_owned_table(table->link->node, table->id, changes->owner, &err), &err);
 }
 
-/* Sets *is_own if the definition may drop or rename `stored`, the table that it uses. A restored
- * table must match the definition, and must not have the record of another one. */
+/* Sets *is_own if the definition may drop or rename `stored`, the table that it uses. A restored or
+ * copied table must match the definition, and must not have the record of another one. The
+ * definition takes over a table that no other database claims. */
 static int test_ownership(struct vtabi_table *table, const struct vtabi_link *link,
                           const char *owner, const struct base_table *stored, bool *is_own,
                           struct base_err *err)
 {
+    struct base_err mismatch = {0};
     *is_own = node_is_table_owner(stored, owner);
+    if (!*is_own && may_take_over(table, link, stored) &&
+        vtabi_table_bind_for_plan(table, &mismatch) == BASE_OK) {
+        *is_own = true;
+        const int rc = node_prepare_write(link->session, err);
+        return rc == BASE_OK ? node_adopt_table(link->node, stored->id, owner, table->id, err) : rc;
+    }
     if (!*is_own || base_uuid_equal(stored->id, table->id))
         return BASE_OK;
     struct base_arena arena;
     struct vtabi_records records;
-    struct base_err mismatch = {0};
     base_arena_init(&arena);
     const int rc = read_records(link, table->schema, owner, &arena, &records, err);
     *is_own = rc == BASE_OK &&
@@ -439,13 +531,17 @@ static int choose_record_id(struct vtabi_table *table, const struct vtabi_link *
     const struct base_table *stored = vtabi_owned_find(table, link, schema);
     bool is_own = false;
     int rc = stored ? test_ownership(table, link, owner, stored, &is_own, err) : BASE_OK;
-    if (is_own)
-        *id = is_drop ? stored->id : node_get_original_id(stored);
-    else if (rc == BASE_OK && stored && !is_drop)
+    if (is_own && is_drop)
+        *id = stored->id;
+    else if (is_own && node_is_table_owner(stored, owner)) /* it has not just been taken over */
+        *id = node_get_original_id(stored);
+    else if (rc == BASE_OK && stored && is_drop)
+        rc = vtabi_registry_put_detached(table->host->db, table->schema, table->cql_name,
+                                         table->node_spec, err);
+    else if (rc == BASE_OK && stored && !is_own)
         rc = base_err_set(err, BASE_E_INVALID,
-                          "cannot rename table %s: its data in %s are a copy, or belong to a "
-                          "database file at another path; copy the rows to a new table, or put the "
-                          "file back in its place relative to that directory",
+                          "cannot rename table %s: its data in %s do not match its definition, or "
+                          "belong to a database file at another path; copy the rows to a new table",
                           table->name, link->dir);
     base_schema_release(schema);
     return rc;
@@ -456,7 +552,7 @@ static int record_change(struct vtabi_table *table, struct vtabi_link *link, con
 {
     struct vtabi_owned_changes *changes = link ? get_changes(link, table->schema) : NULL;
     struct base_uuid id = table->id;
-    bool is_free;
+    enum claim claim;
     int rc = link && !changes ? base_err_no_memory(err, NULL) : BASE_OK;
     if (rc == BASE_OK && link)
         rc = choose_record_id(table, link, changes->owner, !name, &id, err);
@@ -470,7 +566,7 @@ static int record_change(struct vtabi_table *table, struct vtabi_link *link, con
         return vtabi_registry_put(table->host->db, table->schema, id, table->name, true,
                                   table->node_spec, err);
     table->id = id;
-    return link ? claim_name(table, link, name, &is_free, err) : record_name(table, name, err);
+    return link ? claim_name(table, link, name, NULL, &claim, err) : record_name(table, name, err);
 }
 
 int vtabi_owned_change(struct vtabi_table *table, struct vtabi_link *link, const char *name,

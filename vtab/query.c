@@ -83,6 +83,24 @@ static int refuse_truncate_in_transaction(const struct vtabi_host *host,
                         "back: commit first, or use DELETE");
 }
 
+/* Changes the schema version of the database file, so that its other connections declare their
+ * tables again, as they would after SQLite's own ALTER TABLE. Nothing is committed under a running
+ * statement. After a failure, those connections keep their columns. */
+static void notify_other_connections(sqlite3 *db)
+{
+    const char *file = sqlite3_db_filename(db, "main");
+    const bool commits = sqlite3_get_autocommit(db);
+    if (!file || !file[0] || (commits && sqlite3_txn_state(db, NULL) != SQLITE_TXN_NONE) ||
+        vtabi_exec(db, NULL, "SAVEPOINT ringlet_notify") != BASE_OK)
+        return;
+    if (vtabi_exec(db, NULL,
+                   "CREATE VIEW main.ringlet_notify AS SELECT 1; "
+                   "DROP VIEW main.ringlet_notify; RELEASE ringlet_notify") != BASE_OK)
+        (void)!vtabi_exec(db, NULL, "%s",
+                          commits ? "ROLLBACK"
+                                  : "ROLLBACK TO ringlet_notify; RELEASE ringlet_notify");
+}
+
 /* Reloads the virtual tables if the statement has changed their columns or plans. If that is not
  * possible now, appends the remedy to the statement's result in `out`, because SQLite does not call
  * an extension when the running statements end. */
@@ -92,6 +110,8 @@ static int reload_altered_tables(struct vtabi_host *host, const struct node_quer
     const enum cql_statement_kind kind = cql_prepared_kind(node_query_prepared(query));
     if (kind != CQL_ALTER_TABLE && kind != CQL_CREATE_INDEX && kind != CQL_DROP_INDEX)
         return BASE_OK;
+    if (kind == CQL_ALTER_TABLE)
+        notify_other_connections(host->db);
     if (vtabi_host_reload_tables(host) || kind != CQL_ALTER_TABLE || !out->len)
         return BASE_OK;
     const int rc = base_buf_put_str(

@@ -3,8 +3,8 @@
  *
  * A link is a data directory or cluster as one SQLite connection uses it. A binding maps a virtual
  * table's columns to one snapshot of the CQL schema. A table in the definition form lists its
- * columns. One in the attach form only names an existing CQL table, and a shadow table in the
- * SQLite database records its columns.
+ * columns. One in the attach form only names an existing CQL table, and uses the definition that
+ * is stored with it. A shadow table in the SQLite database records its columns.
  *
  * 1. xConnect never fails because the data is unavailable. The columns then come from the
  *    definition's text or the shadow table, and the first use reports the error. DROP, RENAME and
@@ -13,7 +13,7 @@
  *    removed after the commit (owned.c), and any other is only detached.
  * 3. Columns are declared in the order that they had when the table was created, which the
  *    definition or the shadow table records. Columns that were added later follow
- *    (vtabi_sort_columns).
+ *    (vtabi_list_columns).
  * 4. No row is read or written through a declaration whose types or collations differ from the
  *    schema's.
  * 5. SQLite does not recompile a statement when the CQL table is dropped and created again, so a
@@ -21,6 +21,7 @@
  *    that fails with another plan is prepared again for its next run. */
 #include "base/checksum.h"
 #include "base/schema/schema.h"
+#include "node/query/create_table.h"
 #include "node/query/owned_tables.h"
 #include "vtab/backup/backup.h"
 #include "vtab/owned/registry.h"
@@ -316,6 +317,9 @@ static int bind_table(struct vtabi_table *table, bool is_planning, struct base_e
     }
     binding->schema = schema;
     rc = binding_fill(binding, table, err);
+    if (rc == BASE_OK && table->attached)
+        binding->has_unreadable_definition =
+            vtabi_load_constraints(table, binding, NULL) != BASE_OK;
     if (rc != BASE_OK) {
         vtabi_binding_release(binding);
         return rc;
@@ -327,7 +331,13 @@ static int bind_table(struct vtabi_table *table, bool is_planning, struct base_e
 
 int vtabi_table_bind(struct vtabi_table *table, struct base_err *err)
 {
-    const int rc = bind_table(table, false, err);
+    int rc = bind_table(table, false, err);
+    /* In a cluster only a write does this, because a schema change may have to wait for nodes. */
+    if (BASE_UNLIKELY(table->definition_to_store.len) && rc == BASE_OK && !table->is_direct_only &&
+        node_is_standalone(table->link->node)) {
+        vtabi_store_definitions(table, true);
+        rc = bind_table(table, false, err);
+    }
     if (BASE_UNLIKELY(rc != BASE_OK))
         vtabi_host_expire_plans(table->host);
     else if (BASE_UNLIKELY(table->link->owned_changes != NULL))
@@ -393,6 +403,7 @@ static void table_free(struct vtabi_table *table)
     vtabi_binding_release(table->binding);
     writer_for_each_buffer(&table->writer, base_buf_fini);
     base_arena_fini(&table->arena);
+    base_arena_fini(&table->constraint_arena);
     sqlite3_free(table->schema);
     sqlite3_free(table->name);
     vtabi_host_release(table->host);
@@ -408,6 +419,7 @@ static struct vtabi_table *table_new(struct vtabi_host *host, const char *const 
     host->tables = table;
     vtabi_host_acquire(host);
     base_arena_init(&table->arena);
+    base_arena_init(&table->constraint_arena);
     writer_init(&table->writer);
     table->schema = sqlite3_mprintf("%s", argv[1]);
     table->name = sqlite3_mprintf("%s", argv[2]);
@@ -431,12 +443,6 @@ static int translate_columns(struct vtabi_table *table, const struct vtabi_defin
     return rc;
 }
 
-/* Returns true if the definition lists columns and names neither a keyspace nor a table. */
-static bool is_anonymous(const struct vtabi_definition *definition)
-{
-    return definition->omits_keyspace && !definition->names_table && !definition->attach;
-}
-
 /* Returns true if the definition is in an attached database, takes its keyspace from that
  * database's name, and the store or cluster of the open link has no such keyspace. */
 static bool lacks_implied_keyspace(const struct vtabi_table *table,
@@ -453,39 +459,57 @@ static bool lacks_implied_keyspace(const struct vtabi_table *table,
 static bool can_own_table(const struct vtabi_table *table,
                           const struct vtabi_definition *definition)
 {
-    if (!is_anonymous(definition) || !node_is_standalone(table->link->node))
+    if (!table->is_anonymous || !node_is_standalone(table->link->node))
         return false;
     const char *file = sqlite3_db_filename(table->host->db, table->schema);
     return strcmp(table->schema, "main") == 0 || table->is_temporary ||
            (file && file[0] && lacks_implied_keyspace(table, definition));
 }
 
-/* Opens the link. In the definition form, also creates the CQL table or checks that the existing
- * one matches the definition. */
+/* Creates the CQL table of a definition that does not own it, or checks that the existing one
+ * matches. */
+static int create_or_compare(struct vtabi_table *table, const struct vtabi_definition *definition,
+                             struct base_err *err)
+{
+    const struct node_definition cql = {.keyspace = table->keyspace,
+                                        .name = table->cql_name,
+                                        .columns = definition->columns,
+                                        .with = definition->with,
+                                        .sql = definition->stored_text};
+    bool exists;
+    int rc = node_create_table(table->link->session, &cql, &exists, err);
+    if (rc != BASE_OK || !exists)
+        return rc;
+    struct base_schema *schema;
+    const struct base_table *found;
+    rc = look_up_table(table, &schema, &found, err);
+    if (rc == BASE_OK)
+        rc = vtabi_check_definition(table, definition, schema, found, err);
+    base_schema_release(schema);
+    return rc;
+}
+
+/* Opens the link. In the definition form, also creates or finds the CQL table. */
 static int create_in_node(struct vtabi_table *table, struct vtabi_definition definition,
                           struct base_err *err)
 {
-    struct base_slice columns;
-    bool attached;
     int rc = vtabi_link_open(table->link, NULL, 0, true, err);
     if (rc != BASE_OK)
         return rc;
     const bool owns = can_own_table(table, &definition);
     if (owns)
         table->keyspace = definition.keyspace = BASE_SLICE_LIT(NODE_DEFAULT_KEYSPACE);
-    else if (is_anonymous(&definition))
+    if (!definition.attach)
+        rc = translate_columns(table, &definition, &definition.columns, err);
+    if (rc == BASE_OK && owns)
+        return vtabi_owned_create(table, &definition, err);
+    if (rc == BASE_OK && table->is_anonymous)
         rc = vtabi_owned_prepare_attach(table, err);
-    if (rc == BASE_OK && !owns)
+    if (rc == BASE_OK)
         rc = vtabi_owned_check_alias(table, err);
     if (rc != BASE_OK || definition.attach)
         return rc;
-    rc = translate_columns(table, &definition, &columns, err);
-    if (rc != BASE_OK)
-        return rc;
-    if (owns)
-        return vtabi_owned_create(table, columns, definition.with, err);
-    rc = node_create_table(table->link->session, table->keyspace, table->cql_name, columns,
-                           definition.with, &attached, err);
+    rc = create_or_compare(table, &definition, err);
     if (rc == BASE_E_NOTFOUND && lacks_implied_keyspace(table, &definition))
         return base_err_set(
             err, rc,
@@ -521,81 +545,27 @@ static int connect_to_node(struct vtabi_table *table, const struct vtabi_definit
     return BASE_OK;
 }
 
-/* Returns true if the recorded primary key has other columns than that of `found`. A key column
- * that `found` lacks may have been renamed. */
-static bool is_other_key(const struct vtabi_shadow *recorded, const struct base_table *found)
-{
-    size_t key_count = 0;
-    bool has_moved_column = false;
-    for (int i = 0; i < recorded->count; i++) {
-        const struct base_column *column = base_table_column(found, recorded->columns[i].name);
-        const bool was_key = recorded->columns[i].key_position > 0;
-        key_count += was_key;
-        has_moved_column |= column && was_key != (column->kind == BASE_COLUMN_PARTITION_KEY ||
-                                                  column->kind == BASE_COLUMN_CLUSTERING);
-    }
-    return key_count > 0 &&
-           (has_moved_column || key_count != found->partition_key_count + found->clustering_count);
-}
-
-/* Returns the columns in the node's schema, in default order and allocated in the table's arena. A
- * table that is found by its name may have been replaced since its definition was checked, so the
- * types that the definition lists take precedence, and binding reports any difference. */
-static int get_schema_columns(struct vtabi_table *table, const struct vtabi_shadow *recorded,
+/* Returns the columns in the node's schema, allocated in the table's arena. */
+static int get_schema_columns(struct vtabi_table *table, const struct vtabi_definition *definition,
+                              const struct vtabi_shadow *recorded,
                               struct vtabi_declared_column **out, int *count, struct base_err *err)
 {
     struct base_schema *schema;
     const struct base_table *found;
     int rc = look_up_table(table, &schema, &found, err);
-    *count = 0;
-    *out = found ? base_arena_alloc(&table->arena, (found->column_count + 1) * sizeof **out) : NULL;
-    const struct base_column **sorted = *out ? vtabi_sort_columns(table, found) : NULL;
-    if (rc == BASE_OK && !sorted)
-        rc = base_err_no_memory(err, NULL);
-    const bool may_be_replaced = rc == BASE_OK && !table->attached && !is_found_by_id(table, found);
-    table->has_other_key = may_be_replaced && is_other_key(recorded, found);
-    for (size_t i = 0; rc == BASE_OK && i < found->column_count; i++) {
-        const struct base_column *column = sorted[i];
-        struct vtabi_declared_column *declared = &(*out)[(*count)++];
-        *declared = vtabi_describe_column(found, column, recorded->columns, recorded->count,
-                                          may_be_replaced);
-        rc = base_arena_copy(&table->arena, column->name, &declared->name);
+    if (rc == BASE_OK) {
+        const bool may_be_replaced = !table->attached && !is_found_by_id(table, found);
+        *out = vtabi_list_columns(table, found, *definition, recorded, may_be_replaced);
+        *count = (int)found->column_count;
+        rc = *out ? BASE_OK : base_err_no_memory(err, NULL);
     }
     base_schema_release(schema);
     return rc;
 }
 
-static bool is_same_column(const struct vtabi_declared_column *a,
-                           const struct vtabi_declared_column *b, bool follows_renames)
-{
-    return follows_renames && (a->key_position || b->key_position)
-               ? a->key_position == b->key_position
-               : base_slice_equal(a->name, b->name);
-}
-
-/* Moves the recorded columns to the front, in their recorded order. The order of ids is not stable:
- * Apache Cassandra lists columns by name. A renamed key column counts as recorded only if
- * `follows_renames` is set. */
-static void order_as_recorded(const struct vtabi_shadow *recorded, bool follows_renames,
-                              struct vtabi_declared_column *columns, int count)
-{
-    int at = 0;
-    for (int i = 0; i < recorded->count; i++) {
-        int from = at;
-        while (from < count &&
-               !is_same_column(&columns[from], &recorded->columns[i], follows_renames))
-            from++;
-        if (from == count)
-            continue; /* the column has been dropped */
-        struct vtabi_declared_column column = columns[from];
-        memmove(&columns[at + 1], &columns[at], (size_t)(from - at) * sizeof column);
-        columns[at++] = column;
-    }
-}
-
 /* Stores the declared columns and their names in the table. */
-static int store_declared_columns(struct vtabi_table *table,
-                                  const struct vtabi_declared_column *columns, int count)
+static int store_declared_columns(struct vtabi_table *table, struct vtabi_declared_column *columns,
+                                  int count)
 {
     table->columns =
         base_arena_alloc(&table->arena, ((size_t)count + 1) * sizeof table->columns[0]);
@@ -654,15 +624,10 @@ static int find_columns(struct vtabi_table *table, const struct vtabi_definition
         rc = create ? create_in_node(table, *definition, err)
                     : connect_to_node(table, definition, &recorded, err);
     if (rc == BASE_OK)
-        rc = get_schema_columns(table, &recorded, columns, count, err);
-    if (rc == BASE_OK) {
-        /* Release 0.2.1 put a renamed key column last, and positional INSERTs may rely on that. It
-         * had no default keyspace, so definitions that use it can keep the column in place. */
-        const bool uses_default =
-            definition->omits_keyspace &&
-            base_slice_equal(table->keyspace, BASE_SLICE_LIT(NODE_DEFAULT_KEYSPACE));
-        order_as_recorded(&recorded, uses_default, *columns, *count);
-    } else if (create) {
+        rc = get_schema_columns(table, definition, &recorded, columns, count, err);
+    if (rc == BASE_OK)
+        return rc;
+    if (create) {
         append_spelling_suggestion(table, definition, err);
     } else if (recorded.count) {
         *columns = recorded.columns;
@@ -713,8 +678,11 @@ static int table_setup(struct vtabi_table *table, int argc, const char *const *a
     table->long_names_only = definition.long_names_only;
     table->allows_filtering = definition.allows_filtering;
     table->rejects_duplicates = definition.rejects_duplicates;
-    table->is_temporary = is_anonymous(&definition) && strcmp(table->schema, "temp") == 0;
-    if (!create && is_anonymous(&definition))
+    table->definition_to_store = definition.stored_text;
+    table->is_anonymous =
+        definition.omits_keyspace && !definition.names_table && !definition.attach;
+    table->is_temporary = table->is_anonymous && strcmp(table->schema, "temp") == 0;
+    if (!create && table->is_anonymous)
         rc = vtabi_registry_find(table->host->db, table->schema, table->name, &table->is_owned,
                                  &table->id, err);
     if (rc == BASE_OK)
@@ -725,6 +693,8 @@ static int table_setup(struct vtabi_table *table, int argc, const char *const *a
         rc = vtabi_declare_table(table, columns, count, err);
     if (rc == BASE_OK && create)
         rc = vtabi_shadow_create(table, columns, count, err);
+    if (rc == BASE_OK && create && table->definition_to_store.len)
+        vtabi_store_definitions(table, false);
     if (rc == BASE_OK && create)
         rc = vtabi_txn_join(table, err); /* a created table gets no xBegin */
     return rc;
@@ -777,7 +747,7 @@ static int module_disconnect(sqlite3_vtab *vtab)
 }
 
 /* Renames an owned table, or drops it if `name` is NULL. This works without the store. In a cluster
- * RENAME is refused, and DROP only removes the record, which detaches the table like any other. */
+ * RENAME is refused, and DROP only detaches the table. */
 static int change_owned_table(struct vtabi_table *table, const char *name, struct base_err *err)
 {
     struct vtabi_link *link;
@@ -794,7 +764,7 @@ static int change_owned_table(struct vtabi_table *table, const char *name, struc
                             "create a new table and copy the rows",
                             table->name);
     if (is_cluster)
-        return vtabi_registry_forget(table->host->db, table->schema, table->name, err);
+        return vtabi_owned_detach(table, err);
     const bool may_change = is_open && vtabi_check_files_writable(link, NULL) == BASE_OK;
     return vtabi_owned_change(table, may_change ? link : NULL, name, err);
 }
@@ -812,6 +782,8 @@ static int module_destroy(sqlite3_vtab *vtab)
     int rc = vtabi_txn_prepare_drop(table, &err);
     if (rc == BASE_OK && table->is_owned)
         rc = change_owned_table(table, NULL, &err);
+    else if (rc == BASE_OK && table->is_anonymous)
+        rc = vtabi_owned_detach(table, &err);
     if (rc == BASE_OK)
         rc = vtabi_shadow_drop(table, &err);
     if (rc != BASE_OK) {
@@ -862,6 +834,10 @@ static int check_write(struct vtabi_table *table)
         rc = vtabi_check_files_writable(table->link, &err);
     if (rc == BASE_OK)
         rc = node_enable_writes(table->link->node, &err);
+    if (rc == BASE_OK && BASE_UNLIKELY(table->binding->has_unreadable_definition))
+        rc = vtabi_load_constraints(table, table->binding, &err);
+    if (rc == BASE_OK && BASE_UNLIKELY(table->definition_to_store.len))
+        vtabi_store_definitions(table, true);
     table->may_write = rc == BASE_OK;
     return vtabi_report_status(&table->base, rc, &err);
 }

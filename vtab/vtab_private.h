@@ -154,8 +154,9 @@ struct vtabi_binding {
     uint32_t id_count;   /* length of `declared_by_id` */
     int *cells; /* declared indices of static and regular columns, ascending by column id */
     int cell_count;
-    bool has_static;     /* one of the declared columns is static */
-    bool has_undeclared; /* the CQL table has a regular column that is not declared */
+    bool has_static;                /* one of the declared columns is static */
+    bool has_unreadable_definition; /* the constraints are unknown, so writes are refused */
+    bool has_undeclared;            /* the CQL table has a regular column that is not declared */
     /* Identifies the primary key's columns, types and order; never 0. Plans depend on these. */
     uint64_t key_layout;
     struct node_replicas *replicas; /* for EXPLAIN QUERY PLAN; NULL if not fetched or unavailable */
@@ -198,8 +199,12 @@ struct vtabi_table {
      * schema's views and triggers use it, or NULL. */
     const struct vtabi_link *innocuous_link;
     struct vtabi_binding *binding;
-    char *schema, *name;     /* the SQLite database and table names */
-    struct base_arena arena; /* holds the parsed definition */
+    char *schema, *name;                /* the SQLite database and table names */
+    struct base_arena arena;            /* holds the parsed definition */
+    struct base_arena constraint_arena; /* in the attach form, holds the stored definition */
+    /* The definition, until vtabi_store_definitions() has tried to store it; otherwise empty. */
+    struct base_slice definition_to_store;
+    struct base_slice definition_declared; /* the stored text that declared an attached table */
     struct base_slice keyspace, cql_name;
     /* the option node='…', which is a directory or a cluster's URL; empty if absent */
     struct base_slice node_spec;
@@ -207,6 +212,7 @@ struct vtabi_table {
     bool is_owned;
     bool has_other_key; /* it found a table by name whose primary key is not the definition's */
     struct base_uuid id;
+    bool is_anonymous;          /* it lists columns, and names neither a keyspace nor a table */
     bool is_temporary;          /* in temp, and kept in the temporary store by default */
     bool is_renamable;          /* the definition names the CQL table, so RENAME is allowed */
     bool attached;              /* attach form; a shadow table records the columns */
@@ -215,10 +221,9 @@ struct vtabi_table {
     bool rejects_duplicates;    /* the primary key has ON CONFLICT ABORT */
     bool has_not_null;          /* some column is NOT NULL */
     struct base_slice *columns; /* CQL names of the declared user columns */
-    const struct vtabi_declared_column
-        *declared;         /* the same columns with their types and collations */
-    int column_count;      /* number of user columns */
-    int first_user_column; /* declared index of the first user column */
+    struct vtabi_declared_column *declared; /* the same columns with their types and collations */
+    int column_count;                       /* number of user columns */
+    int first_user_column;                  /* declared index of the first user column */
     /* declared index of the hidden column that tells an UPDATE what the scan read: the row's state
      * (vtabi_row_put_state()), followed in UPDATE ... FROM by its image (sqlite/update_from.h) */
     int row_image_column;
@@ -351,20 +356,21 @@ bool vtabi_can_be_sql_key(const struct base_table *schema, const struct base_col
 /* Returns true if SQLite compares and returns values of `type` correctly under this declaration. */
 bool vtabi_is_declared_as(const struct vtabi_declared_column *declared,
                           const struct base_type *type);
-/* Returns the declaration for a column of the schema. If `recorded`, the columns of the definition
- * or the shadow table, has the column, it supplies the properties that fit the schema. A key
- * column is identified by its place in the key, because CQL can rename it, and any other by its
- * name. If `keeps_type` is set, a recorded type is kept although the column has another scalar
- * type, so that the table cannot be bound. The result borrows from `column` and `recorded`. */
-struct vtabi_declared_column vtabi_describe_column(const struct base_table *schema,
-                                                   const struct base_column *column,
-                                                   const struct vtabi_declared_column *recorded,
-                                                   int recorded_count, bool keeps_type);
-/* Returns the columns of `found` in their default order, in the table's arena, or NULL if
- * memory runs out. The order is that of their ids, except over cassandra://, where ids depend on
- * the schemas that this process has seen. */
-const struct base_column **vtabi_sort_columns(struct vtabi_table *table,
-                                              const struct base_table *found);
+/* Returns EXISTS, with the difference, unless a new definition may use `found`, an existing table
+ * in `schema`. The definition's columns must have been translated for that snapshot. */
+BASE_MUST int vtabi_check_definition(const struct vtabi_table *table,
+                                     const struct vtabi_definition *definition,
+                                     const struct base_schema *schema,
+                                     const struct base_table *found, struct base_err *err);
+/* Gives a table in the attach form the constraints that the CQL table of `binding` stores. After an
+ * error, which is INVALID or NOMEM, it has none. */
+BASE_MUST int vtabi_load_constraints(struct vtabi_table *table, const struct vtabi_binding *binding,
+                                     struct base_err *err);
+/* Stores table->definition_to_store if the CQL table has no definition and the connection may
+ * write. If it does so and `includes_others` is set, it also stores the database's other
+ * definitions that use the link, which must be open. It does nothing while the link has a
+ * transaction or a scan, and only logs failures. */
+void vtabi_store_definitions(struct vtabi_table *table, bool includes_others);
 /* Declares the user columns and the hidden columns to SQLite, and sets the table's column
  * indexes. Sets the `written_name` of columns that need an alias in SQL. */
 BASE_MUST int vtabi_declare_table(struct vtabi_table *table, struct vtabi_declared_column *columns,
@@ -378,7 +384,17 @@ struct vtabi_shadow {
     struct vtabi_declared_column *columns; /* in the table's arena */
     int count;                             /* 0 if there is no shadow table */
     bool lacks_collations;                 /* written by release 0.2.0; BINARY is assumed */
+    bool has_definition;                   /* some column was declared by a stored definition */
 };
+/* Returns the declarations of all columns of `found`, in the table's arena, or NULL if memory is
+ * exhausted. The `recorded` columns of the definition or the shadow table come first. If the table
+ * `may_be_replaced` since its definition was checked, the listed types take precedence, so that
+ * binding reports any difference. */
+struct vtabi_declared_column *vtabi_list_columns(struct vtabi_table *table,
+                                                 const struct base_table *found,
+                                                 struct vtabi_definition definition,
+                                                 const struct vtabi_shadow *recorded,
+                                                 bool may_be_replaced);
 BASE_MUST int vtabi_shadow_create(const struct vtabi_table *table,
                                   const struct vtabi_declared_column *columns, int count,
                                   struct base_err *err);
@@ -424,10 +440,11 @@ struct base_slice vtabi_column_name(const struct vtabi_table *table, int column)
  * (docs/decisions/0057). */
 
 /* Creates the CQL table for a definition that names neither a keyspace nor a table, in the
- * standalone store of the table's open link. Sets table->is_owned and table->id. Returns EXISTS if
- * a table of another owner has the name. */
-BASE_MUST int vtabi_owned_create(struct vtabi_table *table, struct base_slice columns,
-                                 struct base_slice with, struct base_err *err);
+ * standalone store of the table's open link, or adopts a matching table that no definition owns.
+ * Sets table->is_owned and table->id, unless a database without a file merely attaches that table.
+ * Returns EXISTS if any other table has the name. */
+BASE_MUST int vtabi_owned_create(struct vtabi_table *table,
+                                 const struct vtabi_definition *definition, struct base_err *err);
 /* Returns the CQL table of an owned virtual table in `schema`, a snapshot of the open link, or
  * NULL. It is found by its ID, except that a copy or a restored table is found by its name. */
 const struct base_table *vtabi_owned_find(const struct vtabi_table *table,
@@ -436,8 +453,11 @@ const struct base_table *vtabi_owned_find(const struct vtabi_table *table,
 /* Returns NOTFOUND, with the possible reasons why a standalone store lacks the owned table. */
 BASE_MUST int vtabi_owned_fail_not_found(const struct vtabi_table *table, struct base_err *err);
 /* Prepares for a definition without a keyspace that cannot own its table, as in a cluster. Returns
- * EXISTS if the CQL table of that name belongs to a definition that was renamed or dropped. */
+ * EXISTS if the CQL table of that name was left by a definition that was renamed or dropped. */
 BASE_MUST int vtabi_owned_prepare_attach(const struct vtabi_table *table, struct base_err *err);
+/* Records that the DROP of such a definition leaves its CQL table, so that a later CREATE does not
+ * bring the rows back. */
+BASE_MUST int vtabi_owned_detach(const struct vtabi_table *table, struct base_err *err);
 /* Undoes vtabi_owned_create() in the store after a later step of xCreate has failed. */
 void vtabi_owned_cancel_create(struct vtabi_table *table);
 /* Records the new name of an owned table, or its removal if `name` is NULL. `link` is the table's

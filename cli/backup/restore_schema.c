@@ -23,6 +23,7 @@
 #include "base/checksum.h"
 #include "base/consistency.h"
 #include "base/row/read.h"
+#include "base/schema/sql_definition.h"
 #include "base/type/type.h"
 #include "cli/backup/restore_private.h"
 #include "cql/cql.h"
@@ -359,6 +360,9 @@ static int write_mark(struct editor *e, const struct cli_restore_table *t, struc
         return rc;
     struct base_options extensions = table->options.extensions;
     rc = replace_mark(e, &extensions, mark);
+    if (rc == BASE_OK && !base_table_get_sql_definition(table).len)
+        rc = node_set_extension(&e->arena, &extensions, BASE_SLICE_LIT(BASE_SQL_DEFINITION_KEY),
+                                base_table_get_sql_definition(t->from));
     if (rc == BASE_OK)
         rc = put_command(e, "ALTER TABLE", table);
     const bool becomes_transactional =

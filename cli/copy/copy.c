@@ -290,6 +290,7 @@ static int copy_table(struct job *job, const struct base_table *source, struct p
     int rc = cli_copy_find_target_table(schema, source, &copy.target, err);
     if (rc == BASE_OK && pass->number == 1) {
         cli_copy_check_column_order(&job->to, source, copy.target);
+        cli_copy_definition(&job->to, source, copy.target);
         cli_copy_check_default_ttl(&job->to, source, copy.target);
         read_progress_file(job, &copy);
         copy.state = job->state;

@@ -54,6 +54,10 @@ BASE_MUST int cli_copy_find_target_table(const struct base_schema *schema,
 /* Prints a warning if SQL sees the columns of the two tables in different orders. */
 void cli_copy_check_column_order(const struct cli_side *to, const struct base_table *source,
                                  const struct base_table *target);
+/* Stores the SQL definition of `source` with a target that has none. Prints a warning if the target
+ * cannot store it or has another. */
+void cli_copy_definition(const struct cli_side *to, const struct base_table *source,
+                         const struct base_table *target);
 /* Prints a warning if the two tables have different default TTLs. */
 void cli_copy_check_default_ttl(const struct cli_side *to, const struct base_table *source,
                                 const struct base_table *target);

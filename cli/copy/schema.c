@@ -1,11 +1,13 @@
 /* Schema copy. Creates the objects that the target lacks by executing the statements that DESCRIBE
  * prints for the source. */
+#include "base/schema/sql_definition.h"
 #include "base/type/type.h"
 #include "cli/copy/copy_private.h"
 #include "cql/cql.h"
 #include "cql/ddl/describe.h"
 #include "node/backup/load.h"
 #include "node/client.h"
+#include "node/query/create_table.h"
 #include "node/topology.h"
 
 /* a cassandra:// client refreshes its schema once a second (node/foreign/schema.c) */
@@ -278,6 +280,24 @@ void cli_copy_check_column_order(const struct cli_side *to, const struct base_ta
     fputs(") instead of (", stderr);
     print_declared_order(source);
     fputs("); name the columns in every SQL INSERT and SELECT\n", stderr);
+}
+
+void cli_copy_definition(const struct cli_side *to, const struct base_table *source,
+                         const struct base_table *target)
+{
+    const struct base_slice wanted = base_table_get_sql_definition(source),
+                            found = base_table_get_sql_definition(target);
+    struct base_err err = {0};
+    if (!wanted.len || base_slice_equal(wanted, found))
+        return;
+    const int rc = found.len ? base_err_set(&err, BASE_E_EXISTS, "the table there has another one")
+                             : node_store_definition(to->session, target, wanted, &err);
+    if (rc != BASE_OK)
+        fprintf(stderr,
+                "warning: %.*s.%.*s: its SQL definition was not copied to %s: %s; to keep its "
+                "constraints and declared types, list them in CREATE VIRTUAL TABLE: %.*s\n",
+                BASE_SLICE_ARG(source->keyspace), BASE_SLICE_ARG(source->name), to->name,
+                base_err_message(&err, rc), BASE_SLICE_ARG(wanted));
 }
 
 void cli_copy_check_default_ttl(const struct cli_side *to, const struct base_table *source,

@@ -2,6 +2,7 @@
  * a test verifies, so names and strings are quoted wherever necessary. */
 #include "cql/ddl/describe.h"
 #include "base/schema/index_options.h"
+#include "base/schema/sql_definition.h"
 #include "base/type/type.h"
 #include "cql/cql.h"
 #include "cql/ddl/ddl_private.h"
@@ -364,7 +365,8 @@ static int describe_table(const struct base_table *table, bool is_virtual, bool 
     put_text(&w, is_virtual ? "VIRTUAL TABLE " : "CREATE TABLE ");
     put_qualified(&w, table->keyspace, table->name);
     put_text(&w, " (");
-    if (as_declared)
+    /* A cassandra:// client learns from this text in which order SQL sees the columns. */
+    if (as_declared || (table->columns_by_id && base_table_get_sql_definition(table).len))
         put_columns_as_declared(&w, table, internals);
     else
         put_columns(&w, table, internals);

@@ -2,6 +2,7 @@
  * default value causes no warning, so the output of DESCRIBE can be executed without any. */
 #include <stdio.h>
 
+#include "base/schema/sql_definition.h"
 #include "base/schema/tombstone_gc.h"
 #include "cql/core/ast.h"
 #include "cql/ddl/ddl_private.h"
@@ -54,8 +55,9 @@ void cqli_warn_of_ignored_options(struct cqli_analysis *a, const struct cql_prop
                                   const struct base_table_options *options)
 {
     const struct base_options *extensions = &options->extensions;
-    const size_t known_extensions =
-        base_options_get(extensions, BASE_TOMBSTONE_GC_KEY).data ? 1 : 0;
+    size_t known_extensions = base_options_get(extensions, BASE_TOMBSTONE_GC_KEY).data ? 1 : 0;
+    for (size_t i = 0; i < extensions->count; i++)
+        known_extensions += base_is_sql_extension(extensions->items[i].key);
     struct names names = {0};
     for (const struct cql_property *p = properties; p; p = p->next) {
         for (size_t i = 0; i < BASE_COUNT(ignored_options); i++)

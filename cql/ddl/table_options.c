@@ -7,6 +7,7 @@
 
 #include "base/arena.h"
 #include "base/compress.h"
+#include "base/schema/sql_definition.h"
 #include "base/schema/tombstone_gc.h"
 #include "cql/cql.h"
 #include "cql/ddl/ddl_private.h"
@@ -433,7 +434,8 @@ static int check_tombstone_gc(const struct option *o, struct base_slice mode)
                               BASE_SLICE_ARG(mode));
 }
 
-/* Stores the extensions map. Only its tombstone_gc entry is validated. */
+/* Stores the extensions map. Only its tombstone_gc entry is validated. An entry of the SQLite
+ * extension stays unless the map names it, and an empty value removes it. */
 static int extensions(const struct option *o, union base_table_option_ref at)
 {
     struct cqli_map map;
@@ -441,6 +443,17 @@ static int extensions(const struct option *o, union base_table_option_ref at)
     for (size_t i = 0; rc == BASE_OK && i < map.count; i++)
         if (base_slice_equal(map.items[i].key, LIT(BASE_TOMBSTONE_GC_KEY)))
             rc = check_tombstone_gc(o, map.items[i].value);
+    for (size_t i = 0, k; rc == BASE_OK && i < at.map->count; i++) {
+        const struct base_option *old = &at.map->items[i];
+        if (!base_is_sql_extension(old->key))
+            continue;
+        for (k = 0; k < map.count && !base_slice_equal(map.items[k].key, old->key); k++)
+            ;
+        if (k < map.count && !map.items[k].value.len)
+            map.items[k] = map.items[--map.count];
+        else if (k == map.count && (rc = cqli_map_put(o->a, &map, "", old->value)) == BASE_OK)
+            map.items[k].key = old->key;
+    }
     return rc == BASE_OK ? cqli_map_to_options(o->a, &map, at.map) : rc;
 }
 

@@ -21,24 +21,35 @@ static int check_table(struct node_session *session, const struct base_table *ta
     return wait_ready(session->node, session, err);
 }
 
+/* Describes a new table as part of a snapshot, which gives its columns their order. */
+static int describe_new_table(struct node *node, const struct base_change *change,
+                              struct base_buf *out, struct base_err *err)
+{
+    struct base_schema *before = node_schema(node), *after = NULL;
+    int rc = base_schema_apply(before, change, &after, err);
+    if (rc == BASE_OK)
+        rc = cql_describe_table(base_schema_table(after, change->keyspace, change->name), out);
+    base_schema_release(after);
+    base_schema_release(before);
+    return rc;
+}
+
 /* Renders a schema change as CQL. It comes from CREATE VIRTUAL TABLE, or from a CQL statement that
  * was not forwarded because the transaction has buffered writes. Returns INVALID unless it creates
  * a keyspace or a table. */
-static int format_change_as_cql(const struct base_change *change, struct base_buf *out,
-                                struct base_err *err)
+static int format_change_as_cql(struct node *node, const struct base_change *change,
+                                struct base_buf *out, struct base_err *err)
 {
     int rc;
     if (change->kind == BASE_CHANGE_KEYSPACE_CREATE)
         rc = cql_describe_keyspace(change->keyspace_new, out);
     else if (change->kind == BASE_CHANGE_TABLE_CREATE)
-        rc = cql_describe_table(change->table_new, out);
+        rc = describe_new_table(node, change, out, err);
     else
         return base_err_set(err, BASE_E_INVALID,
                             "this schema change cannot run over cassandra:// in a transaction that "
                             "has written; commit first");
-    return rc == BASE_OK ? rc
-                         : base_err_set(err, rc, "cannot format the schema change as CQL: %s",
-                                        base_err_describe(rc));
+    return rc == BASE_OK ? rc : base_err_wrap(err, rc, "cannot format the schema change as CQL");
 }
 
 static int change_schema(struct node *node, const struct base_change *change, struct base_err *err)
@@ -49,7 +60,7 @@ static int change_schema(struct node *node, const struct base_change *change, st
     struct nodei_connection_spec wanted = {0};
     base_buf_init(&text, NODEI_CHANGE_SIZE_MAX);
     base_arena_init(&arena);
-    int rc = format_change_as_cql(change, &text, err);
+    int rc = format_change_as_cql(node, change, &text, err);
     const struct cql_query query = {.text = base_buf_view(&text)};
     if (rc == BASE_OK)
         rc = nodei_foreign_run_unprepared(node->foreign, &wanted, &query, "", &arena, &reply, err);

@@ -14,6 +14,7 @@
 #include "base/checksum.h"
 #include "base/consistency.h"
 #include "base/log.h"
+#include "base/schema/sql_definition.h"
 #include "base/type/type.h"
 #include "cql/cql.h"
 #include "node/client.h"
@@ -67,7 +68,7 @@ static bool is_evolved_type(const struct base_type *before, const struct base_ty
 
 /* Gives a table and its unchanged columns the ids that they had in the snapshot `before`. The
  * columns of a view keep the ids of its base table. A table whose primary key has changed gets a
- * new id. */
+ * new id. In a table with an SQL definition, the ids follow the order of the statement. */
 static int reuse_previous_ids(const struct base_schema *before, struct base_arena *arena,
                               struct base_change *change)
 {
@@ -89,7 +90,12 @@ static int reuse_previous_ids(const struct base_schema *before, struct base_aren
     table->id = old->id;
     if (!parsed_table->view)
         table->next_column_id = old->next_column_id;
-    for (size_t i = 0; i < parsed_table->column_count; i++) {
+    const bool keeps_order = !parsed_table->view && base_table_get_sql_definition(parsed_table).len;
+    uint32_t last_id = 0;
+    for (size_t n = 0; n < parsed_table->column_count; n++) {
+        size_t i = keeps_order ? 0 : n;
+        while (keeps_order && parsed_table->columns[i].id != n + 1)
+            i++;
         const struct base_column *old_column =
             base_table_column(old, parsed_table->columns[i].name);
         columns[i] = parsed_table->columns[i];
@@ -99,7 +105,9 @@ static int reuse_previous_ids(const struct base_schema *before, struct base_aren
                     (columns[i].kind >= BASE_COLUMN_STATIC ? is_evolved_type : base_type_equal)(
                         old_column->type, columns[i].type);
         if (!parsed_table->view)
-            columns[i].id = same ? old_column->id : table->next_column_id++;
+            last_id = columns[i].id = same && (!keeps_order || old_column->id > last_id)
+                                          ? old_column->id
+                                          : table->next_column_id++;
         same_key = same_key && (same || columns[i].kind >= BASE_COLUMN_STATIC);
     }
     if (!same_key) {

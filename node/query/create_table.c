@@ -1,18 +1,24 @@
-/* CREATE VIRTUAL TABLE ... USING ringlet(...). Creates the table, or verifies that the existing
- * table matches the definition.
+/* Creates the table of an SQL definition, or compares an existing table with it (create_table.h).
  *
  * For the comparison, the definition is analyzed like a CREATE TABLE, so no second parser of
- * definitions is needed. Columns must match in every respect. An omitted option expresses no
- * preference, so the analysis gives it the existing table's value (cql_context.compares_only). */
+ * definitions is needed. An omitted option expresses no preference, so the analysis gives it the
+ * existing table's value (cql_context.compares_only). */
+#include "node/query/create_table.h"
+
 #include <stdio.h>
 
 #include "base/log.h"
+#include "base/schema/sql_definition.h"
 #include "base/type/type.h"
 #include "cql/cql.h"
+#include "cql/ddl/describe.h"
 #include "node/client.h"
 #include "node/core/core.h"
 #include "node/query/administer.h"
+#include "node/query/owned_tables.h"
 #include "node/session/ddl.h"
+
+#define STATEMENT_SIZE_MAX (64u << 20)
 
 static int report_difference(struct base_err *err, const struct base_table *table, const char *fmt,
                              ...) BASE_PRINTF(3, 4);
@@ -85,10 +91,17 @@ static int compare_column(const struct base_table *table, const struct base_colu
 }
 
 static int compare_columns(const struct base_table *table, const struct base_table *wanted,
-                           struct base_err *err)
+                           bool ignores_names, struct base_err *err)
 {
+    const size_t key_count = table->partition_key_count + table->clustering_count;
+    if (ignores_names && key_count != wanted->partition_key_count + wanted->clustering_count)
+        return report_difference(err, table, "it has another primary key");
     for (size_t i = 0; i < wanted->column_count; i++) {
-        const struct base_column *existing = base_table_column(table, wanted->columns[i].name);
+        const struct base_column *existing =
+            ignores_names && i < key_count ? &table->columns[i]
+                                           : base_table_column(table, wanted->columns[i].name);
+        if (!existing && ignores_names)
+            continue;
         if (!existing)
             return report_difference(err, table,
                                      "it has no column %.*s (attach with USING ringlet(%.*s.%.*s))",
@@ -98,7 +111,7 @@ static int compare_columns(const struct base_table *table, const struct base_tab
         if (rc != BASE_OK)
             return rc;
     }
-    for (size_t i = 0; i < table->column_count; i++)
+    for (size_t i = 0; !ignores_names && i < table->column_count; i++)
         if (!base_table_column(wanted, table->columns[i].name))
             return report_difference(
                 err, table, "it also has a column %.*s (attach with USING ringlet(%.*s.%.*s))",
@@ -164,68 +177,151 @@ static const char *find_differing_option(const struct base_table_options *existi
     return NULL;
 }
 
-/* Create or attach. */
+int node_compare_table(struct node_session *session, const struct base_schema *schema,
+                       const struct base_table *table, const struct node_definition *definition,
+                       unsigned ignored, struct base_err *err)
+{
+    struct cql_context context = nodei_cql_context(session->node, session->keyspace, schema);
+    struct cql_ddl ddl = {0};
+    struct base_arena arena;
+    base_arena_init(&arena);
+    context.compares_only = true;
+    int rc = cql_analyze_table(&arena, table->keyspace, table->name, definition->columns,
+                               definition->with, &context, &ddl, err);
+    if (rc == BASE_OK)
+        rc = compare_columns(table, ddl.change.table_new, ignored & NODE_IGNORE_COLUMN_NAMES, err);
+    if (rc == BASE_OK && !(ignored & NODE_IGNORE_OPTIONS)) {
+        const char *option = find_differing_option(&table->options, &ddl.change.table_new->options);
+        if (option)
+            rc = report_difference(err, table, "option %s has a different value", option);
+    }
+    base_arena_fini(&arena);
+    return rc;
+}
 
-struct definition {
-    struct base_slice keyspace, name, columns, with;
-    bool attached; /* the table already existed */
+/* Creating. */
+
+/* Returns a copy of `table` in `arena` that stores `sql`, or NULL if memory is exhausted. */
+static struct base_table *add_definition(struct base_arena *arena, const struct base_table *table,
+                                         struct base_slice sql)
+{
+    struct base_table *copy = base_arena_alloc(arena, sizeof *copy);
+    if (!copy)
+        return NULL;
+    *copy = *table;
+    const int rc = node_set_extension(arena, &copy->options.extensions,
+                                      BASE_SLICE_LIT(BASE_SQL_DEFINITION_KEY), sql);
+    return rc == BASE_OK ? copy : NULL;
+}
+
+struct creation {
+    const struct node_definition *definition;
+    bool exists;
 };
 
-/* Returns EXISTS if the table `existing` differs from the definition. */
-static int check_matches_definition(struct node_session *session, struct base_arena *arena,
-                                    const struct base_schema *schema,
-                                    const struct base_table *existing, const struct definition *d,
-                                    struct base_err *err)
+/* Implements nodei_ddl_fn for the creation at `ctx`. */
+static int analyze_create(struct node_session *session, struct base_arena *arena,
+                          const struct base_schema *schema, void *ctx, struct base_change *change,
+                          bool *nothing, struct base_err *err)
 {
+    struct creation *creation = ctx;
+    const struct node_definition *d = creation->definition;
+    *nothing = creation->exists = base_schema_table(schema, d->keyspace, d->name) != NULL;
+    if (*nothing)
+        return BASE_OK;
     struct cql_context context = nodei_cql_context(session->node, session->keyspace, schema);
     struct cql_ddl ddl = {0};
-    context.compares_only = true;
-    int rc =
-        cql_analyze_table(arena, d->keyspace, d->name, d->columns, d->with, &context, &ddl, err);
-    if (rc == BASE_OK)
-        rc = compare_columns(existing, ddl.change.table_new, err);
-    if (rc == BASE_OK) {
-        const char *option =
-            find_differing_option(&existing->options, &ddl.change.table_new->options);
-        if (option)
-            rc = report_difference(err, existing, "option %s has a different value", option);
-    }
-    return rc;
-}
-
-/* Implements nodei_ddl_fn. Builds the CREATE TABLE change, or compares an existing table with the
- * definition in `ctx`. */
-static int analyze_create_or_attach(struct node_session *session, struct base_arena *arena,
-                                    const struct base_schema *schema, void *ctx,
-                                    struct base_change *change, bool *nothing, struct base_err *err)
-{
-    struct definition *d = ctx;
-    const struct base_table *existing = base_schema_table(schema, d->keyspace, d->name);
-    *nothing = d->attached = existing != NULL;
-    if (existing)
-        return check_matches_definition(session, arena, schema, existing, d, err);
-    struct cql_context context = nodei_cql_context(session->node, session->keyspace, schema);
-    struct cql_ddl ddl = {0};
-    int rc =
+    const int rc =
         cql_analyze_table(arena, d->keyspace, d->name, d->columns, d->with, &context, &ddl, err);
     *change = ddl.change;
-    for (size_t i = 0; rc == BASE_OK && i < ddl.warning_count; i++)
+    if (rc != BASE_OK)
+        return rc;
+    BASE_ASSERT(!ddl.nothing && change->kind == BASE_CHANGE_TABLE_CREATE);
+    for (size_t i = 0; i < ddl.warning_count; i++)
         base_logf(session->node->log, BASE_LOG_WARN, "table %.*s.%.*s: %s",
                   BASE_SLICE_ARG(d->keyspace), BASE_SLICE_ARG(d->name), ddl.warnings[i]);
-    BASE_ASSERT(rc != BASE_OK || (!ddl.nothing && change->kind == BASE_CHANGE_TABLE_CREATE));
+    struct base_table *table = add_definition(arena, change->table_new, d->sql);
+    change->table_new = table;
+    if (table && d->owner)
+        table->id = d->id;
+    return table && (!d->owner ||
+                     node_set_table_owner(arena, table, d->owner, d->is_uncommitted) == BASE_OK)
+               ? BASE_OK
+               : base_err_no_memory(err, NULL);
+}
+
+int node_create_table(struct node_session *session, const struct node_definition *definition,
+                      bool *exists, struct base_err *err)
+{
+    struct creation creation = {definition, false};
+    int rc = nodei_begin_request(session, err);
+    if (rc == BASE_OK)
+        rc = nodei_run_ddl(session, analyze_create, &creation, err);
+    *exists = rc == BASE_OK && creation.exists;
     return rc;
 }
 
-int node_create_table(struct node_session *session, struct base_slice keyspace,
-                      struct base_slice name, struct base_slice definitions, struct base_slice with,
-                      bool *attached, struct base_err *err)
+/* Storing the definition of an existing table. */
+
+/* Implements nodei_ddl_fn for the `id` and the `sql` of the definition at `ctx`. */
+static int analyze_store(struct node_session *session, struct base_arena *arena,
+                         const struct base_schema *schema, void *ctx, struct base_change *change,
+                         bool *nothing, struct base_err *err)
 {
-    struct definition d = {keyspace.len ? keyspace : base_slice_str(session->keyspace), name,
-                           definitions, with, false};
-    *attached = false;
-    int rc = nodei_begin_request(session, err);
+    const struct node_definition *d = ctx;
+    const struct base_table *table = base_schema_table_by_id(schema, d->id);
+    (void)session;
+    *nothing = !table || base_table_get_sql_definition(table).len;
+    if (*nothing)
+        return BASE_OK;
+    *change = (struct base_change){.kind = BASE_CHANGE_TABLE_ALTER,
+                                   .expected_epoch = schema->epoch,
+                                   .keyspace = table->keyspace,
+                                   .name = table->name,
+                                   .table_id = table->id,
+                                   .table_new = add_definition(arena, table, d->sql)};
+    return change->table_new ? BASE_OK : base_err_no_memory(err, NULL);
+}
+
+/* Stores the definition over cassandra://. Apache Cassandra would accept the statement, announce a
+ * schema change and discard the option, so it is first identified by a setting that it lacks. */
+static int store_on_server(struct node_session *session, const struct base_table *table,
+                           struct base_slice sql, struct base_err *err)
+{
+    struct base_arena arena;
+    struct base_buf text, result;
+    base_arena_init(&arena);
+    base_buf_init_in_arena(&text, &arena, STATEMENT_SIZE_MAX);
+    base_buf_init_in_arena(&result, &arena, STATEMENT_SIZE_MAX);
+    int rc =
+        node_cql(session,
+                 BASE_SLICE_LIT(
+                     "SELECT name FROM system_views.settings WHERE name = 'transaction_size_max'"),
+                 &result, err);
+    if (rc == BASE_OK && base_slice_equal(base_buf_view(&result), BASE_SLICE_LIT("[]")))
+        rc = base_err_set(err, BASE_E_INVALID, "Apache Cassandra cannot store it");
+    if (rc == BASE_OK) {
+        const struct base_table *altered = add_definition(&arena, table, sql);
+        rc = altered ? base_buf_printf(&text, "ALTER TABLE \"%.*s\".\"%.*s\" WITH extensions = ",
+                                       BASE_SLICE_ARG(table->keyspace), BASE_SLICE_ARG(table->name))
+                     : BASE_E_NOMEM;
+        if (rc == BASE_OK)
+            rc = cql_describe_map(&altered->options.extensions, &text);
+    }
     if (rc == BASE_OK)
-        rc = nodei_run_ddl(session, analyze_create_or_attach, &d, err);
-    *attached = rc == BASE_OK && d.attached;
+        rc = node_cql(session, base_buf_view(&text), &result, err);
+    base_arena_fini(&arena);
     return rc;
+}
+
+int node_store_definition(struct node_session *session, const struct base_table *table,
+                          struct base_slice sql, struct base_err *err)
+{
+    if (table->view || base_table_get_sql_definition(table).len)
+        return BASE_OK;
+    if (node_is_foreign(session->node))
+        return store_on_server(session, table, sql, err);
+    struct node_definition definition = {.id = table->id, .sql = sql};
+    const int rc = nodei_begin_request(session, err);
+    return rc == BASE_OK ? nodei_run_ddl(session, analyze_store, &definition, err) : rc;
 }

@@ -8,18 +8,18 @@
  */
 #include "node/query/owned_tables.h"
 
+#include <ctype.h>
 #include <stdio.h>
 
 #include "base/consistency.h"
 #include "base/row/read.h"
-#include "cql/cql.h"
 #include "node/client.h"
 #include "node/core/core.h"
-#include "node/query/administer.h"
 #include "node/session/ddl.h"
 
 #define OWNER_KEY "sqlite_owner"
 #define RESTORED_KEY "sqlite_restored_as" /* its value is the name that the restore chose */
+#define UNCOMMITTED_KEY "sqlite_uncommitted"
 #define ORIGINAL_KEY "sqlite_original_id"
 #define PREFIX_LEN 37 /* of the owner's entry: the table's ID and a space */
 #define ID_SUFFIX_BYTES 6
@@ -57,14 +57,26 @@ struct node_cql_name node_make_preferred_name(const char *sql_name, struct base_
                                                      : node_make_provisional_name(sql_name, id);
 }
 
+bool node_may_be_named_after(struct base_slice name, const char *sql_name)
+{
+    const struct node_cql_name preferred =
+        node_make_preferred_name(sql_name, (struct base_uuid){0});
+    const size_t len = strlen(preferred.text),
+                 stem_len =
+                     len - (base_name_valid(base_slice_str(sql_name)) ? 0 : 2 * ID_SUFFIX_BYTES);
+    bool matches = name.len == len && memcmp(name.data, preferred.text, stem_len) == 0;
+    for (size_t i = stem_len; matches && i < len; i++)
+        matches = isxdigit(name.data[i]);
+    return matches;
+}
+
 static void format_prefix(struct base_uuid id, char *text)
 {
     base_uuid_print(id, text);
     text[PREFIX_LEN - 1] = ' ';
 }
 
-/* Returns the table's owner, or an empty slice. */
-static struct base_slice get_owner(const struct base_table *table)
+struct base_slice node_get_table_owner(const struct base_table *table)
 {
     const struct base_slice recorded = base_options_get(&table->options.extensions, OWNER_KEY);
     char prefix[PREFIX_LEN];
@@ -76,12 +88,12 @@ static struct base_slice get_owner(const struct base_table *table)
 
 bool node_has_table_owner(const struct base_table *table)
 {
-    return get_owner(table).len > 0;
+    return node_get_table_owner(table).len > 0;
 }
 
 bool node_is_table_owner(const struct base_table *table, const char *owner)
 {
-    return owner[0] && base_slice_equal(get_owner(table), base_slice_str(owner));
+    return owner[0] && base_slice_equal(node_get_table_owner(table), base_slice_str(owner));
 }
 
 struct base_uuid node_get_original_id(const struct base_table *table)
@@ -108,14 +120,20 @@ bool node_is_restored_table(const struct base_table *table)
                             table->name);
 }
 
+bool node_is_uncommitted_table(const struct base_table *table)
+{
+    return base_options_get(&table->options.extensions, UNCOMMITTED_KEY).len > 0;
+}
+
 /* The arguments of a schema change. Each change uses only some of them. */
 struct request {
     struct base_uuid id;
     const char *owner;
-    struct base_slice name, definitions, with;
+    struct base_slice name;
+    struct base_uuid original_id;
 };
 
-/* Creating. */
+/* The entries of `extensions`. */
 
 int node_set_extension(struct base_arena *arena, struct base_options *extensions,
                        struct base_slice key, struct base_slice value)
@@ -147,6 +165,21 @@ static int set_owner(struct base_arena *arena, struct base_table *table, struct 
                               base_slice(value, PREFIX_LEN + owner.len));
 }
 
+static int set_uncommitted(struct base_arena *arena, struct base_table *table, bool is_uncommitted)
+{
+    return node_set_extension(arena, &table->options.extensions, BASE_SLICE_LIT(UNCOMMITTED_KEY),
+                              base_slice_str(is_uncommitted ? "true" : ""));
+}
+
+int node_set_table_owner(struct base_arena *arena, struct base_table *table, const char *owner,
+                         bool is_uncommitted)
+{
+    int rc = node_remove_table_owner(arena, table);
+    if (rc == BASE_OK)
+        rc = set_owner(arena, table, base_slice_str(owner));
+    return rc == BASE_OK ? set_uncommitted(arena, table, is_uncommitted) : rc;
+}
+
 int node_set_original_id(struct base_arena *arena, struct base_table *table,
                          const struct base_uuid *id)
 {
@@ -163,7 +196,7 @@ int node_set_original_id(struct base_arena *arena, struct base_table *table,
 
 int node_assign_restored_id(struct base_arena *arena, struct base_table *table, struct base_uuid id)
 {
-    const struct base_slice owner = get_owner(table);
+    const struct base_slice owner = node_get_table_owner(table);
     table->id = id;
     if (!owner.len || !base_slice_equal(table->keyspace, BASE_SLICE_LIT(NODE_DEFAULT_KEYSPACE)))
         return BASE_OK;
@@ -180,44 +213,13 @@ int node_remove_table_owner(struct base_arena *arena, struct base_table *table)
     int rc = node_set_extension(arena, extensions, BASE_SLICE_LIT(OWNER_KEY), none);
     if (rc == BASE_OK)
         rc = node_set_original_id(arena, table, NULL);
+    if (rc == BASE_OK)
+        rc = set_uncommitted(arena, table, false);
     return rc == BASE_OK ? node_set_extension(arena, extensions, BASE_SLICE_LIT(RESTORED_KEY), none)
                          : rc;
 }
 
-static int analyze_create(struct node_session *session, struct base_arena *arena,
-                          const struct base_schema *schema, void *ctx, struct base_change *change,
-                          bool *nothing, struct base_err *err)
-{
-    const struct request *request = ctx;
-    const struct cql_context context = nodei_cql_context(session->node, "", schema);
-    struct cql_ddl ddl = {0};
-    const int rc = cql_analyze_table(arena, BASE_SLICE_LIT(NODE_DEFAULT_KEYSPACE), request->name,
-                                     request->definitions, request->with, &context, &ddl, err);
-    *change = ddl.change;
-    *nothing = false;
-    if (rc != BASE_OK)
-        return rc;
-    struct base_table *table = base_arena_alloc(arena, sizeof *table);
-    if (!table)
-        return base_err_no_memory(err, NULL);
-    *table = *change->table_new;
-    table->id = request->id;
-    change->table_new = table;
-    return set_owner(arena, table, base_slice_str(request->owner)) == BASE_OK
-               ? BASE_OK
-               : base_err_no_memory(err, NULL);
-}
-
-int node_create_owned_table(struct node_session *session, struct base_uuid id, const char *owner,
-                            struct base_slice name, struct base_slice definitions,
-                            struct base_slice with, struct base_err *err)
-{
-    struct request request = {id, owner, name, definitions, with};
-    const int rc = nodei_begin_request(session, err);
-    return rc == BASE_OK ? nodei_run_ddl(session, analyze_create, &request, err) : rc;
-}
-
-/* Dropping and renaming. */
+/* Schema changes. */
 
 /* Returns the table that the request may change, or NULL. */
 static const struct base_table *find_table(const struct node_session *session,
@@ -249,26 +251,54 @@ static int analyze_drop(struct node_session *session, struct base_arena *arena,
     return BASE_OK;
 }
 
+/* Sets *change to an ALTER that replaces `table` with a copy, and returns the copy, or NULL if
+ * memory is exhausted. */
+static struct base_table *begin_alter(struct base_arena *arena, const struct base_schema *schema,
+                                      const struct base_table *table, struct base_change *change)
+{
+    struct base_table *copy = base_arena_alloc(arena, sizeof *copy);
+    if (copy)
+        *copy = *table;
+    *change = (struct base_change){.kind = BASE_CHANGE_TABLE_ALTER,
+                                   .expected_epoch = schema->epoch,
+                                   .keyspace = table->keyspace,
+                                   .name = table->name,
+                                   .table_new = copy};
+    return copy;
+}
+
 static int analyze_rename(struct node_session *session, struct base_arena *arena,
                           const struct base_schema *schema, void *ctx, struct base_change *change,
                           bool *nothing, struct base_err *err)
 {
     const struct request *request = ctx;
     const struct base_table *table = find_table(session, schema, request);
-    *nothing = !table || base_schema_table(schema, table->keyspace, request->name);
+    const bool renames = table && !base_schema_table(schema, table->keyspace, request->name);
+    *nothing = !renames && !(table && node_is_uncommitted_table(table));
     if (*nothing)
         return BASE_OK;
-    struct base_table *renamed = base_arena_alloc(arena, sizeof *renamed);
-    if (!renamed)
+    struct base_table *copy = begin_alter(arena, schema, table, change);
+    if (!copy || set_uncommitted(arena, copy, false) != BASE_OK)
         return base_err_no_memory(err, NULL);
-    *renamed = *table;
-    renamed->name = request->name;
-    *change = (struct base_change){.kind = BASE_CHANGE_TABLE_ALTER,
-                                   .expected_epoch = schema->epoch,
-                                   .keyspace = table->keyspace,
-                                   .name = request->name,
-                                   .table_new = renamed};
+    if (renames)
+        change->name = copy->name = request->name;
     return BASE_OK;
+}
+
+static int analyze_adopt(struct node_session *session, struct base_arena *arena,
+                         const struct base_schema *schema, void *ctx, struct base_change *change,
+                         bool *nothing, struct base_err *err)
+{
+    const struct request *request = ctx;
+    const struct base_table *table = base_schema_table_by_id(schema, request->id);
+    *nothing = false;
+    if (!table || !node_is_standalone(session->node))
+        return base_err_set(err, BASE_E_CONFLICT, "the table was dropped meanwhile; try again");
+    struct base_table *copy = begin_alter(arena, schema, table, change);
+    return copy && node_set_table_owner(arena, copy, request->owner, false) == BASE_OK &&
+                   node_set_original_id(arena, copy, &request->original_id) == BASE_OK
+               ? BASE_OK
+               : base_err_no_memory(err, NULL);
 }
 
 /* Runs a change in a session of its own, which calls none of the application's callbacks. */
@@ -302,6 +332,13 @@ int node_rename_owned_table(struct node *node, struct base_uuid id, const char *
 {
     struct request request = {.id = id, .owner = owner, .name = name};
     return run_change(node, analyze_rename, &request, err);
+}
+
+int node_adopt_table(struct node *node, struct base_uuid id, const char *owner,
+                     struct base_uuid original_id, struct base_err *err)
+{
+    struct request request = {.id = id, .owner = owner, .original_id = original_id};
+    return run_change(node, analyze_adopt, &request, err);
 }
 
 int node_test_table_empty(struct node *node, const struct base_table *table, bool *is_empty,

@@ -6,6 +6,8 @@
 #include "base/arena.h"
 #include "base/schema/schema.h"
 
+struct node;
+
 struct node_cql_name {
     char text[BASE_NAME_LEN_MAX + 1];
 };
@@ -16,12 +18,27 @@ struct node_cql_name node_make_preferred_name(const char *sql_name, struct base_
 /* Returns the CQL name that an owned table has while the preferred one is taken. It consists of the
  * start of the SQL name and a part of the ID. */
 struct node_cql_name node_make_provisional_name(const char *sql_name, struct base_uuid id);
+/* Returns true if `name` is the preferred name of `sql_name` for some ID. */
+bool node_may_be_named_after(struct base_slice name, const char *sql_name);
 
 /* Sets an entry of a table's `extensions` option, which stays sorted by key, or removes the entry
  * if `value` is empty. The new array is allocated in `arena`, and borrows `key` and `value`.
  * Returns OK or NOMEM. */
 BASE_MUST int node_set_extension(struct base_arena *arena, struct base_options *extensions,
                                  struct base_slice key, struct base_slice value);
+/* Returns the table's owner, which is untrusted, or an empty slice. */
+struct base_slice node_get_table_owner(const struct base_table *table);
+/* Gives `table`, a definition that is not in a snapshot, a new owner, and marks it if
+ * `is_uncommitted` is set. The new options are allocated in `arena`. Returns OK or NOMEM. */
+BASE_MUST int node_set_table_owner(struct base_arena *arena, struct base_table *table,
+                                   const char *owner, bool is_uncommitted);
+/* Returns true if the table is marked, because the SQLite transaction that created it is not known
+ * to have committed. node_rename_owned_table() removes the mark. */
+bool node_is_uncommitted_table(const struct base_table *table);
+/* Makes `owner` the owner of a table in a standalone store, and sets its original ID. The caller
+ * must have checked that it may write. Returns CONFLICT if the table no longer exists. */
+BASE_MUST int node_adopt_table(struct node *node, struct base_uuid id, const char *owner,
+                               struct base_uuid original_id, struct base_err *err);
 /* Returns true if the table belongs to any SQLite database. */
 bool node_has_table_owner(const struct base_table *table);
 /* Returns the ID by which the registry knows an owned table. That is the ID of the table that its

@@ -40,6 +40,10 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     base_arena_init(&arena);
     if (vtabi_definition_parse(&arena, argc, argv, &definition, NULL) == BASE_OK)
         check_definition(&definition);
+    /* The same text as the definition that a table stores. */
+    if (vtabi_definition_parse_columns(&arena, base_slice(data, size), &definition, NULL) ==
+        BASE_OK)
+        check_definition(&definition);
     base_arena_fini(&arena);
     free(text);
     return 0;

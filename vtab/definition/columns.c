@@ -4,9 +4,8 @@
  * CQL reserves are valid names. The primary key is translated last, because it may name columns
  * that follow it. */
 #include "base/container/arena_array.h"
+#include "base/type/key.h"
 #include "vtab/definition/parser.h"
-
-#define COLUMNS_MAX 32767 /* the hard limit of SQLite */
 
 /* The constraints that cannot be enforced. `phrase` starts a column constraint, and `table_phrase`
  * a table constraint. */
@@ -236,8 +235,8 @@ static void parse_column(struct vtabi_parser *p)
     struct vtabi_definition *out = p->out;
     if (!vtabi_is_name(p->token))
         vtabi_parser_fail_syntax(p, "a column, an option or PRIMARY KEY");
-    if (out->column_count == COLUMNS_MAX)
-        vtabi_parser_fail(p, BASE_E_LIMIT, "a definition can have at most %d columns", COLUMNS_MAX);
+    if (out->column_count == BASE_COLUMNS_MAX)
+        vtabi_parser_fail(p, BASE_E_LIMIT, "a table can have at most %d columns", BASE_COLUMNS_MAX);
     const struct base_slice name = vtabi_parser_take(p);
     struct vtabi_declared_column column = {.name = vtabi_parser_unquote(p, name, true),
                                            .written_name = vtabi_parser_unquote(p, name, false)};
@@ -246,12 +245,21 @@ static void parse_column(struct vtabi_parser *p)
         vtabi_parser_fail(p, BASE_E_SYNTAX,
                           "column %.*s requires a type, such as TEXT, INTEGER, REAL or BLOB",
                           BASE_SLICE_ARG(column.written_name));
+    const struct vtabi_declared_column *twin = find_column(p, column.name);
+    if (twin && !base_slice_equal(twin->name, column.name)) /* CQL would accept both */
+        vtabi_parser_fail(p, BASE_E_INVALID, "duplicate column name: %.*s",
+                          BASE_SLICE_ARG(column.written_name));
     if (vtabi_parser_is_at(p, "as ("))
         refuse_constraint(p, column.written_name);
     VTABI_PARSER_PRINT(p, &p->columns, "%s", p->columns.len ? ", " : "");
     vtabi_parser_check(p, base_put_quoted(&p->columns, column.name));
     VTABI_PARSER_PRINT(p, &p->columns, " ");
+    const struct vtabi_parser start = *p;
     const struct base_type *type = vtabi_parse_type(p, &column);
+    struct base_buf source;
+    base_buf_init_in_arena(&source, p->arena, p->columns.len_max);
+    vtabi_parser_put_tokens(p, start, &source);
+    column.source_type = base_buf_view(&source);
     p->has_counters |= type && type->kind == BASE_TYPE_COUNTER;
     column.is_sql_key = type && vtabi_can_identify_row(type); /* until the key is known */
     parse_column_constraints(p, &column, type);

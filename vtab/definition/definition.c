@@ -3,6 +3,7 @@
  * SQLite splits arguments at every comma outside parentheses and quotes, including those inside <>.
  * The arguments are therefore joined and parsed as one text. Each argument is an option (name =
  * value), the name of an existing table to attach (lab.readings), a column or a constraint. */
+#include "base/json.h"
 #include "base/schema/schema.h"
 #include "vtab/definition/parser.h"
 #include "vtab/sqlite/value.h"
@@ -47,19 +48,30 @@ static bool parse_attach(struct vtabi_parser *p)
     return true;
 }
 
-/* Parses all arguments and completes the CQL text. */
+/* Parses all arguments, and completes the CQL text and the text to store. */
 static void parse_arguments(struct vtabi_parser *p)
 {
+    struct base_buf stored;
+    base_buf_init_in_arena(&stored, p->arena, p->columns.len_max);
     while (p->token.len) {
         if (vtabi_parser_accept(p, ","))
             continue;
+        const struct vtabi_parser start = *p;
         if (vtabi_token_is(vtabi_parser_peek(p, 1), "="))
             vtabi_parse_option(p);
         else if (!parse_attach(p))
             vtabi_parse_table_element(p);
         if (!vtabi_parser_is_at_end(p))
             vtabi_parser_fail_syntax(p, "a comma");
+        if (p->columns.len != start.columns.len || p->key_count != start.key_count ||
+            p->options.len != start.options.len || p->with.data != start.with.data) {
+            VTABI_PARSER_PRINT(p, &stored, "%s", stored.len ? ", " : "");
+            vtabi_parser_put_tokens(p, start, &stored);
+        }
     }
+    p->out->stored_text = base_buf_view(&stored);
+    if (!base_utf8_valid(p->out->stored_text)) /* DESCRIBE could not return it */
+        p->out->stored_text.len = 0;
     vtabi_finish_primary_key(p);
     if (p->options.len && !p->columns.len)
         vtabi_parser_fail(p, BASE_E_INVALID,
@@ -104,6 +116,18 @@ int vtabi_definition_parse(struct base_arena *arena, int argc, const char *const
                           BASE_SLICE_ARG(out->table));
     out->attach = out->columns.len == 0;
     return p.rc;
+}
+
+int vtabi_definition_parse_columns(struct base_arena *arena, struct base_slice text,
+                                   struct vtabi_definition *out, struct base_err *err)
+{
+    const char *argv[] = {"ringlet", "main", "", base_arena_strdup(arena, text)};
+    if (!argv[3])
+        return base_err_no_memory(err, NULL);
+    const int rc = vtabi_definition_parse(arena, BASE_COUNT(argv), argv, out, err);
+    return rc == BASE_OK && (!out->column_count || out->arguments.len != text.len)
+               ? base_err_set(err, BASE_E_SYNTAX, "it is not a list of columns")
+               : rc;
 }
 
 int vtabi_definition_resolve_types(struct base_arena *arena,

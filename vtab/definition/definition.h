@@ -9,7 +9,9 @@
 #include "base/arena.h"
 #include "base/type/type.h"
 
+struct base_column;
 struct base_schema;
+struct base_table;
 
 enum vtabi_default_kind {
     VTABI_DEFAULT_NONE,
@@ -40,6 +42,7 @@ struct vtabi_declared_column {
      * another column in SQL, or empty */
     struct base_slice written_name;
     /* The remaining members come from a definition. They are zero for other columns. */
+    struct base_slice source_type;  /* the type in the text of the definition */
     struct base_slice written_type; /* the type to declare instead of `sql_type`, or empty */
     enum vtabi_format format;
     size_t key_position; /* its place in the primary key, counted from 1; 0 outside the key */
@@ -61,6 +64,9 @@ struct vtabi_definition {
     struct base_slice node_spec;       /* the option node=; empty if absent */
     /* The column definitions and the table options in CQL. */
     struct base_slice columns, with;
+    /* The text to store with the CQL table: the arguments without comments, and without the options
+     * that concern only the virtual table. It is empty if that is not valid UTF-8. */
+    struct base_slice stored_text;
     struct vtabi_declared_column *declared; /* the columns in the order of the definition */
     int column_count;
     bool attach;             /* attach form, as in ringlet(lab.readings) */
@@ -75,6 +81,27 @@ struct vtabi_definition {
  * SYNTAX for malformed text, and INVALID for an option or constraint that is not supported. */
 BASE_MUST int vtabi_definition_parse(struct base_arena *arena, int argc, const char *const *argv,
                                      struct vtabi_definition *out, struct base_err *err);
+/* Works like vtabi_definition_parse() for untrusted text that must list columns. */
+BASE_MUST int vtabi_definition_parse_columns(struct base_arena *arena, struct base_slice text,
+                                             struct vtabi_definition *out, struct base_err *err);
+/* Parses the definition that `table` stores. *out has no columns if there is none, or after an
+ * error. Returns INVALID, with the remedy, if the text is not a valid definition. */
+BASE_MUST int vtabi_definition_parse_stored(struct base_arena *arena,
+                                            const struct base_table *table,
+                                            struct vtabi_definition *out, struct base_err *err);
+/* Returns EXISTS unless `wanted` agrees with `stored`, the definition of `table`, in its column
+ * names and constraints. It may describe the table before or after any ALTER TABLE. CQL
+ * types and options are not compared, except that `wanted` must not omit a stored ttl. */
+BASE_MUST int vtabi_definition_compare(const struct vtabi_definition *wanted,
+                                       const struct vtabi_definition *stored,
+                                       const struct base_table *table, struct base_err *err);
+/* Returns the column's place in the primary key, counted from 1, or 0 if it is outside the key. */
+size_t vtabi_get_key_position(const struct base_table *table, const struct base_column *column);
+/* Returns a column of the definition, or NULL. A key column is identified by its position, because
+ * CQL can rename it, and any other by its name. */
+const struct vtabi_declared_column *
+vtabi_definition_find_column(const struct vtabi_definition *definition, struct base_slice name,
+                             size_t key_position);
 /* Sets *columns to the definition's columns in CQL, allocated in `arena`. Unlike in
  * definition->columns, the user-defined types of its keyspace take precedence over SQLite's type
  * names. Use this text to create the CQL table. */

@@ -109,6 +109,17 @@ struct base_slice vtabi_parser_take_number(struct vtabi_parser *p)
     return text;
 }
 
+void vtabi_parser_put_tokens(struct vtabi_parser *p, struct vtabi_parser start,
+                             struct base_buf *out)
+{
+    const uint8_t *end = start.token.data;
+    while (p->rc == BASE_OK && start.token.len && start.token.data != p->token.data) {
+        const struct base_slice token = vtabi_parser_take(&start);
+        VTABI_PARSER_PRINT(p, out, "%s%.*s", token.data == end ? "" : " ", BASE_SLICE_ARG(token));
+        end = token.data + token.len;
+    }
+}
+
 bool vtabi_is_quoted(struct base_slice token)
 {
     return token.len >= 2 && strchr("'\"`[", token.data[0]);

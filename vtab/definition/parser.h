@@ -57,6 +57,10 @@ struct base_slice vtabi_parser_take_number(struct vtabi_parser *p);
 /* Returns a NUL-terminated copy of a token in the arena, without its quotes and with doubled quotes
  * unescaped. If `fold` is set, an unquoted word is converted to lower case. */
 struct base_slice vtabi_parser_unquote(struct vtabi_parser *p, struct base_slice token, bool fold);
+/* Appends the tokens that `p` has taken since it was in the state `start`. Each gap between them
+ * becomes one space. */
+void vtabi_parser_put_tokens(struct vtabi_parser *p, struct vtabi_parser start,
+                             struct base_buf *out);
 /* Appends formatted text to a buffer. */
 #define VTABI_PARSER_PRINT(p, buf, ...) vtabi_parser_check(p, base_buf_printf(buf, __VA_ARGS__))
 

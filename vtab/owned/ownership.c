@@ -1,6 +1,11 @@
 /* Determines which tables of a store belong to which definitions of a database (ownership.h). */
 #include "vtab/owned/ownership.h"
 
+#include <errno.h>
+#include <limits.h>
+#include <stdio.h>
+#include <unistd.h>
+
 #include "node/client.h"
 #include "node/query/owned_tables.h"
 #include "vtab/sqlite/token.h"
@@ -55,7 +60,58 @@ bool vtabi_lacks_record(const struct base_table *table, const struct vtabi_recor
 bool vtabi_is_orphan(const struct base_table *table, const struct vtabi_records *records,
                      const char *owner)
 {
-    return vtabi_lacks_record(table, records, owner) && !node_is_restored_table(table);
+    return vtabi_lacks_record(table, records, owner) && node_is_uncommitted_table(table) &&
+           !node_is_restored_table(table);
+}
+
+bool vtabi_is_abandoned(const struct base_table *table, const char *dir)
+{
+    const struct base_slice owner = node_get_table_owner(table);
+    const char *suffix = strrchr(dir, '-');
+    char path[PATH_MAX];
+    if (base_slice_equal(owner, BASE_SLICE_LIT("."))) {
+        if (!suffix || strcmp(suffix, "-ringlet") != 0)
+            return true;
+        snprintf(path, sizeof path, "%.*s", (int)(suffix - dir), dir);
+    } else {
+        snprintf(path, sizeof path, "%s/%.*s", dir, BASE_SLICE_ARG(owner));
+    }
+    return !owner.len || (access(path, F_OK) != 0 && errno == ENOENT);
+}
+
+/* Returns true if a record refers to `table`, or to the table of which it is a copy. */
+static bool is_in_use(const struct base_table *table, const struct vtabi_records *records)
+{
+    for (const struct vtabi_record *r = records->items; r && r < records->items + records->count;
+         r++) {
+        const struct node_cql_name name = node_make_preferred_name(r->name ? r->name : "", r->id);
+        if (r->name && base_slice_equal(table->name, base_slice_str(name.text)))
+            return true;
+    }
+    return vtabi_find_record(records, table) != NULL;
+}
+
+int vtabi_find_namesake(const struct base_schema *store, const struct vtabi_records *records,
+                        const char *sql_name, const struct base_table **out, struct base_err *err)
+{
+    const struct base_keyspace *keyspace =
+        base_schema_keyspace(store, BASE_SLICE_LIT(NODE_DEFAULT_KEYSPACE));
+    const bool has_id = !base_name_valid(base_slice_str(sql_name));
+    *out = NULL;
+    for (size_t i = 0; keyspace && i < keyspace->table_count; i++) {
+        const struct base_table *table = keyspace->tables[i];
+        if (!node_may_be_named_after(table->name, sql_name) ||
+            (has_id && (is_in_use(table, records) || node_is_uncommitted_table(table))))
+            continue;
+        if (*out)
+            return base_err_set(err, BASE_E_EXISTS,
+                                "both %.*s and %.*s may hold the rows of %s; attach one with USING "
+                                "ringlet(" NODE_DEFAULT_KEYSPACE ".NAME), or drop the other",
+                                BASE_SLICE_ARG((*out)->name), BASE_SLICE_ARG(table->name),
+                                sql_name);
+        *out = table;
+    }
+    return BASE_OK;
 }
 
 /* Prepares a query for the name and the text of each definition that may use this module. */

@@ -19,9 +19,18 @@ const struct base_table *vtabi_find_recorded_table(const struct base_schema *sto
 /* Returns true if `table` belongs to `owner`, but has no record. */
 bool vtabi_lacks_record(const struct base_table *table, const struct vtabi_records *records,
                         const char *owner);
-/* Returns true if `table` lacks a record and may be set aside. That excludes a restored table. */
+/* Returns true if `table` was left by a CREATE that did not commit, and may be set aside. */
 bool vtabi_is_orphan(const struct base_table *table, const struct vtabi_records *records,
                      const char *owner);
+/* Returns true if no database file claims `table`: it has no owner, or its owner, seen from the
+ * store's directory `dir`, does not exist. */
+bool vtabi_is_abandoned(const struct base_table *table, const char *dir);
+/* Sets *out to the table that has the CQL name of the virtual table `sql_name`, or to NULL. If that
+ * name contains an ID, any ID matches, except in a table that one of `records` refers to. Returns
+ * EXISTS if there are several such tables. */
+BASE_MUST int vtabi_find_namesake(const struct base_schema *store,
+                                  const struct vtabi_records *records, const char *sql_name,
+                                  const struct base_table **out, struct base_err *err);
 
 /* Returns false only if no virtual table in the database `schema` names `table`, a table of the
  * default keyspace, with the option table= or in the attach form. */

@@ -17,7 +17,7 @@ bool vtabi_needs_reconciling(const struct base_schema *schema, const struct vtab
     const struct base_table *table = vtabi_find_recorded_table(schema, record);
     if (!table || !node_is_table_owner(table, owner))
         return false;
-    if (!record->name)
+    if (!record->name || node_is_uncommitted_table(table))
         return true;
     const struct node_cql_name preferred = node_make_preferred_name(record->name, record->id);
     return !base_slice_equal(table->name, base_slice_str(preferred.text));
@@ -37,7 +37,8 @@ int vtabi_set_orphan_aside(struct node *node, const struct base_table *orphan, c
     return node_rename_owned_table(node, orphan->id, owner, base_slice_str(name.text), err);
 }
 
-/* Sets aside the orphan, if there is one, that has the name which the record's table needs. */
+/* Sets aside a table without a record that has the name which the record's table needs. An older
+ * copy of the database file takes its names back in this way. */
 static int free_preferred_name(struct node *node, const struct vtabi_records *records,
                                const struct vtabi_record *record, const char *owner,
                                struct base_err *err)
@@ -47,7 +48,8 @@ static int free_preferred_name(struct node *node, const struct vtabi_records *re
     const struct base_table *holder =
         base_schema_table(schema, BASE_SLICE_LIT(NODE_DEFAULT_KEYSPACE), base_slice_str(name.text));
     const int rc = holder && vtabi_needs_reconciling(schema, record, owner) &&
-                           vtabi_is_orphan(holder, records, owner)
+                           vtabi_lacks_record(holder, records, owner) &&
+                           !node_is_restored_table(holder)
                        ? vtabi_set_orphan_aside(node, holder, owner, err)
                        : BASE_OK;
     base_schema_release(schema);
@@ -60,12 +62,15 @@ static int rename_table(struct node *node, const struct vtabi_record *record, co
 {
     struct base_schema *schema = node_schema(node);
     struct node_cql_name name = node_make_preferred_name(record->name, record->id);
-    if (base_schema_table(schema, BASE_SLICE_LIT(NODE_DEFAULT_KEYSPACE), base_slice_str(name.text)))
+    const struct base_table *table = vtabi_find_recorded_table(schema, record),
+                            *holder =
+                                base_schema_table(schema, BASE_SLICE_LIT(NODE_DEFAULT_KEYSPACE),
+                                                  base_slice_str(name.text));
+    if (holder && holder != table)
         name = node_make_provisional_name(record->name, record->id);
     const int rc =
         vtabi_needs_reconciling(schema, record, owner)
-            ? node_rename_owned_table(node, vtabi_find_recorded_table(schema, record)->id, owner,
-                                      base_slice_str(name.text), err)
+            ? node_rename_owned_table(node, table->id, owner, base_slice_str(name.text), err)
             : BASE_OK;
     base_schema_release(schema);
     return rc;

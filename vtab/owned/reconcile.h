@@ -7,8 +7,8 @@
 
 struct node;
 
-/* Returns true if the record's table is in `schema`, belongs to `owner`, and has yet to be dropped
- * or given its preferred name. */
+/* Returns true if the record's table is in `schema`, belongs to `owner`, and has yet to be dropped,
+ * marked as committed or given its preferred name. */
 bool vtabi_needs_reconciling(const struct base_schema *schema, const struct vtabi_record *record,
                              const char *owner);
 /* Renames a table of `owner` that has no record to orphan_NAME_ID, so that its name becomes free,

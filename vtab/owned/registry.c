@@ -2,6 +2,8 @@
  * statement is the one that this file writes. Any other object of that name is left alone. */
 #include "vtab/owned/registry.h"
 
+#include "base/checksum.h"
+#include "node/client.h"
 #include "vtab/sqlite/value.h"
 
 SQLITE_EXTENSION_INIT3
@@ -13,6 +15,9 @@ SQLITE_EXTENSION_INIT3
     "\"" REGISTRY "\"(id TEXT PRIMARY KEY, name TEXT NOT NULL COLLATE NOCASE, "                    \
     "state TEXT NOT NULL, node TEXT NOT NULL) WITHOUT ROWID"
 #define RECORDS_MAX 65536
+#define DETACHED_MAX 1000
+/* The `node` of a detached table's record. Its state is 'dropped', which release 0.3.0 accepts. */
+#define DETACHED "(detached)"
 
 struct id_text {
     char text[37];
@@ -163,4 +168,42 @@ int vtabi_registry_purge(sqlite3 *db, const char *schema, struct base_uuid id,
     return vtabi_exec(db, err, "DELETE FROM \"%w\"." REGISTRY " WHERE id = %Q AND node = '%.*q'",
                       schema, format_id(id).text, (int)node_spec.len,
                       node_spec.len ? (const char *)node_spec.data : "");
+}
+
+static struct base_uuid make_detached_id(struct base_slice name, struct base_slice node_spec)
+{
+    struct base_uuid id;
+    base_put_be64(id.b, base_checksum(name.data, name.len));
+    base_put_be64(id.b + 8, node_spec.len ? base_checksum(node_spec.data, node_spec.len) : 0);
+    return id;
+}
+
+int vtabi_registry_put_detached(sqlite3 *db, const char *schema, struct base_slice name,
+                                struct base_slice node_spec, struct base_err *err)
+{
+    const struct base_uuid id = make_detached_id(name, node_spec);
+    const int rc = vtabi_registry_put(db, schema, id, "", true, BASE_SLICE_LIT(DETACHED), err);
+    if (rc != BASE_OK)
+        return rc;
+    return vtabi_exec(db, err,
+                      "DELETE FROM \"%w\"." REGISTRY " WHERE id IN (SELECT id FROM \"%w\"." REGISTRY
+                      " WHERE node = '" DETACHED "' AND id <> %Q LIMIT -1 OFFSET %d)",
+                      schema, schema, format_id(id).text, DETACHED_MAX);
+}
+
+int vtabi_registry_check_detached(sqlite3 *db, const char *schema,
+                                  const struct vtabi_records *records, struct base_slice name,
+                                  struct base_slice node_spec, bool exists, struct base_err *err)
+{
+    const struct base_uuid id = make_detached_id(name, node_spec);
+    if (!vtabi_records_find_id(records, id))
+        return BASE_OK;
+    if (!exists)
+        return vtabi_registry_purge(db, schema, id, BASE_SLICE_LIT(DETACHED), err);
+    return base_err_set(
+        err, BASE_E_EXISTS,
+        "DROP TABLE has only detached " NODE_DEFAULT_KEYSPACE ".%.*s, which keeps "
+        "its rows; delete it with SELECT ringlet_cql('DROP TABLE " NODE_DEFAULT_KEYSPACE
+        ".%.*s'), or use it again by adding keyspace='" NODE_DEFAULT_KEYSPACE "' to the definition",
+        BASE_SLICE_ARG(name), BASE_SLICE_ARG(name));
 }

@@ -48,4 +48,16 @@ BASE_MUST int vtabi_registry_forget(sqlite3 *db, const char *schema, const char 
 BASE_MUST int vtabi_registry_purge(sqlite3 *db, const char *schema, struct base_uuid id,
                                    struct base_slice node_spec, struct base_err *err);
 
+/* A DROP that leaves the CQL table `name` of the store `node_spec` is recorded, so that a CREATE
+ * can refuse to bring its rows back. Such a record has an ID that no table has. Only the newest
+ * record is certain to be kept when there are more than a thousand. */
+BASE_MUST int vtabi_registry_put_detached(sqlite3 *db, const char *schema, struct base_slice name,
+                                          struct base_slice node_spec, struct base_err *err);
+/* Returns EXISTS, with the remedies, if `records` has such a record and the table `exists`. If the
+ * table no longer exists, removes the record. */
+BASE_MUST int vtabi_registry_check_detached(sqlite3 *db, const char *schema,
+                                            const struct vtabi_records *records,
+                                            struct base_slice name, struct base_slice node_spec,
+                                            bool exists, struct base_err *err);
+
 #endif

@@ -12,7 +12,7 @@ SELECT ringlet_cql('ALTER TABLE e RENAME p TO at');
 SELECT name, type, pk FROM pragma_table_info('t');
 INSERT INTO e(at, v) VALUES (2, 'after');
 SELECT * FROM e WHERE at IN (1, 2) ORDER BY at;
--- with keyspace=, it keeps its declaration but comes last, as in release 0.2.1
+-- the same holds with keyspace=
 CREATE VIRTUAL TABLE old USING ringlet(keyspace='public', at DATETIME PRIMARY KEY, n INT);
 INSERT INTO old VALUES ('2026-01-02 03:04:05', 1);
 SELECT ringlet_cql('ALTER TABLE old RENAME at TO moment');

@@ -19,7 +19,7 @@ INSERT INTO r(a, c, v) VALUES ('x', 2, 20);
 SELECT * FROM r WHERE a = 'x';
 INSERT INTO r(a, c, w) VALUES ('x', 1, 'new');
 .connect other
-SELECT ringlet_cql('ALTER TABLE lab.r DROP v');
+SELECT ringlet_cql('ALTER TABLE lab.r DROP v') FROM sqlite_schema LIMIT 1;
 .connect main
 SELECT * FROM r WHERE a = 'x';
 INSERT INTO r(a, c, v) VALUES ('x', 3, 1);

@@ -303,6 +303,8 @@ class Schema:
             else:
                 arguments = f"keyspace='{KEYSPACE}', {arguments}"
             statements = [f"CREATE VIRTUAL TABLE {table.name} USING ringlet({arguments})"]
+            if table.keyspace == KEYSPACE and self.rng.random() < 0.5:  # the attach form has the same constraints
+                statements += [f"DROP TABLE {table.name}"] + self.attach_table(table, may_import=False)
             checks = [Step(CONTENTS, either(f"SELECT group_concat(name) FROM pragma_table_info('{table.name}')",
                                             f"SELECT '{','.join(sql_names)}'"))]
         elif self.rng.random() < 0.25 and not self.disconnects:
@@ -315,10 +317,10 @@ class Schema:
         self.steps.append(Step(DEFINE, either(NEXT.join(statements), NEXT.join(model_table(table)))))
         self.steps += checks
 
-    def attach_table(self, table):
+    def attach_table(self, table, may_import=True):
         """Returns the statements that make an existing CQL table visible to SQL under its own name."""
         address = f", node='{NODE}'"
-        arguments = address if self.disconnects else self.rng.choice([None, "", address])
+        arguments = address if self.disconnects else self.rng.choice([None] * may_import + ["", address])
         table.is_imported = arguments is None
         if table.is_imported:
             return []

@@ -1,0 +1,45 @@
+/* Tables that an SQL definition creates or finds (docs/decisions/0084). These functions block, and
+ * run on the session's thread. */
+#ifndef NODE_QUERY_CREATE_TABLE_H
+#define NODE_QUERY_CREATE_TABLE_H
+
+#include "base/schema/schema.h"
+
+struct node_session;
+
+struct node_definition {
+    struct base_slice keyspace, name;
+    struct base_slice columns, with; /* in CQL, as cql_analyze_table() takes them */
+    struct base_slice sql;           /* the SQL definition to store with the table */
+    /* The owner of a new table, or NULL. An owned table (owned_tables.h) gets the ID `id`, and is
+     * marked if `is_uncommitted` is set. */
+    const char *owner;
+    struct base_uuid id;
+    bool is_uncommitted;
+};
+
+/* Creates the table. If the name is taken, it only sets *exists. */
+BASE_MUST int node_create_table(struct node_session *session,
+                                const struct node_definition *definition, bool *exists,
+                                struct base_err *err);
+
+/* The differences that node_compare_table() accepts, because ALTER TABLE may have caused them. */
+enum {
+    NODE_IGNORE_COLUMN_NAMES = 1, /* of key columns, and columns that only one side has */
+    NODE_IGNORE_OPTIONS = 2,
+};
+/* Returns EXISTS, with a message that describes the difference, if `table` does not match the CQL
+ * text of the definition. `table` belongs to the snapshot `schema`. `ignored` is a combination of
+ * NODE_IGNORE_*. Options that the definition omits always match. */
+BASE_MUST int node_compare_table(struct node_session *session, const struct base_schema *schema,
+                                 const struct base_table *table,
+                                 const struct node_definition *definition, unsigned ignored,
+                                 struct base_err *err);
+
+/* Stores the SQL definition `sql` with `table`, unless that has one or is a materialized view. The
+ * session must have no buffered writes. Returns INVALID if the server is Apache Cassandra, which
+ * discards `extensions`, or the error of the schema change. */
+BASE_MUST int node_store_definition(struct node_session *session, const struct base_table *table,
+                                    struct base_slice sql, struct base_err *err);
+
+#endif

@@ -1,0 +1,129 @@
+/* The definition that a CQL table stores (docs/decisions/0084). It never changes, so its readers
+ * allow for the ALTER TABLE statements that have run since. */
+#include "base/schema/sql_definition.h"
+#include "vtab/definition/parser.h"
+
+#include <stdio.h>
+
+#define TTL_OPTION "default_time_to_live"
+
+/* Fails with a message that says how to remove the stored definition. */
+static int fail_stored(const struct base_table *table, int code, const char *problem,
+                       const char *detail, struct base_err *err)
+{
+    return base_err_set(err, code,
+                        "table %.*s.%.*s %s: %s; to replace its stored definition, first run the "
+                        "CQL statement ALTER TABLE \"%.*s\".\"%.*s\" WITH extensions = "
+                        "{'" BASE_SQL_DEFINITION_KEY "': ''}",
+                        BASE_SLICE_ARG(table->keyspace), BASE_SLICE_ARG(table->name), problem,
+                        detail, BASE_SLICE_ARG(table->keyspace), BASE_SLICE_ARG(table->name));
+}
+
+int vtabi_definition_parse_stored(struct base_arena *arena, const struct base_table *table,
+                                  struct vtabi_definition *out, struct base_err *err)
+{
+    const struct base_slice text = base_table_get_sql_definition(table);
+    struct base_err cause = {0};
+    *out = (struct vtabi_definition){0};
+    if (!text.len)
+        return BASE_OK;
+    int rc = vtabi_definition_parse_columns(arena, text, out, &cause);
+    if (rc == BASE_OK)
+        return rc;
+    *out = (struct vtabi_definition){0};
+    return rc == BASE_E_NOMEM
+               ? base_err_no_memory(err, NULL)
+               : fail_stored(table, BASE_E_INVALID, "has a definition that cannot be read",
+                             base_err_message(&cause, rc), err);
+}
+
+size_t vtabi_get_key_position(const struct base_table *table, const struct base_column *column)
+{
+    if (column->kind == BASE_COLUMN_CLUSTERING)
+        return table->partition_key_count + (size_t)column->position + 1;
+    return column->kind == BASE_COLUMN_PARTITION_KEY ? (size_t)column->position + 1 : 0;
+}
+
+const struct vtabi_declared_column *
+vtabi_definition_find_column(const struct vtabi_definition *definition, struct base_slice name,
+                             size_t key_position)
+{
+    for (int i = 0; i < definition->column_count; i++) {
+        const struct vtabi_declared_column *column = &definition->declared[i];
+        if (column->key_position == key_position &&
+            (key_position || base_slice_equal(column->name, name)))
+            return column;
+    }
+    return NULL;
+}
+
+static bool is_same_default(const struct vtabi_default *a, const struct vtabi_default *b)
+{
+    const struct base_sql_value *x = &a->constant, *y = &b->constant;
+    if (a->kind != b->kind || a->kind != VTABI_DEFAULT_CONSTANT)
+        return a->kind == b->kind;
+    if (x->kind == BASE_SQL_INTEGER && y->kind == BASE_SQL_INTEGER)
+        return x->integer == y->integer;
+    if (x->kind == BASE_SQL_REAL && y->kind == BASE_SQL_REAL)
+        return x->real == y->real;
+    return x->kind == y->kind && base_slice_equal(x->bytes, y->bytes);
+}
+
+/* Returns how the table's column differs from `wanted`, or NULL. `stored` is that column in the
+ * stored definition, or NULL if it was added later. */
+static const char *compare_column(const struct base_table *table,
+                                  const struct vtabi_declared_column *wanted,
+                                  const struct vtabi_declared_column *stored)
+{
+    static const struct vtabi_default no_default;
+    const struct base_column *column = base_table_column(table, wanted->name);
+    if (!(column && vtabi_get_key_position(table, column) == wanted->key_position) &&
+        !(stored && base_slice_equal(stored->name, wanted->name)))
+        return column ? "has another place in the primary key" : "does not exist";
+    if (wanted->is_not_null != (stored && stored->is_not_null))
+        return wanted->is_not_null ? "allows NULL" : "is NOT NULL";
+    return is_same_default(&wanted->default_value, stored ? &stored->default_value : &no_default)
+               ? NULL
+               : "has another DEFAULT";
+}
+
+static bool sets_ttl(const struct vtabi_definition *definition)
+{
+    struct base_slice text = definition->with, token;
+    while ((token = vtabi_next_token(&text)).len && !vtabi_token_is(token, TTL_OPTION))
+        ;
+    return token.len > 0;
+}
+
+int vtabi_definition_compare(const struct vtabi_definition *wanted,
+                             const struct vtabi_definition *stored, const struct base_table *table,
+                             struct base_err *err)
+{
+    const char *problem = NULL;
+    struct base_slice name = {0};
+    for (int i = 0; !problem && i < wanted->column_count; i++) {
+        const struct vtabi_declared_column *column = &wanted->declared[i];
+        name = column->name;
+        problem = compare_column(table, column,
+                                 vtabi_definition_find_column(stored, name, column->key_position));
+    }
+    for (int i = 0; !problem && i < stored->column_count; i++) {
+        name = stored->declared[i].name;
+        if (!stored->declared[i].key_position && base_table_column(table, name) &&
+            !vtabi_definition_find_column(wanted, name, 0))
+            problem = "is missing from the new definition";
+    }
+    char detail[128];
+    if (problem)
+        snprintf(detail, sizeof detail, "column %.*s %s", name.len > 64 ? 64 : (int)name.len,
+                 (const char *)name.data, problem);
+    else if (wanted->rejects_duplicates != stored->rejects_duplicates)
+        snprintf(detail, sizeof detail, "its primary key %s ON CONFLICT ABORT",
+                 stored->rejects_duplicates ? "has" : "lacks");
+    else if (table->options.default_time_to_live_s && sets_ttl(stored) && !sets_ttl(wanted))
+        snprintf(detail, sizeof detail, "it has ttl=%d",
+                 (int)table->options.default_time_to_live_s);
+    else
+        return BASE_OK;
+    return fail_stored(table, BASE_E_EXISTS, "exists with a different definition", detail, err);
+}
