@@ -51,6 +51,16 @@ static int get_value(struct cursor *c, int column, struct base_sql_value *out, s
     }
 }
 
+/* Returns true if the row has a permanent row marker and no static values. Most rows do, so xUpdate
+ * assumes this state if it receives none. */
+static bool has_default_state(const struct cursor *c)
+{
+    struct base_row head;
+    return !c->row.live.static_row.len && base_row_decode(c->row.live.row, &head) &&
+           base_row_liveness_ts(&head) > BASE_TS_UNKNOWN && !(head.flags & BASE_ROW_LIVENESS_TTL) &&
+           !base_table_has_counters(c->binding->table);
+}
+
 /* Sets SQLite's result to the row's state, which reaches xUpdate even though SET does not name this
  * column. In UPDATE ... FROM, older versions of SQLite pass every column to xUpdate as if SET had
  * assigned it. The state is then followed by the row image, a digest of each value that SQLite has
@@ -64,6 +74,8 @@ static int result_row_image(struct cursor *c, sqlite3_context *context, struct b
         return BASE_OK; /* no UPDATE is running, and a host that lists hidden columns shows NULL */
     struct base_buf *image = &c->image;
     const int count = sqlite3_vtab_nochange(context) ? 0 : table->row_image_column;
+    if (count == 0 && has_default_state(c))
+        return BASE_OK;
     base_buf_reset(image);
     int rc = vtabi_row_put_state(&c->row, table, image, err);
     for (int column = 0; rc == BASE_OK && column < count; column++) {

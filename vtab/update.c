@@ -696,6 +696,11 @@ static int update_old_row(struct vtabi_write *w, struct base_slice pkey, struct 
      * write even if nothing else changes. */
     const bool changes_scale = base_row_decode(w->old->live.row, &head) &&
                                !base_slice_equal(head.originals, base_buf_view(&b->originals));
+    if (changes_scale && node_is_foreign(w->table->link->node))
+        return base_err_set(w->err, BASE_E_INVALID,
+                            "%s: Cassandra cannot change only the scale of a decimal key; assign "
+                            "the key as it is stored",
+                            w->table->name);
     const bool is_whole = (w->has_ttl || changes_scale) && !base_table_has_counters(w->schema);
     return update_in_place(w, pkey, ckey, is_whole ? VTABI_WHOLE_ROW : VTABI_ASSIGNED_COLUMNS);
 }
@@ -739,8 +744,15 @@ static int update_after_read(struct vtabi_write *w, struct base_slice pkey, stru
 /* Splits ringlet_row_image into w->state and w->image. Returns INVALID if it is malformed. */
 static int split_row_image(struct vtabi_write *w)
 {
+    /* VTABI_EXPIRY_NEVER for the row, and VTABI_EXPIRY_UNKNOWN for its static values */
+    static const uint8_t default_state[2 * sizeof(int64_t)] = {0x7f, 0xff, 0xff, 0xff,
+                                                               0xff, 0xff, 0xff, 0xff};
     sqlite3_value *value = w->argv[w->table->row_image_column];
     const bool has_counters = base_table_has_counters(w->schema);
+    if (sqlite3_value_nochange(value) && !has_counters) {
+        w->state = base_slice(default_state, sizeof default_state);
+        return BASE_OK;
+    }
     const size_t state_len = (has_counters ? (size_t)w->binding->cell_count : 2) * sizeof(int64_t);
     const uint8_t *data = sqlite3_value_blob(value);
     const size_t len = (size_t)sqlite3_value_bytes(value);
