@@ -83,6 +83,19 @@ static int refuse_truncate_in_transaction(const struct vtabi_host *host,
                         "back: commit first, or use DELETE");
 }
 
+/* Returns true if the main database may have a virtual table of this module. */
+static bool has_virtual_tables(sqlite3 *db)
+{
+    sqlite3_stmt *statement;
+    if (vtabi_prepare(db, &statement, NULL,
+                      "SELECT 1 FROM main.sqlite_schema WHERE type = 'table' AND rootpage = 0 AND "
+                      "instr(lower(sql), 'ringlet')") != BASE_OK)
+        return false;
+    const bool found = sqlite3_step(statement) == SQLITE_ROW;
+    sqlite3_finalize(statement);
+    return found;
+}
+
 /* Changes the schema version of the database file, so that its other connections declare their
  * tables again, as they would after SQLite's own ALTER TABLE. Nothing is committed under a running
  * statement. After a failure, those connections keep their columns. */
@@ -91,7 +104,7 @@ static void notify_other_connections(sqlite3 *db)
     const char *file = sqlite3_db_filename(db, "main");
     const bool commits = sqlite3_get_autocommit(db);
     if (!file || !file[0] || (commits && sqlite3_txn_state(db, NULL) != SQLITE_TXN_NONE) ||
-        vtabi_exec(db, NULL, "SAVEPOINT ringlet_notify") != BASE_OK)
+        !has_virtual_tables(db) || vtabi_exec(db, NULL, "SAVEPOINT ringlet_notify") != BASE_OK)
         return;
     if (vtabi_exec(db, NULL,
                    "CREATE VIEW main.ringlet_notify AS SELECT 1; "
