@@ -249,6 +249,8 @@ libnode_la_SOURCES = \
 	node/session/pages.h \
 	node/session/read.c \
 	node/session/read_validation.c \
+	node/session/read_values.c \
+	node/session/read_values.h \
 	node/session/session.c \
 	node/session/session.h \
 	node/session/spill.c \

@@ -269,16 +269,19 @@ BASE_MUST int node_write(struct node_session *session, const struct base_table *
                          struct base_err *err);
 /* Works like node_write() for the unconditional mutations of one row of an SQL statement, in an
  * open transaction. `flags` is a set of enum node_write_flag. In a cluster, a mutation that assigns
- * a column which node_txn_note_value() has noted is guarded: node_txn_apply() returns CONFLICT
+ * a column which node_txn_note_values() has noted is guarded: node_txn_apply() returns CONFLICT
  * unless the row still has all its noted values. Returns INVALID if the transaction would then have
  * to write several partitions, or if the noted values have exceeded their limit. */
 BASE_MUST int node_write_rows(struct node_session *session, const struct base_table *table,
                               const struct base_write *spec, unsigned flags, struct base_err *err);
-/* Notes a value that the transaction has read from a cluster, unless it has read or written that
- * column of the row before. The bytes are copied. Returns NOMEM, or an error from reading the
- * transaction's own writes. */
-BASE_MUST int node_txn_note_value(struct node_session *session, const struct base_table *table,
-                                  const struct node_value_read *read, struct base_err *err);
+/* Notes that the transaction has read a column of a cluster's row, or all columns if `column` is
+ * NULL. Ignores key columns, and those that it has read or written before. `row` must be encoded
+ * (not `values`), and is copied. Returns NOMEM, CORRUPT, or an error from reading the transaction's
+ * own writes. */
+struct base_column;
+BASE_MUST int node_txn_note_values(struct node_session *session, const struct base_table *table,
+                                   const struct base_live_row *row,
+                                   const struct base_column *column, struct base_err *err);
 /* Sets the callbacks through which a standalone store learns which reads a write may depend on.
  * node_txn_apply() returns CONFLICT if another session has changed a row between such a read and a
  * write of the same row. A read or a commit returns BUSY if it cannot get a row lock in time.

@@ -109,6 +109,17 @@ __attribute__((noinline)) static int result_column_slow(struct cursor *c, sqlite
     return rc == BASE_OK ? SQLITE_OK : vtabi_report_status(c->base.pVtab, rc, &err);
 }
 
+/* Implements xColumn for a user column on which a write to a cluster may depend. */
+__attribute__((noinline)) static int result_noted_column(struct cursor *c, sqlite3_context *context,
+                                                         int column)
+{
+    struct base_err err;
+    base_err_clear(&err);
+    const int rc = vtabi_cursor_note_value(c, column, &err);
+    return rc == BASE_OK ? result_column_slow(c, context, column)
+                         : vtabi_report_status(c->base.pVtab, rc, &err);
+}
+
 /* Implements xColumn for a value of a batch that vtabi_row_try_batch_result() does not handle. */
 __attribute__((noinline)) static int result_batch_value(struct cursor *c, sqlite3_context *context,
                                                         int column)
@@ -150,6 +161,8 @@ __attribute__((noinline)) static int result_column(struct cursor *c, sqlite3_con
         return result_column_slow(c, context, column);
     if (c->row.vectors.count)
         return prepare_batch_column(c, context, column);
+    if (BASE_UNLIKELY(c->notes_values))
+        return result_noted_column(c, context, column);
     if (BASE_LIKELY(table->declared[index].format == VTABI_FORMAT_STANDARD &&
                     vtabi_row_try_fast_result(&c->row, c->binding->columns[index], context)))
         return SQLITE_OK;

@@ -590,7 +590,7 @@ static int next_row(struct cursor *c, struct base_live_row *live, struct base_er
  * one. */
 static bool can_use_batches(const struct cursor *c)
 {
-    return c->cmd.omits_values && c->row.projection.supports_batches &&
+    return c->cmd.omits_values && c->row.projection.supports_batches && !c->notes_values &&
            c->plan.kind != VTABI_PLAN_KEY && c->visited_rows_max == UINT64_MAX &&
            c->plan.prefix_count < c->binding->table->clustering_count;
 }
@@ -635,6 +635,15 @@ static int check_past_resume_key(struct cursor *c, bool *is_new, struct base_err
     return rc;
 }
 
+int vtabi_cursor_note_value(struct cursor *c, int column, struct base_err *err)
+{
+    const struct base_column *stored =
+        c->binding->columns[column - get_table(c)->first_user_column];
+    return stored ? node_txn_note_values(c->link->session, c->binding->table, &c->row.live, stored,
+                                         err)
+                  : BASE_OK;
+}
+
 /* Moves past the current row or batch to the next row that passes the filters, or to the end. */
 static int advance(struct cursor *c, struct base_err *err)
 {
@@ -656,6 +665,9 @@ static int advance(struct cursor *c, struct base_err *err)
         else if (BASE_UNLIKELY(c->resume_key.len))
             rc = check_past_resume_key(c, &match, err);
     }
+    for (size_t i = 0; BASE_UNLIKELY(c->notes_values) && rc == BASE_OK && i < c->plan.filter_count;
+         i++)
+        rc = vtabi_cursor_note_value(c, c->filters[i].column, err);
     if (c->expected_rows != UINT64_MAX) {
         const uint64_t count = c->row.vectors.count ? c->row.vectors.count : 1;
         c->expected_rows -= count < c->expected_rows ? count : c->expected_rows;
@@ -714,7 +726,8 @@ int vtabi_cursor_filter(sqlite3_vtab_cursor *cursor, int idx_num, const char *id
         c->cmd.epoch = c->binding->schema->epoch;
         c->cmd.reversed = c->plan.reversed;
         c->cmd.times = c->plan.times;
-        c->cmd.values = c->plan.kind == VTABI_PLAN_PARTITION;
+        c->notes_values = vtabi_txn_must_note_values(c->link, c->binding->table);
+        c->cmd.values = c->plan.kind == VTABI_PLAN_PARTITION && !c->notes_values;
         c->cmd.precedes_deletion = is_range_of_delete(c);
         choose_columns(c);
         c->cmd.takes_batches = c->accepts_batches = can_use_batches(c);

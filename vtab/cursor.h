@@ -44,6 +44,7 @@ struct cursor {
     struct base_buf image;      /* storage for result_row_image() */
     int64_t now_s;              /* 0 until the clock is first read */
     bool eof;
+    bool notes_values;     /* see vtabi_txn_must_note_values() */
     bool accepts_batches;  /* batches provide all that the statement reads */
     uint64_t filter_calls; /* xFilter calls since the cursor was opened */
     /* Since the cursor was opened, a read has yielded a row, or one has been empty. */
@@ -55,5 +56,9 @@ static inline struct vtabi_table *get_table(const struct cursor *c)
 {
     return (struct vtabi_table *)c->base.pVtab;
 }
+
+/* Tells the session that a write to a cluster may depend on this user column of the current row.
+ * Returns an error of node_txn_note_values(). */
+BASE_MUST int vtabi_cursor_note_value(struct cursor *c, int column, struct base_err *err);
 
 #endif

@@ -333,17 +333,32 @@ static void batch_function(sqlite3_context *context, int argc, sqlite3_value **a
         sqlite3_result_text(context, host->unlogged ? "unlogged" : "logged", -1, SQLITE_STATIC);
 }
 
-static void allow_filtering_function(sqlite3_context *context, int argc, sqlite3_value **argv)
+/* Implements the function `name`, which returns a flag of the connection and may set it first. */
+static void access_flag(sqlite3_context *context, int argc, sqlite3_value **argv, const char *name,
+                        bool *flag)
 {
-    struct vtabi_host *host = vtabi_function_host(context);
+    struct base_err err = {0};
     if (argc > 1 || (argc == 1 && sqlite3_value_numeric_type(argv[0]) != SQLITE_INTEGER)) {
-        sqlite3_result_error(context,
-                             "ringlet_allow_filtering: pass 1 to enable it or 0 to disable it", -1);
+        const int rc =
+            base_err_set(&err, BASE_E_INVALID, "%s: pass 1 to enable it or 0 to disable it", name);
+        vtabi_fail_function(context, rc, &err);
         return;
     }
     if (argc == 1)
-        host->allows_filtering = sqlite3_value_int64(argv[0]) != 0;
-    sqlite3_result_int(context, host->allows_filtering);
+        *flag = sqlite3_value_int64(argv[0]) != 0;
+    sqlite3_result_int(context, *flag);
+}
+
+static void allow_filtering_function(sqlite3_context *context, int argc, sqlite3_value **argv)
+{
+    access_flag(context, argc, argv, "ringlet_allow_filtering",
+                &vtabi_function_host(context)->allows_filtering);
+}
+
+static void last_write_wins_function(sqlite3_context *context, int argc, sqlite3_value **argv)
+{
+    access_flag(context, argc, argv, "ringlet_last_write_wins",
+                &vtabi_function_host(context)->last_write_wins);
 }
 
 /* Identifiers and tokens. */
@@ -798,6 +813,7 @@ static const struct function {
     {"ringlet_serial_consistency", -1, SQLITE_DIRECTONLY, serial_consistency_function, ANY_SQL},
     {"ringlet_batch", -1, SQLITE_DIRECTONLY, batch_function, ANY_SQL},
     {"ringlet_allow_filtering", -1, SQLITE_DIRECTONLY, allow_filtering_function, ANY_SQL},
+    {"ringlet_last_write_wins", -1, SQLITE_DIRECTONLY, last_write_wins_function, ANY_SQL},
     {"ringlet_uuid", 0, SQLITE_INNOCUOUS, uuid_function, ANY_SQL},
     {"ringlet_timeuuid", 0, SQLITE_INNOCUOUS, timeuuid_function, ANY_SQL},
     {"ringlet_timeuuid", 1, SQLITE_INNOCUOUS, timeuuid_function, ANY_SQL},

@@ -175,10 +175,11 @@ int vtabi_txn_enlist(struct vtabi_link *link, struct base_err *err)
  * lost a conflict, they would remain, so it would not be serializable. */
 static int refuse_guards_with_transactional(struct base_err *err)
 {
-    return base_err_set(err, BASE_E_INVALID,
-                        "a transaction that uses a transactional table cannot also insert into an "
-                        "ordinary table with ON CONFLICT ABORT; give that table "
-                        "transactional_mode='full', or commit in between");
+    return base_err_set(
+        err, BASE_E_INVALID,
+        "a transaction that uses a transactional table cannot also insert into an "
+        "ordinary table with ON CONFLICT ABORT, or in a cluster with OR IGNORE; give that table "
+        "transactional_mode='full', or commit in between");
 }
 
 int vtabi_txn_prepare_conditional_insert(const struct vtabi_table *table,
@@ -190,7 +191,9 @@ int vtabi_txn_prepare_conditional_insert(const struct vtabi_table *table,
     if (sqlite3_get_autocommit(db)) {
         if (!link->has_updated && vtabi_is_single_row_insert(db, table->schema, table->name))
             *scope = NODE_INSERT_ONLY_ROW;
-    } else if (!table->rejects_duplicates || table->binding->table->options.transactional) {
+    } else if (table->binding->table->options.transactional ||
+               (!table->rejects_duplicates &&
+                (node_is_standalone(link->node) || table->host->last_write_wins))) {
         *scope = NODE_INSERT_UNGUARDED;
     } else if (vtabi_txn_has_reads(link)) {
         return refuse_guards_with_transactional(err);
@@ -270,6 +273,13 @@ static enum node_tracking choose_tracking(void *arg, const struct base_table *sc
     if (!link->joined_count && !host->marker.is_set)
         watch_for_end(link);
     return NODE_TRACK_RECORDED;
+}
+
+bool vtabi_txn_must_note_values(struct vtabi_link *link, const struct base_table *schema)
+{
+    return !node_is_standalone(link->node) && !link->host->last_write_wins &&
+           !schema->options.transactional && !schema->view && !base_table_has_counters(schema) &&
+           choose_tracking(link, schema) != NODE_TRACK_NONE;
 }
 
 static uint64_t get_busy_timeout_ns(void *arg)

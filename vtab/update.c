@@ -257,11 +257,15 @@ static int submit_mutations(struct vtabi_write *w, size_t count)
     struct base_write spec = {.mutations = base_buf_view(&w->w->mutation),
                               .mutation_count = count,
                               .consistency = w->consistency,
+                              .local_serial = w->local_serial,
                               .logged = count > 1};
     if (standalone)
         spec.bytes = base_buf_share(&w->w->mutation);
-    int rc = node_write_rows(session, w->schema, &spec,
-                             w->has_writetime ? NODE_WRITE_GIVEN_TIMESTAMP : 0, w->err);
+    unsigned flags = w->guards | (w->has_writetime ? NODE_WRITE_GIVEN_TIMESTAMP : 0);
+    /* A conditional write would not keep the timestamp that the statement has chosen. */
+    if (w->has_writetime || w->table->host->last_write_wins)
+        flags |= NODE_WRITE_UNGUARDED;
+    int rc = node_write_rows(session, w->schema, &spec, flags, w->err);
     base_shared_release(spec.bytes);
     return rc;
 }
@@ -606,13 +610,28 @@ static int check_not_replaced(struct vtabi_write *w, struct base_slice key)
                                  w->table->name);
 }
 
+/* Makes the write depend on every column of w->old. A standalone store does so for any row. */
+static int depend_on_old_row(struct vtabi_write *w)
+{
+    struct vtabi_link *link = w->table->link;
+    w->guards |= NODE_WRITE_WHOLE_ROW;
+    return vtabi_txn_must_note_values(link, w->schema)
+               ? node_txn_note_values(link->session, w->schema, &w->old->live, NULL, w->err)
+               : BASE_OK;
+}
+
 /* Executes an UPDATE that changes the primary key, by writing a complete new row and deleting the
  * old one. */
 static int move_row(struct vtabi_write *w, struct base_slice old_pkey, struct base_slice old_ckey)
 {
     struct vtabi_writer *b = w->w;
     bool wrote;
+    if (w->conflict != SQLITE_REPLACE &&
+        (w->table->rejects_duplicates || !w->table->host->last_write_wins))
+        w->guards = NODE_WRITE_NEW_ROW;
     int rc = check_movable(w, old_pkey);
+    if (rc == BASE_OK)
+        rc = depend_on_old_row(w);
     if (rc == BASE_OK)
         rc = vtabi_build_static_row(w, &wrote);
     if (rc == BASE_OK)
@@ -635,10 +654,12 @@ static int move_row(struct vtabi_write *w, struct base_slice old_pkey, struct ba
 static int update_in_place(struct vtabi_write *w, struct base_slice pkey, struct base_slice ckey,
                            enum vtabi_extent extent)
 {
-    bool wrote_static, wrote = false;
+    bool wrote_static = false, wrote = false;
     if (!ckey.len)
         w->expires_s = w->static_expires_s;
-    int rc = vtabi_build_static_row(w, &wrote_static);
+    int rc = w->has_ttl || extent == VTABI_WHOLE_ROW ? depend_on_old_row(w) : BASE_OK;
+    if (rc == BASE_OK)
+        rc = vtabi_build_static_row(w, &wrote_static);
     if (rc == BASE_OK)
         rc = vtabi_build_row(w, extent, &wrote);
     if (rc == BASE_OK && wrote && !ckey.len)

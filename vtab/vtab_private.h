@@ -130,6 +130,7 @@ struct vtabi_host {
     struct vtabi_txn_marker marker;
     /* the link that a write to the internal table ringlet_enlist is adding to the transaction */
     struct vtabi_link *enlisting_link;
+    bool last_write_wins;         /* set by ringlet_last_write_wins() */
     bool allows_filtering;        /* set by ringlet_allow_filtering() */
     uint64_t random_id;           /* identifies the connection as an owner of tables */
     int encoding;                 /* SQLITE_UTF8 or SQLITE_UTF16; 0 until it is needed */
@@ -802,6 +803,7 @@ struct vtabi_write {
     int consistency;
     bool local_serial;                      /* a conditional insert (LWT) uses LOCAL_SERIAL */
     struct vtabi_row *old;                  /* the existing row, if it was read */
+    unsigned guards;                        /* NODE_WRITE_WHOLE_ROW and NODE_WRITE_NEW_ROW */
     struct base_slice old_pkey;             /* UPDATE: the partition of the row */
     struct base_slice state;                /* UPDATE: see vtabi_row_put_state() */
     struct vtabi_current_time current_time; /* for DEFAULT CURRENT_TIMESTAMP */
@@ -881,6 +883,9 @@ void vtabi_txn_leave(struct vtabi_table *table);
 BASE_MUST int vtabi_txn_prepare_access(void *link, bool writes, struct base_err *err);
 /* The callbacks for node_session_set_tracker(), whose context is a struct vtabi_link. */
 extern const struct node_tracker vtabi_txn_tracker;
+/* Returns true if the values that are about to be read from the CQL table must be passed to
+ * node_txn_note_values(), because it is in a cluster and a write may depend on them. */
+bool vtabi_txn_must_note_values(struct vtabi_link *link, const struct base_table *schema);
 /* Discards the reads that an autocommit SELECT has recorded. Call it when the statement ends. */
 void vtabi_txn_end_statement(struct vtabi_link *link);
 /* Returns true if the current SQL transaction has read a transactional table of the link. */

@@ -408,7 +408,6 @@ struct nodei_txn {
     size_t overlay_upto;        /* bytes of `buf` applied to the overlay */
     struct nodei_guard *guards; /* in ascending order of their offsets */
     size_t guard_count, guard_cap;
-    int64_t guarded_since_us;  /* a timestamp taken when the first guard was added */
     bool guards_are_local;     /* every guarded write requested LOCAL_SERIAL */
     bool has_given_timestamps; /* a write may have a timestamp that is not from the clock */
     struct nodei_write_totals tally;

@@ -78,7 +78,7 @@ struct node_command_help {
 enum node_insert_scope {
     NODE_INSERT_ONLY_ROW,  /* the only write of an autocommit statement */
     NODE_INSERT_GUARDED,   /* one of several writes; the commit tests the row again */
-    NODE_INSERT_UNGUARDED, /* one of several writes; the row is tested only once */
+    NODE_INSERT_UNGUARDED, /* one of several writes; only its read is validated, if at all */
 };
 
 /* Specifies which of a session's reads of transactional tables must together form one consistent
@@ -116,15 +116,6 @@ enum node_write_flag {
     NODE_WRITE_UNGUARDED = 2,       /* in a cluster, the last write wins */
     NODE_WRITE_WHOLE_ROW = 4, /* its last mutation depends on its row, whichever columns it has */
     NODE_WRITE_NEW_ROW = 8,   /* the row of its first mutation must still be absent at the commit */
-};
-/* A value that SQL has read from a row of a cluster, for node_txn_note_value(). */
-struct node_value_read {
-    struct base_slice pkey, ckey; /* `ckey` is empty for the static row */
-    uint32_t column;              /* its ID, or 0 to note only that the row exists */
-    bool is_present;              /* false for NULL */
-    /* SQL has not read the column. That it has a value only shows that the row exists. */
-    bool is_witness;
-    struct base_slice value; /* serialized */
 };
 
 /* The default keyspace. A standalone store creates it, with one replica, when a schema change first

@@ -398,6 +398,21 @@ bool nodei_has_non_idempotent(const struct nodei_statement *statements, size_t c
     return once;
 }
 
+int nodei_check_applied(const struct driver_reply *reply, struct base_arena *arena,
+                        struct base_err *err)
+{
+    const size_t count = reply->result.column_count;
+    struct base_reader rows = base_reader(reply->result.rows);
+    struct cql_value *cells = base_arena_alloc(arena, (count + 1) * sizeof *cells);
+    if (!cells || !count || !cql_next_row(&rows, cells, count) || cells[0].bytes.len != 1)
+        return base_err_set(err, BASE_E_UNKNOWN,
+                            "cannot read the result of a conditional write; it may or may not "
+                            "have taken effect");
+    return cells[0].bytes.data[0] ? BASE_OK
+                                  : base_err_set(err, BASE_E_CONDITION,
+                                                 "the condition was not met; nothing was written");
+}
+
 /* The outcome of one attempt to send a batch. */
 struct batch_attempt {
     enum driver_retry next; /* Whether and where to retry after a server error. */
@@ -406,8 +421,8 @@ struct batch_attempt {
 
 static int send_batch(struct nodei_foreign *f, struct nodei_connection_spec *wanted,
                       const struct nodei_statement *statements, size_t count, bool logged,
-                      int consistency, unsigned retries, struct batch_attempt *end,
-                      struct base_err *err)
+                      const struct nodei_request_options *options, unsigned retries,
+                      struct batch_attempt *end, struct base_err *err)
 {
     struct base_arena arena;
     struct nodei_connection *conn;
@@ -426,41 +441,47 @@ static int send_batch(struct nodei_foreign *f, struct nodei_connection_spec *wan
                                        : CQL_BATCH_UNLOGGED,
             .statements = items,
             .statement_count = count,
-            .options = {.consistency = (uint16_t)consistency,
-                        .serial_consistency = CQL_SERIAL_DEFAULT},
+            .options = {.consistency = (uint16_t)options->consistency,
+                        .has_serial_consistency = options->local_serial,
+                        .serial_consistency =
+                            options->local_serial ? BASE_CL_LOCAL_SERIAL : CQL_SERIAL_DEFAULT},
         };
         end->was_sent = true;
         rc = mark_broken_on_error(conn, driver_batch(&conn->c, &arena, &batch, &reply, err));
     }
     if (rc == BASE_OK && reply.is_error) {
         end->is_unprepared = reply.error.code == CQL_ERROR_UNPREPARED;
-        end->next =
-            driver_retry(&reply.error, !nodei_has_non_idempotent(statements, count), retries);
+        end->next = driver_retry(
+            &reply.error, !options->once && !nodei_has_non_idempotent(statements, count), retries);
     }
     rc = end_request(f, conn, rc, &reply, err);
+    if (rc == BASE_OK && options->once)
+        rc = nodei_check_applied(&reply, &arena, err);
     base_arena_fini(&arena);
     return rc;
 }
 
 int nodei_foreign_execute_batch(struct nodei_foreign *f, const struct nodei_statement *statements,
-                                size_t count, bool logged, int consistency,
-                                const struct node_session *session, struct base_err *err)
+                                size_t count, bool logged,
+                                const struct nodei_request_options *options, struct base_err *err)
 {
-    struct nodei_connection_spec wanted = make_connection_spec(statements, consistency, session);
+    struct nodei_connection_spec wanted =
+        make_connection_spec(statements, options->consistency, options->session);
+    const bool once = options->once || nodei_has_non_idempotent(statements, count);
     int rc = BASE_E_CLOSED;
     bool again = true, lost = false;
     for (unsigned tries = 0; again && tries < DRIVER_TRIES_MAX; tries++) {
         struct base_err last = {0};
         struct batch_attempt end;
         int attempt_rc =
-            send_batch(f, &wanted, statements, count, logged, consistency, tries, &end, &last);
+            send_batch(f, &wanted, statements, count, logged, options, tries, &end, &last);
         if (!end.was_sent && wanted.only_up)
             break; /* no other node is available; keep the previous error */
         rc = attempt_rc;
         base_err_copy(err, &last);
         lost |= end.was_sent && rc == BASE_E_CLOSED;
-        again = (rc == BASE_E_CLOSED && !(lost && nodei_has_non_idempotent(statements, count))) ||
-                end.is_unprepared || end.next != DRIVER_RETRY_NONE;
+        again = (rc == BASE_E_CLOSED && !(lost && once)) || end.is_unprepared ||
+                end.next != DRIVER_RETRY_NONE;
         if (end.is_unprepared)
             nodei_clear_prepared_cache(f);
         wanted.only_up = end.next == DRIVER_RETRY_NEXT;

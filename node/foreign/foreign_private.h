@@ -276,11 +276,15 @@ BASE_MUST int nodei_foreign_describe(struct nodei_foreign *f, struct base_slice 
 /* Returns true if any of the statements is not idempotent. */
 bool nodei_has_non_idempotent(const struct nodei_statement *statements, size_t count);
 /* Executes the statements as one batch. Resends it after a broken connection unless a statement has
- * is_non_idempotent set. Returns UNKNOWN if the batch may or may not have been applied. */
+ * is_non_idempotent set or options->once marks it as conditional. Returns UNKNOWN if the batch may
+ * or may not have been applied, and CONDITION if its conditions did not hold. */
 BASE_MUST int nodei_foreign_execute_batch(struct nodei_foreign *f,
                                           const struct nodei_statement *statements, size_t count,
-                                          bool logged, int consistency,
-                                          const struct node_session *session, struct base_err *err);
+                                          bool logged, const struct nodei_request_options *options,
+                                          struct base_err *err);
+/* Returns CONDITION if the reply to a conditional write says that it was not applied. */
+BASE_MUST int nodei_check_applied(const struct driver_reply *reply, struct base_arena *arena,
+                                  struct base_err *err);
 /* Executes an unprepared query in `keyspace`, which may be empty, on a connection that meets
  * *wanted. The node that was used is the last one in wanted->route.tried. The query is sent only
  * once, so the outcome is unknown after CLOSED. */

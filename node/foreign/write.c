@@ -8,6 +8,9 @@
  *  - Other values become one UPDATE for each timestamp and TTL.
  *  - A row, range or partition tombstone becomes a DELETE.
  *
+ * A conditional write is one batch, all of whose statements get the same timestamp from the server.
+ * The conditions of a row are appended to one of its statements.
+ *
  * Counters have no timestamp or TTL. `c = c + ?` is sent only once, and its outcome is unknown if
  * the response is lost. The same holds for list elements (assignments.c). */
 #include <stdlib.h>
@@ -42,8 +45,11 @@ struct write_state {
     struct base_uuid table_id;
     struct base_slice pkey;
     int64_t now_s;
-    /* `if_absent`: the write is an INSERT ... IF NOT EXISTS. `logged`: it is sent as one logged
-     * batch. */
+    /* The conditions of a conditional write, sorted by row, and those of the current row. */
+    struct base_condition *conditions;
+    size_t condition_count, row_from, row_upto;
+    /* `if_absent`: the current row needs an INSERT ... IF NOT EXISTS. `logged`: the write is sent
+     * as one logged batch. */
     bool if_absent, local_serial, logged;
     struct base_err *err; /* never NULL: its code and text decide what is returned */
 };
@@ -97,7 +103,7 @@ static int add_range_delete(struct write_state *w, const struct base_table *tabl
     nodei_put_text(s, "DELETE FROM ");
     nodei_put_table(s, table);
     s->counts = base_table_has_counters(table);
-    if (!s->counts) { /* counter deletions take no client timestamp */
+    if (!s->counts && !w->conditions) { /* the others take no client timestamp */
         nodei_put_text(s, " USING TIMESTAMP ");
         nodei_put_bigint(s, ts);
     }
@@ -136,11 +142,14 @@ static bool waits_for_predecessor(const struct nodei_assignment *all, size_t i)
            all[i - 1].column == all[i].column && !all[i - 1].is_done;
 }
 
-static void put_using(struct nodei_statement *s, int64_t ts, int32_t ttl)
+static void put_using(const struct write_state *w, struct nodei_statement *s, int64_t ts,
+                      int32_t ttl)
 {
-    nodei_put_text(s, " USING TIMESTAMP ");
-    nodei_put_bigint(s, ts);
-    nodei_put_text(s, " AND TTL ");
+    if (!w->conditions) { /* the server assigns the timestamp of a conditional write */
+        nodei_put_text(s, " USING TIMESTAMP ");
+        nodei_put_bigint(s, ts);
+    }
+    nodei_put_text(s, w->conditions ? " USING TTL " : " AND TTL ");
     nodei_put_int(s, ttl);
 }
 
@@ -203,12 +212,9 @@ static int add_insert(struct write_state *w, const struct base_table *table, str
             all[i].is_done = true;
         }
     nodei_put_text(s, ")");
-    if (!w->if_absent) {
-        put_using(s, row->row_ts, ttl);
-        return check_statement(w, s);
-    }
-    nodei_put_text(s, " IF NOT EXISTS USING TTL "); /* the server assigns the timestamp */
-    nodei_put_int(s, ttl);
+    if (w->if_absent)
+        nodei_put_text(s, " IF NOT EXISTS");
+    put_using(w, s, row->row_ts, ttl);
     return check_statement(w, s);
 }
 
@@ -233,7 +239,7 @@ static int add_updates(struct write_state *w, const struct base_table *table,
         nodei_put_text(s, "UPDATE ");
         nodei_put_table(s, table);
         if (!base_table_has_counters(table))
-            put_using(s, ts, ttl);
+            put_using(w, s, ts, ttl);
         const struct nodei_assignment *last = NULL;
         for (size_t i = first; i < count; i++) {
             if (!can_join_statement(&all[i], ts, ttl) || waits_for_predecessor(all, i) ||
@@ -289,7 +295,7 @@ static int translate_row(struct write_state *w, const struct base_table *table,
         return corrupt_mutation(w);
     base_arena_reset(&w->arena);
     int rc = BASE_OK;
-    if (!base_deletion_is_none(row.deletion) && !w->if_absent) {
+    if (!base_deletion_is_none(row.deletion)) {
         const struct base_range range = {ckey, ckey};
         rc = add_range_delete(w, table, pkey, &range, row.deletion.ts);
     }
@@ -303,37 +309,167 @@ static int translate_row(struct write_state *w, const struct base_table *table,
     return rc == BASE_OK ? add_updates(w, table, pkey, ckey, row.originals, all, assignments) : rc;
 }
 
-/* Appends one INSERT ... IF NOT EXISTS for the mutation's only row and its static values, which
- * all have the same timestamp and TTL. Either may be missing. */
-static int translate_conditional_insert(struct write_state *w, const struct base_table *table,
-                                        struct base_mutation *m)
+/* Conditional writes. */
+
+static int refuse_condition(const struct write_state *w)
 {
-    struct base_slice ckey = {0}, encoded[2] = {m->static_row};
-    struct nodei_assignment *parts[2] = {NULL};
-    struct base_row row = {0};
-    size_t counts[2] = {0};
-    int rc = BASE_OK;
-    if (m->row_count && !base_mutation_next_row(&m->rows, &ckey, &encoded[1]))
+    return base_err_set(w->err, BASE_E_INVALID,
+                        "CQL cannot express this transaction as one conditional write; commit its "
+                        "statements separately, or SELECT ringlet_last_write_wins(1)");
+}
+
+static int compare_conditions(const void *a, const void *b)
+{
+    return base_slice_compare(((const struct base_condition *)a)->ckey,
+                              ((const struct base_condition *)b)->ckey);
+}
+
+/* Decodes the conditions of guards (node/session/guards.c), the only ones that arrive here.
+ * Lightweight transactions written in CQL are passed through by query.c instead. */
+static int decode_conditions(struct write_state *w, struct base_slice encoded)
+{
+    struct base_reader in = base_reader(encoded);
+    uint64_t count;
+    if (!base_get_varint(&in, &count) || count == 0 || count > encoded.len)
         return corrupt_mutation(w);
-    for (size_t i = 0; rc == BASE_OK && i < 2; i++)
-        if (encoded[i].len)
-            rc = base_row_decode(encoded[i], &row)
-                     ? nodei_build_assignments(&w->arena, table, &row, w->now_s, &w->ends,
-                                               &parts[i], &counts[i], w->err)
-                     : corrupt_mutation(w);
-    const size_t count = counts[0] + counts[1];
-    struct nodei_assignment *all = base_arena_alloc(&w->arena, (count + 1) * sizeof *all);
-    if (rc != BASE_OK || !all)
-        return rc != BASE_OK ? rc : base_err_no_memory(w->err, "write");
-    for (size_t i = 0; i < count; i++)
-        all[i] = i < counts[0] ? parts[0][i] : parts[1][i - counts[0]];
-    if (!ckey.len && count) { /* a static row has no marker that carries the TTL */
-        row.ttl = all[0].ttl;
-        row.expires_s = w->now_s + row.ttl;
+    if (!(w->conditions = calloc(count, sizeof *w->conditions)))
+        return base_err_no_memory(w->err, "write");
+    for (; w->condition_count < count; w->condition_count++) {
+        struct base_condition *c = &w->conditions[w->condition_count];
+        if (!base_condition_decode(&in, c))
+            return corrupt_mutation(w);
+        if (c->kind == BASE_CONDITION_FETCH ||
+            (c->kind == BASE_CONDITION_COLUMN &&
+             (c->element != BASE_CONDITION_WHOLE || c->op > BASE_CONDITION_NE)))
+            return refuse_condition(w);
     }
-    rc = add_insert(w, table, m->pkey, ckey, &row, all, count);
-    /* Anything that the INSERT could not take makes a second statement, which is refused. */
-    return rc == BASE_OK ? add_updates(w, table, m->pkey, ckey, row.originals, all, count) : rc;
+    qsort(w->conditions, count, sizeof *w->conditions, compare_conditions);
+    return BASE_OK;
+}
+
+/* Makes the conditions of the next row current. */
+static void select_conditions(struct write_state *w, struct base_slice ckey)
+{
+    w->if_absent = false;
+    for (w->row_from = w->row_upto; w->row_upto < w->condition_count &&
+                                    base_slice_equal(w->conditions[w->row_upto].ckey, ckey);)
+        w->if_absent |= w->conditions[w->row_upto++].kind == BASE_CONDITION_NOT_EXISTS;
+}
+
+/* Appends `column = ?` or `column != ?` to the IF clause of `s`, which has *count of them. */
+static void put_comparison(struct nodei_statement *s, const struct base_column *column,
+                           bool is_equal, struct base_condition_operand operand, size_t *count)
+{
+    nodei_put_text(s, (*count)++ ? " AND " : " IF ");
+    nodei_put_name(s, column->name);
+    nodei_put_text(s, is_equal ? " = " : " != ");
+    nodei_put_value(s, operand.value, operand.is_null);
+}
+
+/* Appends the conditions of the current row to `s`, an UPDATE or a DELETE. It cannot have IF NOT
+ * EXISTS, so an absent row is one whose columns of `kind` are all null. */
+static int put_conditions(struct write_state *w, const struct base_table *table,
+                          enum base_column_kind kind, struct nodei_statement *s)
+{
+    size_t count = 0;
+    for (size_t i = 0; w->if_absent && i < table->column_count; i++)
+        if (table->columns[i].kind == kind)
+            put_comparison(s, &table->columns[i], true,
+                           (struct base_condition_operand){.is_null = true}, &count);
+    for (size_t i = w->row_from; !w->if_absent && i < w->row_upto; i++) {
+        struct base_condition c = w->conditions[i];
+        struct base_condition_operand operand = {0};
+        uint8_t is_present;
+        if (c.kind != BASE_CONDITION_COLUMN)
+            continue;
+        const struct base_column *column = base_table_column_by_id(table, c.column);
+        if (!column)
+            return base_err_set(w->err, BASE_E_STALE, "a column was dropped concurrently");
+        if (!base_get_u8(&c.operands, &is_present) ||
+            (is_present && !base_get_bytes(&c.operands, &operand.value)))
+            return corrupt_mutation(w);
+        operand.is_null = !is_present;
+        put_comparison(s, column, c.op == BASE_CONDITION_EQ, operand, &count);
+    }
+    if (count == 0 && w->if_absent)
+        return refuse_condition(w);
+    if (count == 0 && w->row_from < w->row_upto)
+        nodei_put_text(s, " IF EXISTS");
+    return check_statement(w, s);
+}
+
+/* Extends the array *all of *count assignments by a null for each other regular column. */
+static int assign_nulls(struct write_state *w, const struct base_table *table, int64_t ts,
+                        struct nodei_assignment **all, size_t *count)
+{
+    const size_t old_count = *count;
+    struct nodei_assignment *longer =
+        base_arena_alloc(&w->arena, (old_count + table->column_count) * sizeof *longer);
+    if (!longer)
+        return base_err_no_memory(w->err, "write");
+    memcpy(longer, *all, old_count * sizeof *longer);
+    for (const struct base_column *c = table->columns; c < table->columns + table->column_count;
+         c++) {
+        size_t i = 0;
+        while (i < old_count && longer[i].column != c)
+            i++;
+        if (i == old_count && c->kind == BASE_COLUMN_REGULAR)
+            longer[(*count)++] = (struct nodei_assignment){.column = c, .ts = ts, .is_null = true};
+    }
+    *all = longer;
+    return BASE_OK;
+}
+
+/* Adds the statements for one row of a conditional write, with its conditions. A DELETE would hide
+ * the values of the same batch, so a row that is replaced gets nulls instead. */
+static int translate_conditional_row(struct write_state *w, const struct base_table *table,
+                                     struct base_slice pkey, struct base_slice ckey,
+                                     struct base_slice encoded)
+{
+    const enum base_column_kind kind = ckey.len ? BASE_COLUMN_REGULAR : BASE_COLUMN_STATIC;
+    struct base_row row;
+    struct nodei_assignment *all;
+    size_t count;
+    if (!base_row_decode(encoded, &row))
+        return corrupt_mutation(w);
+    select_conditions(w, ckey);
+    const bool has_marker = row.flags & BASE_ROW_LIVENESS;
+    if (!has_marker && !row.cells.len) {
+        const int rc = translate_row(w, table, pkey, ckey, encoded);
+        return rc == BASE_OK ? put_conditions(w, table, kind, &w->statements[w->count - 1]) : rc;
+    }
+    base_arena_reset(&w->arena);
+    const bool needs_update = w->row_from < w->row_upto && !(w->if_absent && has_marker);
+    int rc =
+        nodei_build_assignments(&w->arena, table, &row, w->now_s, &w->ends, &all, &count, w->err);
+    /* A guarded row that has only a marker is a renewal of one whose columns are all null. */
+    if (rc == BASE_OK && !w->if_absent &&
+        (!base_deletion_is_none(row.deletion) || (needs_update && count == 0)))
+        rc = assign_nulls(w, table, row.row_ts, &all, &count);
+    if (rc == BASE_OK && has_marker)
+        rc = add_insert(w, table, pkey, ckey, &row, all, needs_update ? 0 : count);
+    const size_t first_update = w->count;
+    if (rc == BASE_OK)
+        rc = add_updates(w, table, pkey, ckey, row.originals, all, count);
+    if (rc != BASE_OK || !needs_update)
+        return rc;
+    return first_update < w->count ? put_conditions(w, table, kind, &w->statements[first_update])
+                                   : refuse_condition(w);
+}
+
+static int translate_conditional(struct write_state *w, const struct base_table *table,
+                                 struct base_mutation *m)
+{
+    struct base_slice ckey = {0}, row;
+    if (m->range_count || !base_deletion_is_none(m->deletion))
+        return refuse_condition(w);
+    int rc = m->static_row.len ? translate_conditional_row(w, table, m->pkey, ckey, m->static_row)
+                               : BASE_OK;
+    for (uint64_t i = 0; rc == BASE_OK && i < m->row_count; i++)
+        rc = base_mutation_next_row(&m->rows, &ckey, &row)
+                 ? translate_conditional_row(w, table, m->pkey, ckey, row)
+                 : corrupt_mutation(w);
+    return rc == BASE_OK && w->row_upto < w->condition_count ? refuse_condition(w) : rc;
 }
 
 /* Adds the statements for one mutation, consuming its readers. It sends nothing. */
@@ -344,8 +480,8 @@ static int translate_mutation(struct write_state *w, struct base_mutation *m)
     if (!table)
         return base_err_set(w->err, BASE_E_NOTFOUND,
                             "the table was dropped, or its primary key was changed");
-    if (w->if_absent && m->row_count <= 1 && !m->range_count && base_deletion_is_none(m->deletion))
-        return translate_conditional_insert(w, table, m);
+    if (w->conditions)
+        return translate_conditional(w, table, m);
     if (!base_deletion_is_none(m->deletion))
         rc = add_range_delete(w, table, m->pkey, NULL, m->deletion.ts);
     for (uint64_t i = 0; rc == BASE_OK && i < m->range_count; i++) {
@@ -372,8 +508,8 @@ static struct nodei_request_options options_of(const struct write_state *w)
 {
     return (struct nodei_request_options){.consistency = w->consistency,
                                           .session = w->session,
-                                          .once = w->if_absent,
-                                          .local_serial = w->local_serial};
+                                          .once = w->conditions != NULL,
+                                          .local_serial = w->local_serial && w->conditions};
 }
 
 /* Receives the response to a statement that was sent on `conn`. Resends an idempotent statement if
@@ -438,8 +574,9 @@ static int send_batch(struct write_state *w, size_t from, size_t upto, bool logg
 {
     if (upto - from == 1)
         return send_each(w, from, upto);
+    const struct nodei_request_options options = options_of(w);
     const int rc = nodei_foreign_execute_batch(w->foreign, &w->statements[from], upto - from,
-                                               logged, w->consistency, w->session, w->err);
+                                               logged, &options, w->err);
     if (rc == BASE_OK)
         w->stored_count += upto - from;
     if (rc != BASE_E_INVALID ||
@@ -497,39 +634,21 @@ static int send_by_partition(struct write_state *w)
     return rc;
 }
 
-/* Executes an INSERT ... IF NOT EXISTS, the only condition supported here. Returns CONDITION if the
- * row exists. Lightweight transactions written in CQL are passed through by query.c instead. */
-static int write_if_absent(struct write_state *w, struct base_slice condition)
+/* Sends the statements of a conditional write. Returns CONDITION if it was not applied. */
+static int send_conditional(struct write_state *w)
 {
     const struct nodei_request_options options = options_of(w);
-    struct base_reader in = base_reader(condition);
-    struct base_condition one;
-    struct base_arena arena;
     struct driver_reply reply = {0};
     struct nodei_connection *conn;
-    uint64_t n;
-    if (!base_get_varint(&in, &n) || n != 1 || !base_condition_decode(&in, &one) ||
-        one.kind != BASE_CONDITION_NOT_EXISTS || w->count != 1)
-        return base_err_set(
-            w->err, BASE_E_INVALID,
-            "a conditional write over cassandra:// cannot be part of a transaction; commit first");
-    base_arena_init(&arena);
     nodei_foreign_await_clock(w->session->node);
+    if (w->count > 1)
+        return send_batch(w, 0, w->count, true);
     int rc = nodei_foreign_send(w->foreign, w->statements, &options, &conn, w->err);
     if (rc == BASE_OK)
-        rc = nodei_foreign_receive(w->foreign, conn, w->statements, &options, &arena, &reply,
+        rc = nodei_foreign_receive(w->foreign, conn, w->statements, &options, &w->arena, &reply,
                                    w->err);
     rc = nodei_foreign_write_outcome(rc, false, w->err);
-    struct base_reader rows = base_reader(reply.result.rows);
-    struct cql_value *cells =
-        base_arena_alloc(&arena, (reply.result.column_count + 1) * sizeof *cells);
-    if (rc == BASE_OK && !cells)
-        rc = base_err_no_memory(w->err, "write");
-    if (rc == BASE_OK && cql_next_row(&rows, cells, reply.result.column_count) &&
-        cells[0].bytes.len == 1 && !cells[0].bytes.data[0])
-        rc = base_err_set(w->err, BASE_E_CONDITION, "the row exists; nothing was written");
-    base_arena_fini(&arena);
-    return rc;
+    return rc == BASE_OK ? nodei_check_applied(&reply, &w->arena, w->err) : rc;
 }
 
 static void free_write_state(struct write_state *w)
@@ -537,6 +656,7 @@ static void free_write_state(struct write_state *w)
     for (size_t i = 0; i < w->cap; i++)
         nodei_statement_fini(&w->statements[i]);
     free(w->statements);
+    free(w->conditions);
     base_arena_fini(&w->arena);
     base_schema_release(w->schema);
 }
@@ -582,13 +702,14 @@ int nodei_foreign_write(struct node_session *session, const struct base_table *t
                             .schema = node_schema(session->node),
                             .consistency = spec->consistency,
                             .now_s = node_now_s(session->node),
-                            .if_absent = spec->condition.len > 0,
                             .local_serial = spec->local_serial,
                             .logged = spec->logged,
                             .err = &local_err};
     struct base_reader in = base_reader(spec->mutations);
     (void)table, (void)durable, (void)current;
     base_arena_init(&w.arena);
+    if (spec->condition.len)
+        rc = decode_conditions(&w, spec->condition);
     for (size_t i = 0; rc == BASE_OK && i < spec->mutation_count; i++) {
         const uint8_t *from = in.p;
         struct base_mutation m;
@@ -599,8 +720,8 @@ int nodei_foreign_write(struct node_session *session, const struct base_table *t
         assign_group(&w, &m, (size_t)(in.p - from));
         rc = translate_mutation(&w, &m);
     }
-    if (rc == BASE_OK && w.if_absent)
-        rc = write_if_absent(&w, spec->condition);
+    if (rc == BASE_OK && w.conditions)
+        rc = send_conditional(&w);
     else if (rc == BASE_OK && w.count)
         rc = spec->logged ? send_batch(&w, 0, w.count, true) : send_by_partition(&w);
     free_write_state(&w);

@@ -1,27 +1,29 @@
-/* Conditional inserts for SQL's INSERT OR IGNORE, OR FAIL and OR ROLLBACK (docs/decisions/0040).
+/* Guards. A guard is a condition on the row that a buffered mutation writes, which the commit tests
+ * again: the row must still be absent (docs/decisions/0040), or must still have the values that the
+ * transaction has read from it (docs/decisions/0081).
  *
- * A single-row statement is one lightweight transaction. In a statement with several rows each row
- * is looked up and buffered, so that a later failure leaves nothing, and gets a guard: the commit
- * writes it only if it is still absent. A standalone store tests all guards and writes all rows
- * atomically. A cluster needs one lightweight transaction for each row, and reports a partial write
- * if one of them fails. An explicit transaction guards its inserts in the same way if the table's
- * definition rejects duplicate keys.
+ * A conditional INSERT of a single row is one lightweight transaction. Otherwise each row is looked
+ * up and buffered, so that a later failure leaves nothing, and gets a guard. A standalone store
+ * tests all guards and writes all rows atomically. It needs only guards of absence, because
+ * node/conflict/ protects the rows that were read. A cluster needs one lightweight transaction for
+ * each partition with a guard, and reports a partial write if one of them fails.
  *
  * Invariants:
- *  1. txn->guards holds the offsets of the guarded mutations in the buffer, ascending. A spill
- *     takes the guards with the mutations (spill.c).
- *  2. A guarded mutation writes one row, or only the static row, and is the transaction's first
- *     write to it. The guard therefore applies to the committed state. */
+ *  1. txn->guards is in the order of the buffer. A spill takes the guards with the mutations
+ *     (spill.c).
+ *  2. A guard applies to the committed state. It therefore includes nothing that the transaction
+ *     has read from its own writes.
+ *  3. Once a guard has `must_be_alone`, all later ones do, and the buffer has one partition. */
 #include "base/consistency.h"
 #include "base/row/condition.h"
 #include "base/row/mutation.h"
-#include "base/row/overwrite/overwrite.h"
 #include "base/row/read.h"
 #include "base/row/transaction.h"
 #include "base/schema/schema.h"
 #include "node/client.h"
 #include "node/core/core.h"
 #include "node/session/backend.h"
+#include "node/session/read_values.h"
 #include "node/session/session.h"
 
 /* The row that a conditional insert requires to be absent. */
@@ -57,9 +59,19 @@ static int report_exists(struct base_err *err)
     return base_err_set(err, BASE_E_CONDITION, "the row exists; nothing was written");
 }
 
-/* Writes the row with IF NOT EXISTS, outside the session's transaction. */
+/* Executes a conditional write outside the session's transaction. */
+static int write_now(struct node_session *session, const struct base_table *table,
+                     const struct base_write *spec, struct base_err *err)
+{
+    const struct nodei_suspended_txn suspended = nodei_txn_suspend(session);
+    const int rc = node_write(session, table, spec, NULL, err);
+    nodei_txn_resume(session, suspended);
+    return rc;
+}
+
+/* Writes the row of `spec` with IF NOT EXISTS, outside the session's transaction. */
 static int write_if_absent(struct node_session *session, const struct base_table *table,
-                           const struct target *target, int consistency, bool local_serial,
+                           struct base_write spec, const struct target *target,
                            struct base_err *err)
 {
     struct base_buf condition;
@@ -67,22 +79,16 @@ static int write_if_absent(struct node_session *session, const struct base_table
     int rc = base_buf_put_varint(&condition, 1);
     if (rc == BASE_OK)
         rc = base_condition_put_row(&condition, BASE_CONDITION_NOT_EXISTS, target->row.lo);
-    const struct base_write spec = {.mutations = target->bytes,
-                                    .mutation_count = 1,
-                                    .condition = base_buf_view(&condition),
-                                    .consistency = consistency,
-                                    .local_serial = local_serial};
-    const struct nodei_suspended_txn suspended = nodei_txn_suspend(session);
-    rc = rc == BASE_OK ? node_write(session, table, &spec, NULL, err)
+    spec.condition = base_buf_view(&condition);
+    rc = rc == BASE_OK ? write_now(session, table, &spec, err)
                        : base_err_no_memory(err, "conditional insert");
-    nodei_txn_resume(session, suspended);
     base_buf_fini(&condition);
     return rc;
 }
 
-/* Returns CONDITION if the session sees the row. */
+/* Returns CONDITION if the session sees the row, whose values it then notes if `notes` is set. */
 static int check_absent(struct node_session *session, const struct base_table *table,
-                        struct target *target, int consistency, struct base_err *err)
+                        struct target *target, int consistency, bool notes, struct base_err *err)
 {
     struct base_live_row row = {0};
     target->cmd.epoch = node_schema_epoch(session->node);
@@ -91,54 +97,152 @@ static int check_absent(struct node_session *session, const struct base_table *t
                             &session->existence_read, err);
     if (rc == BASE_OK)
         rc = node_read_next(session->existence_read, &row, err);
+    if (rc == BASE_OK && row.pkey.len && notes)
+        rc = node_txn_note_values(session, table, &row, NULL, err);
     node_read_close(session->existence_read);
     return rc == BASE_OK && row.pkey.len ? report_exists(err) : rc;
 }
 
-/* Sets *written if the transaction has already written or deleted the row. */
-static int find_own_write(struct node_session *session, const struct target *target, bool *written,
-                          struct base_err *err)
+static int report_not_alone(struct base_err *err)
 {
-    struct base_source *own;
-    struct base_partition partition = {.deletion = BASE_DELETION_NONE};
-    struct base_item item = {.kind = BASE_ITEM_END};
-    *written = false;
-    int rc = nodei_txn_open_source(session, &target->cmd, &own, err);
-    if (rc != BASE_OK || !own)
+    return base_err_set(
+        err, BASE_E_INVALID,
+        "in a cluster, a transaction that changes a value which it has read can write only one "
+        "partition, or else it could lose an update; give the tables transactional_mode = 'full', "
+        "commit each partition separately, or accept lost updates with SELECT "
+        "ringlet_last_write_wins(1)");
+}
+
+/* Returns true if all `mutations` belong to the partition of the first one in `reference`. */
+static bool is_one_partition(struct base_slice reference, struct base_slice mutations)
+{
+    struct base_reader in = base_reader(reference);
+    struct base_mutation first, m;
+    bool is_same = base_mutation_decode(&in, &first);
+    for (in = base_reader(mutations); is_same && base_reader_left(&in);)
+        is_same = base_mutation_decode(&in, &m) && base_uuid_equal(m.table_id, first.table_id) &&
+                  base_slice_equal(m.pkey, first.pkey);
+    return is_same;
+}
+
+static bool must_be_alone(const struct nodei_txn *txn)
+{
+    return txn->guard_count && txn->guards[txn->guard_count - 1].must_be_alone;
+}
+
+int nodei_check_guarded_partition(const struct node_session *session, struct base_slice mutations,
+                                  struct base_err *err)
+{
+    return !must_be_alone(&session->txn) ||
+                   is_one_partition(nodei_txn_get_buffer(&session->txn), mutations)
+               ? BASE_OK
+               : report_not_alone(err);
+}
+
+static int commit_by_partition(struct node_session *session, const struct base_write *spec,
+                               const struct nodei_guard *guards, size_t guard_count,
+                               struct base_err *err);
+
+/* Adds `spec` to the transaction with `count` guards, whose offsets are relative to it. In unlogged
+ * mode it is committed at once, after the earlier writes. */
+static int write_with_guards(struct node_session *session, const struct base_table *table,
+                             const struct base_write *spec, const struct nodei_guard *guards,
+                             size_t count, struct base_err *err)
+{
+    struct nodei_txn *txn = &session->txn;
+    const bool is_unlogged = node_session_is_batch_unlogged(session);
+    int rc = is_unlogged ? node_txn_apply(session, err) : BASE_OK;
+    const bool is_first_alone = guards[count - 1].must_be_alone && !must_be_alone(txn);
+    if (rc == BASE_OK && is_first_alone &&
+        (nodei_has_validated_reads(session) ||
+         !is_one_partition(spec->mutations, spec->mutations) ||
+         !is_one_partition(spec->mutations, nodei_txn_get_buffer(txn))))
+        rc = report_not_alone(err);
+    if (rc != BASE_OK)
         return rc;
-    rc = own->ops->partition(own, &partition, err);
-    if (rc == BASE_OK && partition.pkey.len) {
-        rc = own->ops->next(own, &item, err);
-        *written = !base_deletion_is_none(partition.deletion) || item.kind != BASE_ITEM_END ||
-                   (target->row.lo.len == 0 && partition.static_row.len);
+    if (is_unlogged)
+        return commit_by_partition(session, spec, guards, count, err);
+    if (base_array_reserve((void **)&txn->guards, &txn->guard_cap, txn->guard_count + count,
+                           sizeof *txn->guards) != BASE_OK)
+        return base_err_no_memory(err, "conditional write");
+    txn->has_given_timestamps = true; /* the commit may raise them */
+    rc = nodei_write(session, table, spec, NULL, err);
+    if (rc != BASE_OK)
+        return rc;
+    txn->guards_are_local = spec->local_serial && (txn->guard_count == 0 || txn->guards_are_local);
+    /* The write may have spilled the buffer, so its offset is known only now. */
+    const size_t offset = nodei_txn_get_buffer(txn).len - spec->mutations.len;
+    for (size_t i = 0; i < count; i++) {
+        const struct nodei_guard guard = {offset + guards[i].offset, guards[i].is_absent,
+                                          guards[i].must_be_alone || must_be_alone(txn)};
+        txn->guards[txn->guard_count++] = guard;
     }
-    own->ops->close(own);
+    return BASE_OK;
+}
+
+/* Chooses the guard of a mutation whose row the transaction has found absent. If the transaction
+ * itself has deleted the row, the committed row must stay as it is now. A standalone store then
+ * needs no guard, because the deletion has read the row. */
+static int guard_new_row(struct node_session *session, const struct base_table *table,
+                         struct target *target, int consistency, struct nodei_guard *guards,
+                         size_t *count, struct base_err *err)
+{
+    struct nodei_own_write own;
+    int rc = nodei_find_own_write(session, &target->cmd, 0, &own, err);
+    if (rc != BASE_OK || (own.has_row && node_is_standalone(session->node)))
+        return rc;
+    if (own.has_row) {
+        const struct nodei_suspended_txn suspended = nodei_txn_suspend(session);
+        rc = check_absent(session, table, target, consistency, true, err);
+        nodei_txn_resume(session, suspended);
+    }
+    guards[(*count)++] = (struct nodei_guard){.is_absent = rc == BASE_OK};
+    if (rc != BASE_E_CONDITION)
+        return rc;
+    base_err_clear(err);
+    return BASE_OK;
+}
+
+/* Implements node_write_rows() for a cluster. */
+static int guard_rows(struct node_session *session, const struct base_table *table,
+                      const struct base_write *spec, unsigned flags, struct base_err *err)
+{
+    struct nodei_guard guards[2];
+    struct target target;
+    size_t count = 0;
+    int rc = BASE_OK;
+    BASE_ASSERT(spec->mutation_count <= BASE_COUNT(guards));
+    for (size_t offset = 0; rc == BASE_OK && offset < spec->mutations.len;
+         offset += target.bytes.len) {
+        decode_target(base_slice(spec->mutations.data + offset, spec->mutations.len - offset),
+                      node_now_s(session->node), &target);
+        const bool is_whole =
+            flags & NODE_WRITE_WHOLE_ROW && offset + target.bytes.len == spec->mutations.len;
+        bool depends = false;
+        if (offset == 0 && flags & NODE_WRITE_NEW_ROW)
+            rc = guard_new_row(session, table, &target, spec->consistency, guards, &count, err);
+        else if (!(flags & NODE_WRITE_UNGUARDED))
+            rc = nodei_test_dependence(session, &target.mutation, is_whole, &depends, err);
+        if (depends)
+            guards[count++] = (struct nodei_guard){.offset = offset, .must_be_alone = true};
+    }
+    if (rc == BASE_OK)
+        rc = count ? write_with_guards(session, table, spec, guards, count, err)
+                   : nodei_write(session, table, spec, NULL, err);
+    if (rc == BASE_OK && node_session_is_batch_unlogged(session))
+        nodei_forget_written_values(session, spec->mutations);
     return rc;
 }
 
-/* Buffers the insert and records a guard for it, unless the transaction has already written the
- * row. */
-static int write_with_guard(struct node_session *session, const struct base_table *table,
-                            const struct base_write *spec, const struct target *target,
-                            struct base_err *err)
+int node_write_rows(struct node_session *session, const struct base_table *table,
+                    const struct base_write *spec, unsigned flags, struct base_err *err)
 {
-    struct nodei_txn *txn = &session->txn;
-    bool written;
-    int rc = find_own_write(session, target, &written, err);
-    if (rc == BASE_OK && base_array_reserve((void **)&txn->guards, &txn->guard_cap,
-                                            txn->guard_count + 1, sizeof *txn->guards) != BASE_OK)
-        rc = base_err_no_memory(err, "conditional insert");
-    if (rc == BASE_OK)
-        rc = node_write(session, table, spec, NULL, err);
-    if (rc != BASE_OK || written)
-        return rc;
-    if (txn->guard_count == 0)
-        txn->guarded_since_us = node_timestamp(session->node);
-    txn->guards_are_local = spec->local_serial && (txn->guard_count == 0 || txn->guards_are_local);
-    /* The write may have spilled the buffer, so its offset is known only now. */
-    txn->guards[txn->guard_count++] = (struct nodei_guard){
-        .offset = txn->first ? 0 : txn->buf.len - spec->mutations.len, .is_absent = true};
-    return BASE_OK;
+    session->txn.has_given_timestamps |= (flags & NODE_WRITE_GIVEN_TIMESTAMP) != 0;
+    const bool may_need_guard =
+        session->values || (flags & NODE_WRITE_NEW_ROW && !node_is_standalone(session->node));
+    return BASE_UNLIKELY(may_need_guard) && !table->options.transactional
+               ? guard_rows(session, table, spec, flags, err)
+               : nodei_write(session, table, spec, NULL, err);
 }
 
 int node_insert_if_absent(struct node_session *session, const struct base_table *table,
@@ -155,16 +259,22 @@ int node_insert_if_absent(struct node_session *session, const struct base_table 
         return rc;
     if (is_alone || (scope == NODE_INSERT_ONLY_ROW && !nodei_has_validated_reads(session) &&
                      session->txn.count == 0))
-        return write_if_absent(session, table, &target, spec->consistency, spec->local_serial, err);
+        return write_if_absent(session, table, *spec, &target, err);
     session->skips_tracking = scope != NODE_INSERT_UNGUARDED;
-    rc = check_absent(session, table, &target, spec->consistency, err);
+    rc = check_absent(session, table, &target, spec->consistency, false, err);
     session->skips_tracking = false;
     if (rc != BASE_OK)
         return rc;
     /* A transactional table needs no guard, because the commit validates the read. */
     if (scope == NODE_INSERT_UNGUARDED || table->options.transactional)
         return nodei_write_above_stored(session, table, spec, err);
-    return write_with_guard(session, table, spec, &target, err);
+    struct nodei_guard guard;
+    size_t count = 0;
+    rc = guard_new_row(session, table, &target, spec->consistency, &guard, &count, err);
+    if (rc != BASE_OK)
+        return rc;
+    return count ? write_with_guards(session, table, spec, &guard, 1, err)
+                 : node_write(session, table, spec, NULL, err);
 }
 
 /* Commit. */
@@ -172,7 +282,7 @@ int node_insert_if_absent(struct node_session *session, const struct base_table 
 static int report_race(struct base_err *err)
 {
     return base_err_set(err, BASE_E_CONFLICT,
-                        "another connection inserted one of the new rows first; nothing was "
+                        "another connection inserted or changed one of the rows first; nothing was "
                         "written: run the statement or the transaction again");
 }
 
@@ -186,10 +296,10 @@ static void decode_guarded(const struct node_session *session, const struct base
                   out);
 }
 
-static int find_table(const struct base_schema *schema, const struct target *target,
+static int find_table(const struct base_schema *schema, struct base_uuid table_id,
                       const struct base_table **out, struct base_err *err)
 {
-    *out = base_schema_table_by_id(schema, target->mutation.table_id);
+    *out = base_schema_table_by_id(schema, table_id);
     return *out ? BASE_OK : base_err_set(err, BASE_E_NOTFOUND, "the table was dropped");
 }
 
@@ -233,7 +343,7 @@ static int commit_atomically(struct node_session *session, const struct base_sch
     for (size_t i = 0; rc == BASE_OK && i < count; i++) {
         decode_guarded(session, spec, i, now_s, &targets[i]);
         t.reads[i].cmd = &targets[i].cmd;
-        rc = find_table(schema, &targets[i], &t.reads[i].table, err);
+        rc = find_table(schema, targets[i].mutation.table_id, &t.reads[i].table, err);
     }
     struct base_reader in = base_reader(spec->mutations);
     struct base_mutation m;
@@ -249,110 +359,177 @@ static int commit_atomically(struct node_session *session, const struct base_sch
     return rc;
 }
 
-/* Appends `m`, a mutation without a guard whose encoding is `bytes`, to `out`, with a new timestamp
- * if necessary.
- *
- * A transaction may insert a row with a guard and then update or delete it. In a cluster the insert
- * is committed by a lightweight transaction, which chooses its timestamp at commit time. The later
- * change still has the timestamp from when it was buffered, and would lose to the insert. A
- * mutation that is newer than the first guard therefore gets the current time, unless its timestamp
- * is already later. */
-static int put_unguarded(struct node_session *session, const struct base_mutation *m,
-                         struct base_slice bytes, struct base_arena *arena, struct base_buf *out)
+/* A mutation of a commit in a cluster. */
+struct item {
+    struct base_mutation mutation;
+    struct base_slice bytes;
+    const struct nodei_guard *guard; /* NULL if it has none */
+    bool is_written;
+};
+
+static int compare_partitions(const struct item *a, const struct item *b)
 {
-    const struct base_overwrite rule = {.time = BASE_OVERWRITE_COMMIT_TIME,
-                                        .commit_us = nodei_issue_commit_timestamp(session->node)};
-    struct base_err unused = {0};
-    int64_t oldest, newest;
-    int rc = base_mutation_get_timestamp_range(m, &oldest, &newest) ? BASE_OK : BASE_E_CORRUPT;
-    base_arena_reset(arena);
-    if (rc == BASE_OK && newest > session->txn.guarded_since_us && newest < rule.commit_us)
-        rc = base_overwrite_apply(bytes, &rule, arena, &bytes, &unused);
-    return rc == BASE_OK ? base_buf_put_slice(out, bytes) : rc;
+    const int order =
+        memcmp(&a->mutation.table_id, &b->mutation.table_id, sizeof(struct base_uuid));
+    return order ? order : base_slice_compare(a->mutation.pkey, b->mutation.pkey);
 }
 
-/* Appends the mutations of `spec` that have no guard to `out`, and adds their number to *count.
- * A guarded mutation is repeated among them if it sets static values, which an earlier one of them
- * could otherwise overwrite. */
-static int collect_unguarded(struct node_session *session, const struct base_write *spec,
-                             struct base_buf *out, size_t *count)
+/* Orders pointers to the items of one array by partition, and then by position. */
+static int compare_items(const void *left, const void *right)
 {
-    const struct nodei_txn *txn = &session->txn;
-    struct base_reader in = base_reader(spec->mutations);
+    const struct item *a = *(struct item *const *)left, *b = *(struct item *const *)right;
+    const int order = compare_partitions(a, b);
+    return order ? order : (a > b) - (a < b);
+}
+
+/* Appends the conditions of a guarded mutation to `out`, and adds their number to *count. */
+static int put_conditions(struct node_session *session, const struct item *item,
+                          struct base_buf *out, size_t *count)
+{
+    struct target target;
+    if (!item->guard->is_absent)
+        return nodei_put_noted_conditions(session, &item->mutation, out, count);
+    decode_target(item->bytes, 0, &target);
+    ++*count;
+    return base_condition_put_row(out, BASE_CONDITION_NOT_EXISTS, target.row.lo);
+}
+
+/* Writes the `count` mutations of one partition as one conditional write. `spec` supplies the
+ * consistency levels. */
+static int write_partition(struct node_session *session, struct item **items, size_t count,
+                           struct base_write spec, struct base_err *err)
+{
     struct base_arena arena;
-    int rc = BASE_OK;
+    struct base_buf merged, list, conditions;
+    size_t condition_count = 0;
     base_arena_init(&arena);
-    for (size_t guard = 0; rc == BASE_OK && base_reader_left(&in);) {
-        const size_t offset = (size_t)(in.p - spec->mutations.data);
-        struct base_mutation m;
-        const bool is_guarded = guard < txn->guard_count && txn->guards[guard].offset == offset;
-        guard += is_guarded;
-        if (!base_mutation_decode(&in, &m)) {
-            rc = BASE_E_CORRUPT;
-        } else if (!is_guarded || (*count && m.static_row.len)) {
-            const uint8_t *start = spec->mutations.data + offset;
-            rc = put_unguarded(session, &m, base_slice(start, (size_t)(in.p - start)), &arena, out);
-            ++*count;
-        }
+    base_buf_init_in_arena(&merged, &arena, SIZE_MAX / 2);
+    base_buf_init_in_arena(&list, &arena, SIZE_MAX / 2);
+    base_buf_init_in_arena(&conditions, &arena, SIZE_MAX / 2);
+    struct base_mutation *all = base_arena_alloc(&arena, count * sizeof *all);
+    int rc = all ? BASE_OK : BASE_E_NOMEM;
+    nodei_begin_conditions(session);
+    for (size_t i = 0; rc == BASE_OK && i < count; i++) {
+        all[i] = items[i]->mutation;
+        items[i]->is_written = true;
+        if (items[i]->guard)
+            rc = put_conditions(session, items[i], &list, &condition_count);
     }
+    if (rc == BASE_OK)
+        rc = base_mutation_put_merged(&merged, all, count, &arena);
+    if (rc == BASE_OK && condition_count)
+        rc = base_buf_put_varint(&conditions, condition_count);
+    if (rc == BASE_OK)
+        rc = base_buf_put_slice(&conditions, base_buf_view(&list));
+    spec.mutations = base_buf_view(&merged);
+    spec.condition = base_buf_view(&conditions);
+    struct base_schema *schema = node_schema(session->node);
+    const struct base_table *table;
+    rc = rc == BASE_OK ? find_table(schema, all->table_id, &table, err)
+                       : base_err_set(err, rc, "%s", base_err_describe(rc));
+    if (rc == BASE_OK)
+        rc = write_now(session, table, &spec, err);
+    base_schema_release(schema);
     base_arena_fini(&arena);
     return rc;
 }
 
+/* Writes the mutations that are left over, in partitions without a guard, as one batch. */
 static int write_unguarded(struct node_session *session, const struct base_write *spec,
-                           struct base_err *err)
+                           const struct item *items, struct base_err *err)
 {
     struct base_write rest = {.consistency = spec->consistency, .logged = spec->logged};
     struct base_buf bytes;
+    int rc = BASE_OK;
     base_buf_init(&bytes, SIZE_MAX / 2);
-    int rc = collect_unguarded(session, spec, &bytes, &rest.mutation_count);
+    for (size_t i = 0; rc == BASE_OK && i < spec->mutation_count; i++) {
+        rest.mutation_count += !items[i].is_written;
+        if (!items[i].is_written && base_buf_put_slice(&bytes, items[i].bytes) != BASE_OK)
+            rc = base_err_no_memory(err, NULL);
+    }
     rest.mutations = base_buf_view(&bytes);
-    rc = rc == BASE_OK ? nodei_write_unguarded(session, &rest, err)
-                       : base_err_set(err, rc, "%s", base_err_describe(rc));
+    if (rc == BASE_OK && rest.mutation_count)
+        rc = nodei_write_unguarded(session, &rest, err);
     base_buf_fini(&bytes);
     return rc;
 }
 
-/* Writes each guarded row with its own lightweight transaction, and then the other mutations. Rows
- * that were written before a failure remain. */
-static int commit_row_by_row(struct node_session *session, const struct base_schema *schema,
-                             const struct base_write *spec, struct base_err *err)
+/* Writes each partition that has a guard with its own lightweight transaction, in the order of
+ * `items`, and then the other mutations. Partitions that were written before a failure remain. */
+static int write_partitions(struct node_session *session, const struct base_write *spec,
+                            struct item *items, struct item **sorted, struct base_err *err)
 {
-    const size_t count = session->txn.guard_count;
+    const size_t count = spec->mutation_count;
+    const struct base_write levels = {
+        .mutation_count = 1, .consistency = spec->consistency, .local_serial = spec->local_serial};
     size_t written = 0;
-    int rc =
-        nodei_has_validated_reads(session) ? nodei_validate_reads(session, spec, err) : BASE_OK;
-    while (rc == BASE_OK && written < count) {
-        const struct base_table *table;
-        struct target target;
-        decode_guarded(session, spec, written, 0, &target);
-        rc = find_table(schema, &target, &table, err);
-        if (rc == BASE_OK)
-            rc = write_if_absent(session, table, &target, spec->consistency,
-                                 session->txn.guards_are_local, err);
-        written += rc == BASE_OK;
+    int rc = BASE_OK;
+    for (struct item *item = items; rc == BASE_OK && item < items + count; item++) {
+        if (!item->guard || item->is_written)
+            continue;
+        struct item **from = bsearch(&item, sorted, count, sizeof *sorted, compare_items);
+        struct item **upto = from;
+        while (from > sorted && compare_partitions(from[-1], item) == 0)
+            from--;
+        while (upto < sorted + count && compare_partitions(*upto, item) == 0)
+            upto++;
+        rc = write_partition(session, from, (size_t)(upto - from), levels, err);
+        written += rc == BASE_OK ? (size_t)(upto - from) : 0;
     }
     if (rc == BASE_E_CONDITION && written == 0)
         return report_race(err);
     if (rc == BASE_E_CONDITION)
-        (void)base_err_set(err, rc, "another connection inserted the next row first");
-    if (rc == BASE_OK && count < spec->mutation_count)
-        rc = write_unguarded(session, spec, err);
+        (void)base_err_set(err, rc, "another connection wrote the next row first");
+    if (rc == BASE_OK)
+        rc = write_unguarded(session, spec, items, err);
     if (rc == BASE_OK || written == 0)
         return rc;
-    return base_err_wrap(err, rc, "partial write: the first %zu of %zu new rows remain inserted",
-                         written, count);
+    return base_err_wrap(err, rc, "partial write: %zu of %zu rows remain written", written, count);
+}
+
+static int commit_by_partition(struct node_session *session, const struct base_write *spec,
+                               const struct nodei_guard *guards, size_t guard_count,
+                               struct base_err *err)
+{
+    const size_t count = spec->mutation_count;
+    struct base_reader in = base_reader(spec->mutations);
+    struct item *items = calloc(count, sizeof *items), **sorted = calloc(count, sizeof *sorted);
+    int rc = items && sorted ? BASE_OK : base_err_no_memory(err, NULL);
+    for (size_t i = 0, next_guard = 0; rc == BASE_OK && i < count; i++) {
+        const uint8_t *start = in.p;
+        const bool is_decoded = base_mutation_decode(&in, &items[i].mutation);
+        BASE_ASSERT(is_decoded); /* this process encoded it */
+        items[i].bytes = base_slice(start, (size_t)(in.p - start));
+        if (next_guard < guard_count && spec->mutations.data + guards[next_guard].offset == start)
+            items[i].guard = &guards[next_guard++];
+        sorted[i] = &items[i];
+    }
+    if (rc == BASE_OK) {
+        qsort(sorted, count, sizeof *sorted, compare_items);
+        rc = write_partitions(session, spec, items, sorted, err);
+    }
+    free(sorted);
+    free(items);
+    return rc;
 }
 
 int nodei_write_guarded(struct node_session *session, const struct base_write *spec,
                         struct base_err *err)
 {
-    struct base_schema *schema = node_schema(session->node);
-    int rc = BASE_E_INVALID;
-    if (!session->node->backend->evaluates_remotely && !nodei_has_validated_reads(session))
+    const struct nodei_txn *txn = &session->txn;
+    struct base_write guarded = *spec;
+    int rc;
+    if (nodei_has_validated_reads(session)) {
+        rc = must_be_alone(txn) ? report_not_alone(err) : nodei_validate_reads(session, spec, err);
+        if (rc != BASE_OK)
+            return rc;
+    } else if (node_is_standalone(session->node) && !session->values) {
+        struct base_schema *schema = node_schema(session->node);
         rc = commit_atomically(session, schema, spec, err);
-    if (rc == BASE_E_INVALID)
-        rc = commit_row_by_row(session, schema, spec, err);
-    base_schema_release(schema);
-    return rc;
+        base_schema_release(schema);
+        if (rc != BASE_E_INVALID)
+            return rc;
+    }
+    guarded.local_serial = txn->guards_are_local;
+    return commit_by_partition(session, &guarded, txn->guards, txn->guard_count, err);
 }

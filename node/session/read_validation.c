@@ -28,6 +28,7 @@
 #include "node/core/core.h"
 #include "node/session/backend.h"
 #include "node/session/pages.h"
+#include "node/session/read_values.h"
 #include "node/session/session.h"
 
 #define READS_MAX 1024u
@@ -127,6 +128,7 @@ void node_txn_discard_reads(struct node_session *session)
     struct nodei_checked_reads *reads = session->checked;
     session->checked = NULL;
     nodei_forget_reads(session);
+    nodei_forget_values(session);
     if (!reads)
         return;
     base_arena_fini(&reads->arena);

@@ -27,6 +27,7 @@ struct node_session;
 struct nodei_change;
 struct nodei_cluster;
 struct nodei_transaction;
+struct nodei_txn;
 struct nodei_write_call;
 struct repl_write;
 
@@ -48,12 +49,17 @@ struct nodei_suspended_txn {
 };
 struct nodei_suspended_txn nodei_txn_suspend(struct node_session *session);
 void nodei_txn_resume(struct node_session *session, struct nodei_suspended_txn suspended);
+/* Returns the mutations of the transaction that are in memory. */
+struct base_slice nodei_txn_get_buffer(const struct nodei_txn *txn);
+/* Returns INVALID if a guard confines the transaction to one partition, and `mutations` write
+ * another. */
+BASE_MUST int nodei_check_guarded_partition(const struct node_session *session,
+                                            struct base_slice mutations, struct base_err *err);
 /* Implements node_write(), but leaves it to the caller to set txn.has_given_timestamps. */
 BASE_MUST int nodei_write(struct node_session *session, const struct base_table *table,
                           const struct base_write *spec, struct base_buf *current,
                           struct base_err *err);
-/* Commits `spec`, the transaction's buffer, if its guards hold. A guard is the requirement of a
- * conditional insert that its row is still absent (guards.c). */
+/* Commits `spec`, the transaction's buffer, if its guards hold (guards.c). */
 BASE_MUST int nodei_write_guarded(struct node_session *session, const struct base_write *spec,
                                   struct base_err *err);
 /* Commits writes of the transaction that have no guard, after validating its reads. */

@@ -60,6 +60,11 @@ bool nodei_is_counter_write(const struct node_session *session, const struct bas
 
 /* The buffer. */
 
+struct base_slice nodei_txn_get_buffer(const struct nodei_txn *txn)
+{
+    return txn->first ? txn->first_mutations : base_buf_view(&txn->buf);
+}
+
 static void drop_overlay(struct nodei_txn *txn)
 {
     if (txn->overlay)
@@ -209,8 +214,7 @@ static int apply_buffer(struct node_session *session, struct base_err *err)
     struct nodei_txn *txn = &session->txn;
     if (txn->count == 0)
         return BASE_OK;
-    const struct base_slice mutations =
-        txn->first ? txn->first_mutations : base_buf_view(&txn->buf);
+    const struct base_slice mutations = nodei_txn_get_buffer(txn);
     int rc = begin_commit(session, mutations, err);
     if (rc == BASE_OK)
         rc = txn->spill ? apply_spill(session, err) : send_buffer(session, mutations, err);
@@ -265,6 +269,9 @@ static int append_write(struct node_session *session, const struct base_table *t
         return base_err_set(
             err, BASE_E_INVALID,
             "a transaction cannot modify both counter and non-counter tables; commit in between");
+    if (BASE_UNLIKELY(txn->guard_count) &&
+        nodei_check_guarded_partition(session, spec->mutations, err) != BASE_OK)
+        return BASE_E_INVALID;
     if (spec->bytes && txn->count == 0 && txn->savepoint_count == 0 &&
         spec->mutations.len <= txn->buf.len_max) {
         txn->first = base_shared_acquire(spec->bytes);
@@ -386,13 +393,6 @@ int node_write(struct node_session *session, const struct base_table *table,
 {
     session->txn.has_given_timestamps |= session->txn.open;
     return nodei_write(session, table, spec, current, err);
-}
-
-int node_write_rows(struct node_session *session, const struct base_table *table,
-                    const struct base_write *spec, unsigned flags, struct base_err *err)
-{
-    session->txn.has_given_timestamps |= flags & NODE_WRITE_GIVEN_TIMESTAMP;
-    return nodei_write(session, table, spec, NULL, err);
 }
 
 int nodei_transact(struct node_session *session, struct base_transaction *spec,

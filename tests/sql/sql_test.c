@@ -122,7 +122,7 @@ static void connect_to(struct session *s, const char *name, const char *file)
     const char *url = getenv("RINGLET_CONNECT"), *directory = getenv("RINGLET_DIRECTORY");
     if (!url && !directory)
         return;
-    char *sql = url ? sqlite3_mprintf("SELECT ringlet_connect(%Q)", url)
+    char *sql = url ? sqlite3_mprintf("SELECT ringlet_connect(%Q), ringlet_last_write_wins(1)", url)
                     : sqlite3_mprintf("SELECT ringlet_open(%Q)", directory);
     must(sqlite3_exec(s->db, sql, NULL, NULL, &message) == SQLITE_OK, "%s: %s", sql, message);
     sqlite3_free(sql);

@@ -1,0 +1,399 @@
+/* The values that a transaction has read from a cluster (read_values.h), in a hash table of rows.
+ *
+ * Invariants:
+ *  1. A column keeps the value of its first read, and has none that the transaction wrote itself.
+ *  2. Beyond SIZE_BYTES_MAX only the IDs of the columns are kept. An assignment to such a column
+ *     fails, unless its value was noted in time. */
+#include "node/session/read_values.h"
+
+#include "base/checksum.h"
+#include "base/row/condition.h"
+#include "base/row/multicell.h"
+#include "base/row/read.h"
+#include "node/client.h"
+#include "node/core/core.h"
+#include "node/session/session.h"
+
+#define SIZE_BYTES_MAX ((size_t)32 << 20)
+
+struct noted_value {
+    struct noted_value *next;
+    uint32_t column;
+    struct base_condition_operand operand;
+};
+
+struct noted_row {
+    struct noted_row *next; /* in its bucket */
+    uint64_t hash;
+    struct base_uuid table_id;
+    struct base_slice pkey, ckey; /* `ckey` is empty for the static row */
+    struct noted_value *values;
+    bool exists;          /* the committed row was seen */
+    uint32_t witness;     /* a column in which it had a value, or 0 */
+    uint64_t list_number; /* of the last list of conditions that included it */
+};
+
+struct unnoted_column {
+    struct unnoted_column *next;
+    struct base_uuid table_id;
+    uint32_t column;
+};
+
+struct nodei_read_values {
+    struct base_arena arena;
+    size_t size_bytes, row_count;
+    struct noted_row **buckets;
+    size_t bucket_count; /* a power of two */
+    struct unnoted_column *unnoted;
+    uint64_t list_number;
+};
+
+/* Returns true if the encoded row determines the whole value of the column. */
+static bool replaces_column(struct base_slice encoded, uint32_t column)
+{
+    struct base_row row;
+    struct base_cell cell;
+    if (!encoded.len || !base_row_decode(encoded, &row))
+        return false;
+    struct base_cells it = base_cells_begin(&row);
+    while (base_cells_next(&it, &cell) > 0)
+        if (cell.column == column)
+            return true;
+    return !base_deletion_is_none(row.deletion);
+}
+
+int nodei_find_own_write(struct node_session *session, const struct base_read *cmd, uint32_t column,
+                         struct nodei_own_write *out, struct base_err *err)
+{
+    struct base_source *own;
+    struct base_partition partition = {.deletion = BASE_DELETION_NONE};
+    struct base_item item = {.kind = BASE_ITEM_END};
+    *out = (struct nodei_own_write){0};
+    int rc = nodei_txn_open_source(session, cmd, &own, err);
+    if (rc != BASE_OK || !own)
+        return rc;
+    rc = own->ops->partition(own, &partition, err);
+    if (rc == BASE_OK && partition.pkey.len && (rc = own->ops->next(own, &item, err)) == BASE_OK) {
+        const struct base_slice row = !cmd->slices.count           ? partition.static_row
+                                      : item.kind == BASE_ITEM_ROW ? item.row
+                                                                   : (struct base_slice){0};
+        const bool is_deleted = !base_deletion_is_none(partition.deletion) ||
+                                (item.kind != BASE_ITEM_END && item.kind != BASE_ITEM_ROW);
+        out->has_row = is_deleted || row.len;
+        out->has_column = is_deleted || replaces_column(row, column);
+    }
+    own->ops->close(own);
+    return rc;
+}
+
+/* The table. */
+
+static uint64_t hash_row(struct base_uuid table_id, struct base_slice pkey, struct base_slice ckey)
+{
+    return base_checksum_seeded(ckey.data, ckey.len, nodei_hash_partition(table_id, pkey));
+}
+
+static struct noted_row *find_row(const struct nodei_read_values *all, struct base_uuid table_id,
+                                  struct base_slice pkey, struct base_slice ckey)
+{
+    if (!all || !all->row_count)
+        return NULL;
+    struct noted_row *row = all->buckets[hash_row(table_id, pkey, ckey) & (all->bucket_count - 1)];
+    while (row && !(base_uuid_equal(row->table_id, table_id) && base_slice_equal(row->pkey, pkey) &&
+                    base_slice_equal(row->ckey, ckey)))
+        row = row->next;
+    return row;
+}
+
+static bool has_value(const struct noted_row *row, uint32_t column)
+{
+    const struct noted_value *value = row ? row->values : NULL;
+    while (value && value->column != column)
+        value = value->next;
+    return value != NULL;
+}
+
+/* Returns true if the column, or any if that is 0, was read from the table but not noted. */
+static bool is_unnoted(const struct nodei_read_values *all, struct base_uuid table_id,
+                       uint32_t column)
+{
+    const struct unnoted_column *at = all->unnoted;
+    while (at && !(base_uuid_equal(at->table_id, table_id) && (!column || at->column == column)))
+        at = at->next;
+    return at != NULL;
+}
+
+static void link_row(struct nodei_read_values *all, struct noted_row *row)
+{
+    struct noted_row **bucket = &all->buckets[row->hash & (all->bucket_count - 1)];
+    row->next = *bucket;
+    *bucket = row;
+}
+
+static bool grow_buckets(struct nodei_read_values *all)
+{
+    struct noted_row **old = all->buckets;
+    const size_t old_count = all->bucket_count, count = old_count ? 4 * old_count : 16;
+    struct noted_row **buckets = base_arena_zalloc(&all->arena, count * sizeof *buckets);
+    if (!buckets)
+        return false;
+    all->buckets = buckets;
+    all->bucket_count = count;
+    for (size_t i = 0; i < old_count; i++)
+        for (struct noted_row *row = old[i], *next; row; row = next) {
+            next = row->next;
+            link_row(all, row);
+        }
+    return true;
+}
+
+/* Returns a new row without values, or NULL if memory runs out. */
+static struct noted_row *add_row(struct nodei_read_values *all, struct base_uuid table_id,
+                                 struct base_slice pkey, struct base_slice ckey)
+{
+    struct noted_row *row = base_arena_zalloc(&all->arena, sizeof *row);
+    if (!row || (all->row_count == all->bucket_count && !grow_buckets(all)) ||
+        base_arena_copy(&all->arena, pkey, &row->pkey) != BASE_OK ||
+        base_arena_copy(&all->arena, ckey, &row->ckey) != BASE_OK)
+        return NULL;
+    row->table_id = table_id;
+    row->hash = hash_row(table_id, pkey, ckey);
+    link_row(all, row);
+    all->row_count++;
+    all->size_bytes += sizeof *row + pkey.len + ckey.len;
+    return row;
+}
+
+/* Noting. */
+
+static int note_overflow(struct nodei_read_values *all, struct base_uuid table_id, uint32_t column,
+                         struct base_err *err)
+{
+    if (is_unnoted(all, table_id, column))
+        return BASE_OK;
+    struct unnoted_column *added = base_arena_alloc(&all->arena, sizeof *added);
+    if (!added)
+        return base_err_no_memory(err, "read");
+    *added = (struct unnoted_column){all->unnoted, table_id, column};
+    all->unnoted = added;
+    return BASE_OK;
+}
+
+/* Returns the first column that has a value in an encoded live row, or 0. */
+static uint32_t find_witness(struct base_slice encoded)
+{
+    struct base_row row;
+    struct base_cell cell;
+    if (!base_row_decode(encoded, &row))
+        return 0;
+    struct base_cells it = base_cells_begin(&row);
+    return base_cells_next(&it, &cell) > 0 ? cell.column : 0;
+}
+
+static int add_value(struct nodei_read_values *all, struct noted_row *row,
+                     const struct base_column *column, struct base_slice encoded,
+                     struct base_err *err)
+{
+    struct noted_value *value = base_arena_zalloc(&all->arena, sizeof *value);
+    struct base_buf scratch;
+    if (!value)
+        return base_err_no_memory(err, "read");
+    struct base_condition_operand *operand = &value->operand;
+    base_buf_init(&scratch, SIZE_MAX / 2);
+    int rc = base_row_get_column(encoded, column->id, column->type, &scratch, &operand->value,
+                                 &operand->is_null, err);
+    if (rc == BASE_OK && base_arena_copy(&all->arena, operand->value, &operand->value) != BASE_OK)
+        rc = base_err_no_memory(err, "read");
+    base_buf_fini(&scratch);
+    if (rc != BASE_OK)
+        return rc;
+    value->column = column->id;
+    value->next = row->values;
+    row->values = value;
+    all->size_bytes += sizeof *value + operand->value.len;
+    return BASE_OK;
+}
+
+/* Notes one column of `live`, or only the existence of the row if `column` is NULL. */
+static int note_column(struct node_session *session, const struct base_table *table,
+                       const struct base_live_row *live, const struct base_column *column,
+                       struct base_err *err)
+{
+    struct nodei_read_values *all = session->values;
+    const bool is_static = column && column->kind == BASE_COLUMN_STATIC;
+    const struct base_slice ckey = is_static ? (struct base_slice){0} : live->ckey;
+    const uint32_t id = column ? column->id : 0;
+    if (!is_static && !ckey.len)
+        return BASE_OK; /* the partition has only static values */
+    if (all->size_bytes > SIZE_BYTES_MAX)
+        return note_overflow(all, table->id, id, err);
+    struct noted_row *row = find_row(all, table->id, live->pkey, ckey);
+    if (has_value(row, id))
+        return BASE_OK;
+    const struct base_range range = {ckey, ckey};
+    struct nodei_own_write own;
+    struct base_read cmd = BASE_READ_INIT;
+    cmd.table_id = table->id;
+    cmd.pkey = live->pkey;
+    cmd.slices = (struct base_slices){&range, is_static ? 0 : 1};
+    const int rc = nodei_find_own_write(session, &cmd, id, &own, err);
+    if (rc != BASE_OK || own.has_column)
+        return rc;
+    if (!row && !(row = add_row(all, table->id, live->pkey, ckey)))
+        return base_err_no_memory(err, "read");
+    if (!is_static && !own.has_row) {
+        row->exists = true;
+        row->witness = row->witness ? row->witness : find_witness(live->row);
+    }
+    return column ? add_value(all, row, column, is_static ? live->static_row : live->row, err)
+                  : BASE_OK;
+}
+
+int node_txn_note_values(struct node_session *session, const struct base_table *table,
+                         const struct base_live_row *row, const struct base_column *column,
+                         struct base_err *err)
+{
+    if (column && column->kind != BASE_COLUMN_REGULAR && column->kind != BASE_COLUMN_STATIC)
+        return BASE_OK;
+    if (!session->values) {
+        if (!(session->values = calloc(1, sizeof *session->values)))
+            return base_err_no_memory(err, "read");
+        base_arena_init(&session->values->arena);
+    }
+    int rc = note_column(session, table, row, column, err);
+    for (size_t i = table->partition_key_count + table->clustering_count;
+         !column && rc == BASE_OK && i < table->column_count; i++)
+        rc = note_column(session, table, row, &table->columns[i], err);
+    return rc;
+}
+
+void nodei_forget_values(struct node_session *session)
+{
+    if (session->values)
+        base_arena_fini(&session->values->arena);
+    free(session->values);
+    session->values = NULL;
+}
+
+/* Guards. */
+
+/* The parts of a mutation of SQL: its static row, and at most one other row. */
+enum { STATIC_PART, ROW_PART, PART_COUNT };
+struct part {
+    struct base_slice written; /* the encoded row, or empty */
+    struct noted_row *noted;   /* NULL if nothing is noted, or if `written` is empty */
+};
+
+static void split_mutation(const struct nodei_read_values *all, const struct base_mutation *m,
+                           struct part parts[PART_COUNT])
+{
+    struct base_reader rows = m->rows;
+    struct base_slice ckeys[PART_COUNT] = {0};
+    parts[STATIC_PART].written = m->static_row;
+    if (!m->row_count || !base_mutation_next_row(&rows, &ckeys[ROW_PART], &parts[ROW_PART].written))
+        parts[ROW_PART].written = (struct base_slice){0};
+    for (size_t i = 0; i < PART_COUNT; i++)
+        parts[i].noted =
+            parts[i].written.len ? find_row(all, m->table_id, m->pkey, ckeys[i]) : NULL;
+}
+
+static int report_overflow(struct base_err *err)
+{
+    return base_err_set(err, BASE_E_INVALID,
+                        "the transaction has read more than %zu MiB from the cluster, and cannot "
+                        "verify that this row is unchanged; read the other rows before BEGIN, or "
+                        "accept lost updates with SELECT ringlet_last_write_wins(1)",
+                        SIZE_BYTES_MAX >> 20);
+}
+
+int nodei_test_dependence(struct node_session *session, const struct base_mutation *m,
+                          bool is_whole, bool *depends, struct base_err *err)
+{
+    const struct nodei_read_values *all = session->values;
+    struct part parts[PART_COUNT];
+    split_mutation(all, m, parts);
+    const struct noted_row *whole = is_whole ? parts[ROW_PART].noted : NULL;
+    *depends = whole && (whole->values || whole->exists);
+    if (all && is_whole && is_unnoted(all, m->table_id, 0))
+        return report_overflow(err);
+    for (size_t i = 0; all && i < PART_COUNT; i++) {
+        struct base_row row;
+        struct base_cell cell;
+        if (!parts[i].written.len || !base_row_decode(parts[i].written, &row))
+            continue;
+        /* INSERT OR REPLACE also assigns the columns for which it has no cell. */
+        *depends |= row.flags & BASE_ROW_LIVENESS && row.flags & BASE_ROW_DELETION &&
+                    parts[i].noted && parts[i].noted->values;
+        for (struct base_cells it = base_cells_begin(&row); base_cells_next(&it, &cell) > 0;) {
+            if (has_value(parts[i].noted, cell.column))
+                *depends = true;
+            else if (is_unnoted(all, m->table_id, cell.column))
+                return report_overflow(err);
+        }
+    }
+    return BASE_OK;
+}
+
+void nodei_begin_conditions(struct node_session *session)
+{
+    if (session->values)
+        session->values->list_number++;
+}
+
+static int put_condition(const struct noted_row *row, uint32_t column, enum base_condition_op op,
+                         struct base_condition_operand operand, struct base_buf *out)
+{
+    return base_condition_put_column(out, row->ckey, column, op, BASE_CONDITION_WHOLE,
+                                     (struct base_slice){0}, 0, &operand, 1);
+}
+
+static int put_row_conditions(const struct noted_row *row, bool is_foreign, struct base_buf *out,
+                              size_t *count)
+{
+    bool needs_existence = row->exists;
+    int rc = BASE_OK;
+    for (const struct noted_value *at = row->values; rc == BASE_OK && at; at = at->next, ++*count) {
+        rc = put_condition(row, at->column, BASE_CONDITION_EQ, at->operand, out);
+        needs_existence &= at->operand.is_null;
+    }
+    if (rc != BASE_OK || !needs_existence)
+        return rc;
+    ++*count;
+    /* CQL cannot combine IF EXISTS with conditions on columns. */
+    return is_foreign && row->witness
+               ? put_condition(row, row->witness, BASE_CONDITION_NE,
+                               (struct base_condition_operand){.is_null = true}, out)
+               : base_condition_put_row(out, BASE_CONDITION_EXISTS, row->ckey);
+}
+
+int nodei_put_noted_conditions(struct node_session *session, const struct base_mutation *m,
+                               struct base_buf *out, size_t *count)
+{
+    struct part parts[PART_COUNT];
+    int rc = BASE_OK;
+    split_mutation(session->values, m, parts);
+    for (size_t i = 0; rc == BASE_OK && i < PART_COUNT; i++) {
+        struct noted_row *row = parts[i].noted;
+        if (!row || row->list_number == session->values->list_number)
+            continue;
+        row->list_number = session->values->list_number;
+        rc = put_row_conditions(row, node_is_foreign(session->node), out, count);
+    }
+    return rc;
+}
+
+void nodei_forget_written_values(struct node_session *session, struct base_slice mutations)
+{
+    struct base_reader in = base_reader(mutations);
+    struct base_mutation m;
+    struct part parts[PART_COUNT];
+    while (base_reader_left(&in) && base_mutation_decode(&in, &m)) {
+        split_mutation(session->values, &m, parts);
+        for (size_t i = 0; i < PART_COUNT; i++)
+            if (parts[i].noted) {
+                parts[i].noted->values = NULL;
+                parts[i].noted->exists = false;
+                parts[i].noted->witness = 0;
+            }
+    }
+}
