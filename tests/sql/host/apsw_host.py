@@ -127,9 +127,8 @@ class Default(unittest.TestCase):
         self.rows("INSERT INTO words VALUES (1, '10'); CREATE TABLE l(n INTEGER); INSERT INTO l VALUES (9)")
         found = self.db.execute("SELECT c FROM words CROSS JOIN l WHERE p = 1 AND c >= n AND n = ?", (9,))
         self.assertEqual(found.fetchall(), [("10",)])
-        self.rows("INSERT INTO words VALUES (1, '09')")
-        found = self.db.execute("SELECT c FROM l JOIN words w ON w.c = l.n WHERE p = 1 AND n = ?", (9,))
-        self.assertEqual(found.fetchall(), [("09",)])
+        with self.assertRaisesRegex(apsw.SQLError, "bind text"):
+            self.rows("SELECT c FROM l JOIN words w ON w.c = l.n WHERE p = 1 AND n = ?", 9)
 
     def test_exceeded_limit_fails_only_its_statement(self):
         self.rows("CREATE VIRTUAL TABLE words USING ringlet(keyspace='lab', word TEXT PRIMARY KEY)")

@@ -158,8 +158,7 @@ class SingleKey(Orders):
         first = orders.annotate(x=Max("at")).filter(x=START).values("pk")
         self.assertEqual(keys(orders.filter(pk__in=first)), [make_id(0)])
         first = orders.annotate(x=Window(Min("at"), partition_by="name")).filter(x=START).values_list("pk", flat=True)
-        self.assertRaisesRegex(OperationalError, "COLLATE", keys, orders.filter(pk__in=first))
-        self.assertEqual(keys(orders.filter(pk__in=list(first))), [make_id(0)])
+        self.assertEqual(keys(orders.filter(pk__in=first)), [make_id(0)])
         self.assertEqual(orders.annotate(x=TruncDay("at", tzinfo=timezone.utc)).filter(x=START.replace(hour=0, minute=0)).count(), 1)
 
     def test_database_default(self):

@@ -14,6 +14,8 @@ def load_ringlet(connection, **kwargs):
     connection.connection.enable_load_extension(True)
     connection.connection.load_extension(os.environ["RINGLET_BUILD"] + "/ringlet")
     connection.connection.enable_load_extension(False)
+    if connection.Database.sqlite_version_info < (3, 42):  # Its automatic indexes can ignore a collation.
+        connection.connection.execute("PRAGMA automatic_index = OFF")
 
 
 DateTimeField.ringlet_collation = "ringlet_datetime"
