@@ -15,6 +15,8 @@ static int get_ttl_or_writetime(struct cursor *c, bool want_ttl, struct base_sql
     if (!vtabi_get_row_times(live->ckey.len ? live->row : live->static_row, &expires_s,
                              &writetime_us))
         return base_err_set(err, BASE_E_CORRUPT, "%s: corrupt row", get_table(c)->name);
+    if (c->cmd.prefers_own_writes && writetime_us >= BASE_OWN_WRITE_SHIFT_US)
+        writetime_us -= BASE_OWN_WRITE_SHIFT_US;
     /* A visible row has at least one second left. Assigning 0 would make it permanent. */
     const int64_t ttl_s = expires_s > c->now_s ? expires_s - c->now_s : 1;
     const bool is_known =

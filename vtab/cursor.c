@@ -727,6 +727,7 @@ int vtabi_cursor_filter(sqlite3_vtab_cursor *cursor, int idx_num, const char *id
         c->cmd.reversed = c->plan.reversed;
         c->cmd.times = c->plan.times;
         c->notes_values = vtabi_txn_must_note_values(c->link, c->binding->table);
+        c->cmd.prefers_own_writes = c->notes_values;
         c->cmd.values = c->plan.kind == VTABI_PLAN_PARTITION && !c->notes_values;
         c->cmd.precedes_deletion = is_range_of_delete(c);
         choose_columns(c);

@@ -119,6 +119,7 @@ static int probe(struct vtabi_write *w, struct base_slice pkey, struct base_slic
     link->probe_range = (struct base_range){ckey, ckey};
     *cmd = BASE_READ_INIT;
     cmd->times = true; /* if the row moves, its cells keep their expiry times */
+    cmd->prefers_own_writes = vtabi_txn_must_note_values(link, w->schema);
     cmd->now_s = now_s;
     cmd->table_id = w->schema->id;
     cmd->epoch = w->binding->schema->epoch;

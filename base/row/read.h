@@ -70,6 +70,9 @@ struct base_read {
     bool takes_batches;
     /* A long sequential read must not fill the local block cache. Not sent to other processes. */
     bool spares_cache;
+    /* The session's buffered writes hide stored data that is newer. Their timestamps may then be
+     * BASE_OWN_WRITE_SHIFT_US too high. Not sent to other processes. */
+    bool prefers_own_writes;
     /* If not NULL, the merge that yields the live rows counts its tombstones here, on the reader's
      * thread. Not sent to other processes, whose pages include the tombstones. */
     struct base_tombstone_counter *tombstones;
@@ -101,6 +104,7 @@ size_t base_read_list_needed_columns(const struct base_read *cmd, uint32_t *ids)
 /* If `cmd` needs fewer values than `table` has, makes cmd->columns the list of needed columns and
  * returns true. `ids` holds that list, as for base_read_list_needed_columns(). */
 bool base_read_project(struct base_read *cmd, const struct base_table *table, uint32_t *ids);
+#define BASE_OWN_WRITE_SHIFT_US (INT64_C(1) << 62) /* see prefers_own_writes */
 #define BASE_READ_INIT                                                                             \
     ((struct base_read){.token_after = INT64_MIN,                                                  \
                         .token_upto = INT64_MAX,                                                   \

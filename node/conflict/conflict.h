@@ -56,11 +56,13 @@ bool nodei_written_rows_next(struct nodei_written_rows *rows);
 BASE_MUST int nodei_track_read(struct node_session *session, const struct base_table *table,
                                const struct base_read *cmd, enum node_tracking tracking,
                                struct base_err *err);
+/* Records whether `mutations`, which the transaction is about to write, depend on its reads. */
+void nodei_track_write(struct node_session *session, struct base_slice mutations);
 /* Returns the time of the first read of any row of `id`, or INT64_MAX if none has been read. */
 int64_t nodei_find_first_read(const struct nodei_read_set *reads, struct nodei_row_id id);
 /* Empties the read set and releases the session's row locks. */
 void nodei_forget_reads(struct node_session *session);
-/* Sets session->reads.is_guarded if the transaction has read a row that it writes, and locks such
+/* Sets session->reads.is_guarded if the transaction writes a row after reading it, and locks such
  * rows until nodei_end_guarded_commit(). `mutations` is the transaction's buffer. Returns an error
  * of nodei_lock_rows(). The second function must be called in any case. */
 BASE_MUST int nodei_begin_guarded_commit(struct node_session *session, struct base_slice mutations,

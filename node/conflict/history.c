@@ -2,8 +2,9 @@
  * were written last. Write timestamps cannot replace it, because a row is stamped when it is
  * buffered, which may be long before it becomes visible.
  *
- * A blind write is one of a row that the transaction has not read. It never conflicts. If it races
- * with a guarded write, the timestamps are changed so that the guarded write comes first:
+ * A blind write has timestamps from the clock, and its transaction has not read the row. It never
+ * conflicts. Any other write may depend on the row, and counts as guarded. If the two kinds race,
+ * the timestamps are changed so that the guarded write comes first:
  *  - A blind write that commits second gets new timestamps.
  *  - A locked statement that commits second, and cannot be run again, gets timestamps between those
  *    of the row that it read and those of the blind write.
@@ -29,10 +30,9 @@
 #define GAP_US 3
 
 /* The values of write.blind_ts_us that are not timestamps. */
-#define WRITE_OTHER INT64_MIN          /* its timestamps may come from the application */
-#define WRITE_GUARDED (INT64_MIN + 1)  /* its transaction had read the row */
-#define WRITE_EVICTED (INT64_MIN + 2)  /* stands for writes that have left the ring */
-#define WRITE_UNLISTED (INT64_MIN + 3) /* stands for writes that never entered it */
+#define WRITE_GUARDED INT64_MIN
+#define WRITE_EVICTED (INT64_MIN + 1)  /* stands for writes that have left the ring */
+#define WRITE_UNLISTED (INT64_MIN + 2) /* stands for writes that never entered it */
 
 struct write {
     struct nodei_row_id id;
@@ -70,11 +70,13 @@ int nodei_history_start(struct node *node, struct base_err *err)
         pthread_mutex_init(&created->mutex, NULL);
         node->history = created;
     }
+    /* A member must not take a timestamp from its clock until its peers have confirmed that. */
+    const int64_t wall_us = node->settings.is_cluster_member ? 0 : base_clock_wall(node->clock).us;
     int64_t written_us = atomic_load(&shared->written_us);
     /* An owner of an earlier release leaves written_us and its generation unchanged. */
     if (!written_us || written_us == INT64_MAX ||
         atomic_load(&shared->written_generation) + 1 != node->identity.generation)
-        written_us = base_timestamp_next(&shared->last_us, base_clock_wall(node->clock).us);
+        written_us = base_timestamp_next(&shared->last_us, wall_us);
     atomic_store(&shared->written_us, node->settings.is_cluster_member ? INT64_MAX : written_us);
     atomic_store(&shared->written_generation, node->identity.generation);
     pthread_mutex_lock(&node->history->mutex);
@@ -107,12 +109,11 @@ static inline void list_writes(const struct nodei_commit *commit, int64_t at_us,
     const struct nodei_read_set *reads = &commit->reads;
     struct nodei_written_rows rows = {.in = base_reader(commit->mutations)};
     for (size_t i = 0; i < commit->table_count; i++)
-        visit(ctx, &(struct write){commit->tables[i], at_us, WRITE_OTHER, reads->first_us});
+        visit(ctx, &(struct write){commit->tables[i], at_us, WRITE_GUARDED, reads->first_us});
     while (nodei_written_rows_next(&rows)) {
-        struct write write = {rows.id, at_us, WRITE_OTHER, reads->first_us};
-        if (reads->is_guarded && nodei_find_first_read(reads, rows.id) != INT64_MAX)
-            write.blind_ts_us = WRITE_GUARDED;
-        else if (commit->has_clock_timestamps && rows.write_ts_us > 0)
+        struct write write = {rows.id, at_us, WRITE_GUARDED, reads->first_us};
+        if (commit->has_clock_timestamps && rows.write_ts_us > 0 &&
+            !(reads->is_guarded && nodei_find_first_read(reads, rows.id) != INT64_MAX))
             write.blind_ts_us = rows.write_ts_us;
         visit(ctx, &write);
     }
@@ -164,7 +165,8 @@ static void find_rivals(const struct nodei_history *history, struct rivals *riva
     struct nodei_written_rows first = {.in = base_reader(commit->mutations)};
     rivals->since_us = reads->is_guarded ? reads->first_us : INT64_MAX;
     for (const struct nodei_commit *other = history->running; other; other = other->next)
-        if (reads->is_guarded || (commit->has_clock_timestamps && other->reads.is_guarded))
+        if (reads->is_guarded || (commit->has_clock_timestamps &&
+                                  (other->reads.is_guarded || !other->has_clock_timestamps)))
             list_writes(other, INT64_MAX, add_rival, rivals);
     if (commit->has_clock_timestamps && history->guarded_at_us && nodei_written_rows_next(&first) &&
         first.write_ts_us > 0 && first.write_ts_us - GAP_US <= history->guarded_at_us &&
@@ -213,7 +215,8 @@ static int check_row(struct rivals *rivals, struct nodei_row_id id, int64_t writ
                      struct retiming *retiming, struct base_err *err)
 {
     const struct nodei_commit *commit = rivals->commit;
-    const int64_t read_us = nodei_find_first_read(&commit->reads, id);
+    const int64_t read_us =
+        commit->reads.is_guarded ? nodei_find_first_read(&commit->reads, id) : INT64_MAX;
     for (size_t i = 0; (i = nodei_find_overlap(rivals->all, sizeof *rivals->all, rivals->count, i,
                                                id)) < rivals->count;
          i++) {
@@ -229,7 +232,7 @@ static int check_row(struct rivals *rivals, struct nodei_row_id id, int64_t writ
                    rival->blind_ts_us > 0) {
             const int64_t ts_us = rival->blind_ts_us > read_us ? read_us : rival->blind_ts_us - 1;
             retiming->earlier_us = ts_us < retiming->earlier_us ? ts_us : retiming->earlier_us;
-            rival->blind_ts_us = WRITE_OTHER; /* there is no room for a second write of the row */
+            rival->blind_ts_us = WRITE_GUARDED; /* a second write of the row does not fit */
         } else if (!commit->reads.is_locked || rival->blind_ts_us != WRITE_UNLISTED) {
             return report_conflict(rival, err);
         }

@@ -5,7 +5,9 @@
  *  1. The entries are sorted, and each keeps the time of its first read.
  *  2. A set with READS_MAX entries takes only whole tables. That moves the first read of the
  *     remaining rows to an earlier time, which can cause a needless conflict but hides none.
- *  3. While `is_locked` is set, each row was locked before it was read. */
+ *  3. While `is_locked` is set, each row was locked before it was read.
+ *  4. In an explicit transaction, a read after a blind write has the time of that write. Another
+ *     commit since then may have hidden the write from the read. */
 #include "base/arena.h"
 #include "base/row/read.h"
 #include "base/type/key.h"
@@ -54,7 +56,9 @@ static int add_read(struct node_session *session, struct nodei_row_id id,
                            sizeof *reads->all) != BASE_OK)
         return base_err_no_memory(err, "read");
     /* No data gets this timestamp, so it need not be below the persisted limit. */
-    const int64_t now_us = atomic_fetch_add(&session->node->shared_state->last_us, 1) + 1;
+    const int64_t now_us = reads->blind_us && tracking == NODE_TRACK_RECORDED
+                               ? reads->blind_us
+                               : atomic_fetch_add(&session->node->shared_state->last_us, 1) + 1;
     memmove(reads->all + at + 1, reads->all + at, (reads->count - at) * sizeof *reads->all);
     reads->all[at] = (struct nodei_first_read){id, now_us};
     if (reads->count++ == 0)
@@ -92,6 +96,23 @@ int nodei_track_read(struct node_session *session, const struct base_table *tabl
     return rc;
 }
 
+void nodei_track_write(struct node_session *session, struct base_slice mutations)
+{
+    struct nodei_read_set *reads = &session->reads;
+    /* In unlogged mode a read sends the buffered writes first, so nothing can hide them. */
+    const bool seeks_blind = !reads->blind_us && session->read_scope != NODE_READS_SEPARATE &&
+                             !session->unlogged && !session->txn.has_given_timestamps;
+    if (!seeks_blind && (!reads->count || reads->has_dependent_write))
+        return;
+    struct nodei_written_rows rows = {.in = base_reader(mutations)};
+    while (nodei_written_rows_next(&rows)) {
+        if (nodei_find_first_read(reads, rows.id) != INT64_MAX)
+            reads->has_dependent_write = true;
+        else if (seeks_blind && rows.write_ts_us > 0)
+            reads->blind_us = rows.write_ts_us;
+    }
+}
+
 void nodei_forget_reads(struct node_session *session)
 {
     session->reads = (struct nodei_read_set){.all = session->reads.all, .cap = session->reads.cap};
@@ -107,26 +128,23 @@ static int lock_guarded_rows(struct node_session *session, struct base_slice mut
 {
     struct nodei_read_set *reads = &session->reads;
     struct nodei_written_rows rows = {.in = base_reader(mutations)};
-    const bool needs_locks = !reads->is_locked && !nodei_is_only_session(session);
     int rc = BASE_OK;
-    reads->is_guarded = session->txn.spill != NULL;
-    for (size_t i = 0; session->txn.spill && needs_locks && rc == BASE_OK && i < reads->count; i++)
+    for (size_t i = 0; session->txn.spill && rc == BASE_OK && i < reads->count; i++)
         rc = nodei_lock_rows(session, reads->all[i].id, has_released, err);
-    while (rc == BASE_OK && (needs_locks || !reads->is_guarded) && nodei_written_rows_next(&rows)) {
-        if (nodei_find_first_read(reads, rows.id) == INT64_MAX)
-            continue;
-        reads->is_guarded = true;
-        if (needs_locks)
+    while (rc == BASE_OK && nodei_written_rows_next(&rows))
+        if (nodei_find_first_read(reads, rows.id) != INT64_MAX)
             rc = nodei_lock_rows(session, rows.id, has_released, err);
-    }
     return rc;
 }
 
 int nodei_begin_guarded_commit(struct node_session *session, struct base_slice mutations,
                                struct base_err *err)
 {
+    struct nodei_read_set *reads = &session->reads;
     int rc = BASE_OK;
-    for (bool must_lock = session->reads.count > 0; rc == BASE_OK && must_lock;) {
+    reads->is_guarded = reads->has_dependent_write;
+    bool must_lock = reads->is_guarded && !reads->is_locked && !nodei_is_only_session(session);
+    while (rc == BASE_OK && must_lock) {
         must_lock = false;
         rc = lock_guarded_rows(session, mutations, &must_lock, err);
     }
@@ -168,11 +186,11 @@ int nodei_read_set_decode(struct base_reader *in, struct base_arena *arena,
     struct base_slice bytes;
     uint64_t count;
     uint8_t flags;
-    if (!base_get_u8(in, &flags) || !base_get_varint(in, &count) || count == 0 ||
-        count > base_reader_left(in) || !base_get_raw(in, count * ENCODED_READ_LEN, &bytes))
+    if (!base_get_u8(in, &flags) || !base_get_varint(in, &count) || count > base_reader_left(in) ||
+        !base_get_raw(in, count * ENCODED_READ_LEN, &bytes))
         return BASE_E_CORRUPT;
-    *out = (struct nodei_read_set){.all = base_arena_alloc(arena, count * sizeof *out->all),
-                                   .first_us = INT64_MAX,
+    *out = (struct nodei_read_set){.all = base_arena_alloc(arena, (count + 1) * sizeof *out->all),
+                                   .first_us = count ? INT64_MAX : 0,
                                    .is_locked = flags & IS_LOCKED,
                                    .is_guarded = flags & IS_GUARDED};
     if (!out->all)

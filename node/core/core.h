@@ -372,7 +372,9 @@ struct nodei_read_set {
     size_t count, cap;
     int64_t first_us; /* the time of the first read, which identifies the transaction; or 0 */
     bool is_locked;   /* the session has held the locks of the rows since it read them */
-    bool is_guarded;  /* the running commit writes one of the rows */
+    bool has_dependent_write; /* the transaction has written one of the rows after reading it */
+    bool is_guarded;          /* that holds, and the commit is running */
+    int64_t blind_us; /* the time of the first buffered write of a row that was not read; or 0 */
 };
 
 /* A session's row locks (node/conflict/row_locks.c). */

@@ -11,7 +11,7 @@ int nodei_put_commit_head(const struct node_session *session, struct base_buf *o
     const struct nodei_shared_state *shared = session->node->shared_state;
     const uint8_t head[] = {NODEI_REQUEST_COMMIT, session->txn.has_given_timestamps};
     /* An owner of an earlier release has no history, so only the row locks protect the commit. */
-    if (!session->is_committing || !session->reads.count ||
+    if (!session->is_committing || !(session->reads.count || session->txn.guard_count) ||
         !atomic_load(&shared->written_generation))
         return BASE_OK;
     return base_buf_put(out, head, sizeof head) == BASE_OK &&

@@ -92,6 +92,7 @@ static int check_absent(struct node_session *session, const struct base_table *t
 {
     struct base_live_row row = {0};
     target->cmd.epoch = node_schema_epoch(session->node);
+    target->cmd.prefers_own_writes = !node_is_standalone(session->node);
     int rc = node_read_open(session, table, &target->cmd,
                             consistency == BASE_CL_ANY ? BASE_CL_ONE : consistency,
                             &session->existence_read, err);
@@ -165,7 +166,6 @@ static int write_with_guards(struct node_session *session, const struct base_tab
     if (base_array_reserve((void **)&txn->guards, &txn->guard_cap, txn->guard_count + count,
                            sizeof *txn->guards) != BASE_OK)
         return base_err_no_memory(err, "conditional write");
-    txn->has_given_timestamps = true; /* the commit may raise them */
     rc = nodei_write(session, table, spec, NULL, err);
     if (rc != BASE_OK)
         return rc;
@@ -274,7 +274,7 @@ int node_insert_if_absent(struct node_session *session, const struct base_table 
     if (rc != BASE_OK)
         return rc;
     return count ? write_with_guards(session, table, spec, &guard, 1, err)
-                 : node_write(session, table, spec, NULL, err);
+                 : nodei_write(session, table, spec, NULL, err);
 }
 
 /* Commit. */

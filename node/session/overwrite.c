@@ -98,8 +98,9 @@ int nodei_write_above_stored(struct node_session *session, const struct base_tab
                               &arena, &raised.mutations, err);
     if (raised.mutations.data != spec->mutations.data)
         raised.bytes = NULL;
+    session->txn.has_given_timestamps |= !base_slice_equal(raised.mutations, spec->mutations);
     if (rc == BASE_OK)
-        rc = node_write(session, table, &raised, NULL, err);
+        rc = nodei_write(session, table, &raised, NULL, err);
     base_arena_fini(&arena);
     return rc;
 }
@@ -142,8 +143,8 @@ static int list_reads(struct commit *c, const struct base_transaction *t, struct
  * In a serializable commit, every mutation is raised above the stored data. It starts from the
  * commit's time in a transactional table, and from the later of that and its own time in any other
  * table. A commit that involves no transactional table comes from conditional inserts
- * (guards.c). There, only mutations of partitions that were read are raised. The others
- * are plain writes and keep their timestamps. */
+ * (guards.c). There, only mutations of partitions that were read are raised. All get the commit's
+ * time unless the application has chosen timestamps, so that they follow concurrent updates. */
 static int stamp_partition(const struct commit *c, struct base_transaction_partition partition,
                            struct base_arena *arena, struct base_slice *mutation,
                            struct base_err *err)
@@ -155,9 +156,11 @@ static int stamp_partition(const struct commit *c, struct base_transaction_parti
     if (c->is_serializable)
         rule.time = table->options.transactional ? BASE_OVERWRITE_COMMIT_TIME
                                                  : BASE_OVERWRITE_LATER_OF_BOTH;
-    else if (!base_transaction_contains(c->read, c->read_count, partition))
-        return BASE_OK;
-    return raise_timestamps(c->session, table, rule, BASE_CL_ONE, arena, mutation, err);
+    else if (c->session->is_committing && !c->session->txn.has_given_timestamps)
+        rule.time = BASE_OVERWRITE_LATER_OF_BOTH;
+    return c->is_serializable || base_transaction_contains(c->read, c->read_count, partition)
+               ? raise_timestamps(c->session, table, rule, BASE_CL_ONE, arena, mutation, err)
+               : base_overwrite_apply(*mutation, &rule, arena, mutation, err);
 }
 
 int nodei_stamp_commit(struct node_session *session, const struct base_transaction *t,
@@ -347,11 +350,17 @@ int nodei_read_ordinary(struct node_session *session, const struct base_table *t
     const struct nodei_backend *backend = session->node->backend;
     int64_t own_oldest = INT64_MAX, stored_newest = BASE_TS_NONE;
     int rc = BASE_OK;
-    if (backend->transact && (txn->tally.transactional || nodei_has_validated_reads(session)))
+    /* A guard accepts a concurrent write of the value that was read. If that write hid a buffered
+     * one, the transaction's next statement would continue from the old value. */
+    const bool prefers_own =
+        cmd->prefers_own_writes && (txn->guard_count || !txn->has_given_timestamps);
+    if (!prefers_own && backend->transact &&
+        (txn->tally.transactional || nodei_has_validated_reads(session)))
         rc = find_oldest_buffered(session, cmd, &own_oldest, err);
     if (rc == BASE_OK && own_oldest != INT64_MAX)
         rc = find_newest_stored(session, table, cmd, consistency, &stored_newest, err);
-    txn->read_shift_us = compute_shift(own_oldest, stored_newest);
+    txn->read_shift_us =
+        prefers_own ? BASE_OWN_WRITE_SHIFT_US : compute_shift(own_oldest, stored_newest);
     if (rc == BASE_OK)
         rc = backend->read(session, table, cmd, consistency, stream, err);
     txn->read_shift_us = 0;

@@ -340,6 +340,8 @@ static int write_plain(struct node_session *session, const struct base_table *ta
     }
     if (rc != BASE_OK)
         return rc;
+    if (txn->open)
+        nodei_track_write(session, spec->mutations);
     if (bypasses_buffer) {
         rc = txn->open ? begin_commit(session, spec->mutations, err) : BASE_OK;
         if (rc == BASE_OK)

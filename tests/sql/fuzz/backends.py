@@ -66,7 +66,6 @@ class Shared(Standalone):
 
     def prepare_connection(self, connection):
         connection.execute("SELECT ringlet_connect(?)", (self.node,)).fetchall()
-        connection.execute("SELECT ringlet_last_write_wins(1)").fetchall()  # statements update several partitions
 
     def close(self):
         if self.process:

@@ -147,6 +147,7 @@ class Harness:
         if self.driver.version < (3, 42):
             # The Bloom filter of an automatic index loses values that are equal only under a collation.
             connection.execute("PRAGMA automatic_index = OFF")
+        connection.execute("SELECT ringlet_last_write_wins(1)").fetchall()  # A cluster guards only one partition.
         if not self.is_disconnected:
             self.backend.prepare_connection(connection)
 
@@ -169,7 +170,7 @@ class Harness:
         """Runs one step. Raises Difference if the databases disagree."""
         self.last_step_failed = False
         if step.kind not in (*QUERIES, INDEX) and self.in_transaction(1 - step.connection):
-            return  # Only a shrunk history has two writers at once. Their behaviour differs by design.
+            return  # Only a shrunk history has two writers at once. race.py tests those.
         if self.in_transaction(step.connection) and MATERIALIZED_VIEW.search(step.ringlet):
             return  # Only a shrunk history reads the view here, where it lacks the transaction's writes.
         if step.kind in (REOPEN, DISCONNECT):

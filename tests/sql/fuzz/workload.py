@@ -31,7 +31,7 @@ class Workload:
     """Generates steps. Each step must be run before the next is requested, because a failure can end a transaction.
 
     `harness` tells whether a transaction is open and whether the last step failed. At most one connection is in a
-    transaction, and the other only reads meanwhile: the isolation of concurrent writers differs by design.
+    transaction, and the other only reads meanwhile. race.py tests concurrent writers.
     """
 
     def __init__(self, seed, features, harness):
