@@ -243,7 +243,8 @@ static void open_database(struct test *t)
     if (sqlite3_load_extension(t->db, t->extension, NULL, &message) != SQLITE_OK)
         diff_fail(t, "load %s: %s", t->extension, message);
     if (getenv("RINGLET_CONNECT"))
-        diff_must(t, "SELECT ringlet_connect('%s')", getenv("RINGLET_CONNECT"));
+        diff_must(t, "SELECT ringlet_connect('%s'), ringlet_last_write_wins(1)",
+                  getenv("RINGLET_CONNECT"));
     else if (rng_chance(&t->rng, 30)) /* so small that it holds only a few rows of a partition */
         diff_must(t, "SELECT ringlet_open('%s-ringlet', 'row_cache_size=8KiB')", path);
     diff_must(t, "PRAGMA journal_mode = WAL");

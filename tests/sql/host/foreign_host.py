@@ -66,6 +66,7 @@ db.execute("INSERT INTO t(a, b, v, ttl) VALUES (7, 1, NULL, 3600), (7, 2, 'x', 3
 for assignment in 'a = 8', "v = 'y'":
     fails('also SET ringlet_ttl', db, f'UPDATE t SET {assignment} WHERE a = 7 AND b = 1')
 db.execute("UPDATE t SET v = 'y', ringlet_ttl = 0 WHERE a = 7 AND b = 1")
+db.execute('SELECT ringlet_last_write_wins(1)')  # the rows move to another partition
 db.execute('UPDATE t SET a = 8 WHERE a = 7')
 assert db.execute('SELECT b, ttl > 0 FROM t WHERE a = 8').fetchall() == [(1, None), (2, 1), (3, None)]
 db.execute('DELETE FROM t WHERE a = 8')
