@@ -24,6 +24,7 @@ dist_doc_DATA = \
 	docs/guide.md \
 	docs/operations.md \
 	docs/performance.md \
+	docs/quirks.md \
 	docs/security.md \
 	docs/backup.md \
 	docs/sql.md \

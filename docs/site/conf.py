@@ -37,6 +37,7 @@ PARTS = {
     ],
     "Reference": [
         "docs/guarantees",
+        "docs/quirks",
         "docs/sql",
         "docs/cql",
         "docs/cql_functions",
