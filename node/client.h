@@ -276,12 +276,15 @@ BASE_MUST int node_write_rows(struct node_session *session, const struct base_ta
                               const struct base_write *spec, unsigned flags, struct base_err *err);
 /* Notes that the transaction has read a column of a cluster's row, or all columns if `column` is
  * NULL. Ignores key columns, and those that it has read or written before. `row` must be encoded
- * (not `values`), and is copied. Returns NOMEM, CORRUPT, or an error from reading the transaction's
+ * (not `values`), and is copied. If it has only keys, it is absent and its columns are NULL.
+ * Returns NOMEM, CORRUPT, or an error from reading the transaction's
  * own writes. */
 struct base_column;
 BASE_MUST int node_txn_note_values(struct node_session *session, const struct base_table *table,
                                    const struct base_live_row *row,
                                    const struct base_column *column, struct base_err *err);
+/* Returns true if the transaction has read rows of the table on which a write could depend. */
+bool node_txn_has_read(const struct node_session *session, struct base_uuid table_id);
 /* Sets the callbacks through which a standalone store learns which reads a write may depend on.
  * node_txn_apply() returns CONFLICT if another session has changed a row between such a read and a
  * write of the same row. A read or a commit returns BUSY if it cannot get a row lock in time.

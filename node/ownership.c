@@ -279,6 +279,8 @@ void nodei_release_ownership(struct node *node)
     nodei_backups_close(node);
     if (owned && node->timestamps.renewal.step)
         nodei_timestamps_close(node);
+    if (owned && node->history)
+        nodei_history_stop(node);
     if (owned && node->catalog)
         nodei_counter_id_close(node);
     if (node->catalog)

@@ -334,6 +334,10 @@ static int parse_filter_arguments(struct cursor *c, int argc, sqlite3_value **ar
     }
     if (rc == BASE_OK && c->plan.filter_count)
         rc = read_filters(c, argv, (size_t)at, err);
+    for (int i = 0; rc == BASE_OK && i < c->plan.ttl_bound_count + c->plan.writetime_bound_count;
+         i++)
+        rc = vtabi_check_time_unit(table, i < c->plan.ttl_bound_count ? VTABI_TTL : VTABI_WRITETIME,
+                                   argv[at + (int)c->plan.filter_count + i], err);
     return rc;
 }
 
@@ -534,6 +538,37 @@ static int check_other_cursors(struct cursor *c, struct base_err *err)
     return rc;
 }
 
+static bool looks_up_whole_keys(const struct cursor *c)
+{
+    return c->plan.kind == VTABI_PLAN_PARTITION &&
+           c->plan.prefix_count == c->binding->table->clustering_count;
+}
+
+/* Notes the columns that the statement uses as NULL in the rows that a lookup has not found. An
+ * INSERT that follows it is then guarded like an UPDATE of a row that exists. */
+static int note_absence(struct cursor *c, const struct base_read *cmd, struct base_err *err)
+{
+    static const uint8_t only_row = BASE_KEY_AT;
+    const struct base_table *schema = c->binding->table;
+    int rc = BASE_OK;
+    if (!looks_up_whole_keys(c) || !cmd->pkey.len || cmd->filter_count)
+        return BASE_OK;
+    for (size_t i = 0; i < cmd->slices.count; i++) {
+        const struct base_live_row row = {
+            .pkey = cmd->pkey,
+            .ckey = schema->clustering_count ? cmd->slices.ranges[i].lo : base_slice(&only_row, 1)};
+        for (int k = 0; rc == BASE_OK && k < c->binding->cell_count; k++) {
+            const int column = c->binding->cells[k];
+            const struct base_column *stored =
+                c->binding->columns[column - get_table(c)->first_user_column];
+            if (stored->kind == BASE_COLUMN_REGULAR &&
+                c->plan.columns_used >> (column < 63 ? column : 63) & 1)
+                rc = node_txn_note_values(c->link->session, schema, &row, stored, err);
+        }
+    }
+    return rc;
+}
+
 /* Records whether a part has any row, and checks that it fits the statement's earlier reads. */
 static int check_first_result(struct cursor *c, struct part_read *part, bool is_hit,
                               struct base_err *err)
@@ -543,7 +578,8 @@ static int check_first_result(struct cursor *c, struct part_read *part, bool is_
     c->has_hit |= is_hit;
     c->has_miss |= !is_hit;
     c->is_miss_unconfirmed |= !is_hit;
-    return is_first_read ? check_other_cursors(c, err) : check_table_intact(c, err);
+    const int rc = is_first_read ? check_other_cursors(c, err) : check_table_intact(c, err);
+    return rc == BASE_OK && !is_hit && c->notes_values ? note_absence(c, &part->cmd, err) : rc;
 }
 
 /* Over cassandra://, an empty read can arrive before the news of the TRUNCATE that caused it. If
@@ -664,10 +700,11 @@ static int advance(struct cursor *c, struct base_err *err)
                                      &match, err);
         else if (BASE_UNLIKELY(c->resume_key.len))
             rc = check_past_resume_key(c, &match, err);
+        /* The rows that a scan rejects would exceed the limit on noted values. */
+        if (BASE_UNLIKELY(c->notes_values) && (match || looks_up_whole_keys(c)))
+            for (size_t i = 0; rc == BASE_OK && i < c->plan.filter_count; i++)
+                rc = vtabi_cursor_note_value(c, c->filters[i].column, err);
     }
-    for (size_t i = 0; BASE_UNLIKELY(c->notes_values) && rc == BASE_OK && i < c->plan.filter_count;
-         i++)
-        rc = vtabi_cursor_note_value(c, c->filters[i].column, err);
     if (c->expected_rows != UINT64_MAX) {
         const uint64_t count = c->row.vectors.count ? c->row.vectors.count : 1;
         c->expected_rows -= count < c->expected_rows ? count : c->expected_rows;

@@ -674,12 +674,28 @@ static bool is_hidden_column_used(const struct planner *p, enum vtabi_hidden_col
     return used;
 }
 
+/* Passes the bounds of all ranges on a hidden column to xFilter, and returns their number. */
+static int pass_bounds(struct planner *p, enum vtabi_hidden_column kind)
+{
+    const int first = p->argc, *columns = p->table->hidden[kind];
+    for (int i = 0; i < p->info->nConstraint; i++) {
+        const struct sqlite3_index_constraint *c = &p->info->aConstraint[i];
+        const char op = filter_op(c->op, false);
+        if (c->usable && op && op != '=' && op != '!' && c->iColumn >= 0 &&
+            (c->iColumn == columns[0] || c->iColumn == columns[1]))
+            pass_operand(p, i);
+    }
+    return p->argc - first;
+}
+
 /* Adds what any plan may have: the use of TTL or write time, the consistency level, LIMIT and
  * OFFSET. */
 static void plan_query_options(struct planner *p)
 {
     p->plan.times =
         is_hidden_column_used(p, VTABI_TTL) || is_hidden_column_used(p, VTABI_WRITETIME);
+    p->plan.ttl_bound_count = pass_bounds(p, VTABI_TTL);
+    p->plan.writetime_bound_count = pass_bounds(p, VTABI_WRITETIME);
     int limit = -1, offset = -1;
     const int *columns = p->table->hidden[VTABI_CONSISTENCY];
     int i = find_equality(p, columns[0]);

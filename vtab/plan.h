@@ -6,7 +6,8 @@
  *  - KEY plans: ringlet_key.
  *  - PARTITION plans: every partition key column, the clustering prefix, the lower bound and the
  *    upper bound.
- *  - All plans: allow_filtering, the filters, consistency, limit and offset. */
+ *  - All plans: allow_filtering, the filters, the bounds of ttl and then of writetime, consistency,
+ *    limit and offset. */
 #ifndef VTAB_PLAN_H
 #define VTAB_PLAN_H
 
@@ -51,6 +52,8 @@ struct vtabi_plan {
     unsigned filter_count;
     struct vtabi_plan_filter filters[VTABI_PLAN_FILTERS_MAX];
     bool times; /* the statement reads write timestamps or TTLs */
+    /* The numbers of bounds on these hidden columns. xFilter only checks that they are valid. */
+    int ttl_bound_count, writetime_bound_count;
     /* Identifies the primary key that the table had during planning, so that xFilter can refuse the
      * plan if the table has been recreated with another. It is 0 if the table's schema was not
      * available. */

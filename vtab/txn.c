@@ -59,6 +59,17 @@ bool vtabi_txn_has_reads(struct vtabi_link *link)
     return link->recorded_scope >= NODE_READS_TRANSACTION;
 }
 
+int vtabi_txn_check_unread(const struct vtabi_table *table, struct base_err *err)
+{
+    discard_ended_reads(table->host);
+    if (!node_txn_has_read(table->link->session, table->binding->table->id))
+        return BASE_OK;
+    return base_err_set(err, BASE_E_CONFLICT,
+                        "%s was restored or created again after this transaction had read it: "
+                        "ROLLBACK, and run the transaction again",
+                        table->name);
+}
+
 /* Returns INVALID if the transaction would span two stores while it uses transactional tables,
  * because one commit cannot atomically validate reads in one store and write to another. The
  * transaction is about to use a transactional table of `link` if `is_transactional` is set, and

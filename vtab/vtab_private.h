@@ -858,6 +858,10 @@ BASE_MUST int vtabi_check_counter_insert(struct vtabi_write *w);
 /* Returns the value that the statement assigns to a hidden column, or NULL if it assigns none. In
  * an INSERT, SQL's NULL counts as none. If both names are assigned, the short one wins. */
 sqlite3_value *vtabi_get_hidden_value(const struct vtabi_write *w, enum vtabi_hidden_column kind);
+/* Returns INVALID if a value for the hidden column ttl or writetime is neither NULL nor a number,
+ * or if it looks like the present time in seconds or milliseconds. */
+BASE_MUST int vtabi_check_time_unit(const struct vtabi_table *table, enum vtabi_hidden_column kind,
+                                    sqlite3_value *value, struct base_err *err);
 /* Sets the write's timestamp and expiry times. If w->has_ttl is set, w->old must be too. Returns
  * INVALID if the statement gives ttl or writetime a value that is not allowed. */
 BASE_MUST int vtabi_set_write_times(struct vtabi_write *w);
@@ -890,6 +894,9 @@ bool vtabi_txn_must_note_values(struct vtabi_link *link, const struct base_table
 void vtabi_txn_end_statement(struct vtabi_link *link);
 /* Returns true if the current SQL transaction has read a transactional table of the link. */
 bool vtabi_txn_has_reads(struct vtabi_link *link);
+/* Returns CONFLICT if the transaction has read the CQL table of table->binding, which another has
+ * replaced. Its writes to the new one could not be validated. */
+BASE_MUST int vtabi_txn_check_unread(const struct vtabi_table *table, struct base_err *err);
 /* Returns INVALID if the open transaction has written the same CQL table through another URL of the
  * same cluster. Each URL has its own link, which buffers its own writes, so this table would not
  * see them. The table must be bound. */

@@ -4,6 +4,10 @@
 
 #include "base/schema/schema.h"
 
+#include <math.h>
+
+#define PRESENT_S (5 * 365 * 86400.0) /* a time that is this close counts as the present */
+
 sqlite3_value *vtabi_get_hidden_value(const struct vtabi_write *w, enum vtabi_hidden_column kind)
 {
     for (int i = VTABI_HIDDEN_NAMES - 1; w->argv && i >= 0; i--) {
@@ -13,6 +17,21 @@ sqlite3_value *vtabi_get_hidden_value(const struct vtabi_write *w, enum vtabi_hi
             return w->argv[column];
     }
     return NULL;
+}
+
+int vtabi_check_time_unit(const struct vtabi_table *table, enum vtabi_hidden_column kind,
+                          sqlite3_value *value, struct base_err *err)
+{
+    const int type = sqlite3_value_numeric_type(value);
+    const double n = sqlite3_value_double(value), now_s = (double)node_now_s(table->link->node);
+    if (type != SQLITE_TEXT && type != SQLITE_BLOB && fabs(n - now_s) > PRESENT_S &&
+        fabs(n / 1000 - now_s) > PRESENT_S)
+        return BASE_OK;
+    return base_err_set(
+        err, BASE_E_INVALID, "%s.%s", table->name,
+        kind == VTABI_TTL
+            ? "ttl: counts the seconds from now: write unixepoch(t) - unixepoch()"
+            : "writetime: counts microseconds since 1970: write unixepoch(t) * 1000000");
 }
 
 /* Converts a value by the rules of a bigint column. Returns false if it is not an integer. */
@@ -63,13 +82,12 @@ static int set_expiry(struct vtabi_write *w)
     const int rc = inherit_expiry(w);
     if (w->static_expires_s == VTABI_EXPIRY_UNKNOWN)
         w->static_expires_s = expires_s;
-    if (rc != BASE_OK || !w->has_ttl)
-        return rc;
-    w->expires_s = expires_s;
+    if (w->has_ttl)
+        w->expires_s = expires_s;
     /* Static values must last as long as this row, and as long as the others expect. */
-    if (w->static_expires_s < expires_s || !w->old->live.ckey.len)
-        w->static_expires_s = expires_s;
-    return BASE_OK;
+    if (w->static_expires_s < w->expires_s || (w->has_ttl && !w->old->live.ckey.len))
+        w->static_expires_s = w->expires_s;
+    return rc;
 }
 
 /* Sets the write's timestamp from the hidden column, or else from the clock. */
@@ -83,7 +101,10 @@ static int set_writetime(struct vtabi_write *w)
     if (!get_integer(value, &w->ts) || w->ts <= BASE_TS_UNKNOWN)
         return base_err_set(w->err, BASE_E_INVALID, "%s.writetime: must be microseconds since 1970",
                             w->table->name);
-    return node_timestamp_check(w->table->link->node, w->binding->table, w->ts, w->err);
+    const int rc = vtabi_check_time_unit(w->table, VTABI_WRITETIME, value, w->err);
+    return rc == BASE_OK
+               ? node_timestamp_check(w->table->link->node, w->binding->table, w->ts, w->err)
+               : rc;
 }
 
 int vtabi_set_write_times(struct vtabi_write *w)

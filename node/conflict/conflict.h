@@ -12,6 +12,8 @@
 
 struct base_read;
 
+#define NODEI_ROW_LOCKS_FILE "catalog/row_locks"
+
 /* Row IDs (row_id.c). */
 
 /* Hashes that identify a row. A `row` of 0 stands for the whole partition, and a `partition` of 0
@@ -74,9 +76,9 @@ BASE_MUST int nodei_read_set_encode(const struct nodei_read_set *reads, struct b
 BASE_MUST int nodei_read_set_decode(struct base_reader *in, struct base_arena *arena,
                                     struct nodei_read_set *out);
 
-/* Row locks (row_locks.c). They only make writers wait: correctness rests on the history. */
+/* Row locks (row_locks.c). They make the writers that have read wait for each other. */
 
-/* Returns true if the session is the only one, in any process, that uses the store. */
+/* Returns true if the session is the only one that the owner has, for itself or for a client. */
 bool nodei_is_only_session(const struct node_session *session);
 /* Locks the rows of `id` until nodei_unlock_rows(). Waits for the session's busy timeout, and then
  * returns BUSY; may also return INTERRUPTED. To avoid a deadlock it may release the session's
@@ -91,6 +93,8 @@ void nodei_row_locks_close(struct node_session *session);
 
 /* Starts the history of a process that is becoming the owner. Returns NOMEM on failure. */
 BASE_MUST int nodei_history_start(struct node *node, struct base_err *err);
+/* Leaves the time of the last write for the next owner. Call it after the store has closed. */
+void nodei_history_stop(struct node *node);
 void nodei_history_free(struct nodei_history *history); /* accepts NULL */
 
 /* A write to the store. The caller sets `mutations` or `tables`, and zeroes the rest. */
@@ -101,6 +105,9 @@ struct nodei_commit {
     struct lsm_spill *spill; /* if not NULL, holds the rows of `tables` that are written */
     struct nodei_read_set reads;
     bool has_clock_timestamps;
+    /* Set by nodei_history_begin() if a locked statement may have raced with writes that the
+     * history does not list. They took no locks, and the caller must look for them in the store. */
+    bool has_unknown_rivals;
     struct base_buf retimed; /* holds `mutations` if their timestamps were changed */
     struct nodei_commit *next;
 };
@@ -112,8 +119,8 @@ BASE_MUST int nodei_history_begin(struct node *node, struct node_session *sessio
                                   struct nodei_commit *commit, struct base_err *err);
 void nodei_history_end(struct node *node, const struct node_session *session,
                        struct nodei_commit *commit);
-/* Returns CONFLICT for a transaction whose rows cannot be validated, because the store has become
- * part of a cluster since it read them. */
+/* Returns CONFLICT for a transaction whose rows may have changed outside the history, as when the
+ * store has become part of a cluster since it read them. */
 BASE_MUST int nodei_report_handover(struct base_err *err);
 
 #endif

@@ -15,7 +15,10 @@
  *  3. A read with a time after a write's at_us has seen that write.
  *  4. shared_state->written_us is the at_us of the last write, or INT64_MAX while one is running.
  *     It is all that the next owner inherits. */
+#include <stdio.h>
+
 #include "base/arena.h"
+#include "base/fs.h"
 #include "base/row/overwrite/overwrite.h"
 #include "base/row/read.h"
 #include "base/timestamp/timestamp.h"
@@ -23,6 +26,7 @@
 #include "lsm/spill/spill.h"
 #include "node/client.h"
 #include "node/conflict/conflict.h"
+#include "node/os/os.h"
 
 #define RING_SIZE 65536
 #define TABLE_SUMMARIES 64
@@ -31,8 +35,7 @@
 
 /* The values of write.blind_ts_us that are not timestamps. */
 #define WRITE_GUARDED INT64_MIN
-#define WRITE_EVICTED (INT64_MIN + 1)  /* stands for writes that have left the ring */
-#define WRITE_UNLISTED (INT64_MIN + 2) /* stands for writes that never entered it */
+#define WRITE_UNLISTED (INT64_MIN + 1) /* stands for writes that are not in the ring */
 
 struct write {
     struct nodei_row_id id;
@@ -58,6 +61,45 @@ struct nodei_history {
     struct summary evicted[TABLE_SUMMARIES];
 };
 
+/* Opens the lock file, which passes written_us to an owner that does not inherit the shared state.
+ * It is not synced, because no transaction survives a crash of the machine. Returns NULL on
+ * failure. */
+static struct base_file *open_lock_file(const struct node *node, int flags)
+{
+    char path[NODEI_PATH_LEN_MAX];
+    struct base_file *file = NULL;
+    snprintf(path, sizeof path, "%s/" NODEI_ROW_LOCKS_FILE, node->dir);
+    return base_fs_open(node->fs, path, flags, &file, NULL) == BASE_OK ? file : NULL;
+}
+
+/* Returns the time of the last write of the previous owner, or INT64_MAX if that is unknown. An
+ * owner of an earlier release changes neither the shared state nor the file. */
+static int64_t find_last_write(const struct node *node)
+{
+    const uint64_t previous = node->identity.generation - 1;
+    uint8_t bytes[16];
+    size_t len = 0;
+    if (previous && atomic_load(&node->shared_state->written_generation) == previous)
+        return atomic_load(&node->shared_state->written_us);
+    struct base_file *file = open_lock_file(node, BASE_OPEN_READ);
+    const bool is_valid = file &&
+                          base_file_read(file, 0, bytes, sizeof bytes, &len, NULL) == BASE_OK &&
+                          len == sizeof bytes && base_get_le64(bytes) == previous;
+    base_file_close(file);
+    return is_valid ? (int64_t)base_get_le64(bytes + 8) : INT64_MAX;
+}
+
+void nodei_history_stop(struct node *node)
+{
+    uint8_t bytes[16];
+    base_put_le64(bytes, atomic_load(&node->shared_state->written_generation));
+    base_put_le64(bytes + 8, (uint64_t)atomic_load(&node->shared_state->written_us));
+    struct base_file *file = open_lock_file(node, BASE_OPEN_WRITE);
+    if (file)
+        (void)!base_file_write(file, 0, bytes, sizeof bytes, NULL);
+    base_file_close(file);
+}
+
 int nodei_history_start(struct node *node, struct base_err *err)
 {
     struct nodei_shared_state *shared = node->shared_state;
@@ -72,11 +114,8 @@ int nodei_history_start(struct node *node, struct base_err *err)
     }
     /* A member must not take a timestamp from its clock until its peers have confirmed that. */
     const int64_t wall_us = node->settings.is_cluster_member ? 0 : base_clock_wall(node->clock).us;
-    int64_t written_us = atomic_load(&shared->written_us);
-    /* An owner of an earlier release leaves written_us and its generation unchanged. */
-    if (!written_us || written_us == INT64_MAX ||
-        atomic_load(&shared->written_generation) + 1 != node->identity.generation)
-        written_us = base_timestamp_next(&shared->last_us, wall_us);
+    const int64_t now_us = base_timestamp_next(&shared->last_us, wall_us);
+    const int64_t last_us = find_last_write(node), written_us = last_us < now_us ? last_us : now_us;
     atomic_store(&shared->written_us, node->settings.is_cluster_member ? INT64_MAX : written_us);
     atomic_store(&shared->written_generation, node->identity.generation);
     pthread_mutex_lock(&node->history->mutex);
@@ -123,7 +162,7 @@ static inline void list_writes(const struct nodei_commit *commit, int64_t at_us,
 
 /* The writes of others that matter to a commit. There are usually none. */
 struct rivals {
-    const struct nodei_commit *commit;
+    struct nodei_commit *commit;
     int64_t since_us; /* older writes do not matter */
     struct write *all;
     size_t count, cap;
@@ -148,13 +187,12 @@ static void add_rival(void *ctx, const struct write *write)
         rivals->all[rivals->count++] = *write;
 }
 
-static void add_summary(struct rivals *rivals, uint64_t table, const struct summary *summary,
-                        int64_t kind)
+static void add_summary(struct rivals *rivals, uint64_t table, const struct summary *summary)
 {
     const bool is_own = summary->writer == rivals->commit->reads.first_us;
     add_rival(rivals, &(struct write){.id.table = table,
                                       .at_us = is_own ? summary->others_at_us : summary->at_us,
-                                      .blind_ts_us = kind});
+                                      .blind_ts_us = WRITE_UNLISTED});
 }
 
 /* Fills `rivals`, sorted by row. The caller holds the mutex. */
@@ -182,8 +220,8 @@ static void find_rivals(const struct nodei_history *history, struct rivals *riva
         const uint64_t table = reads->all[i].id.table;
         if (i && table == reads->all[i - 1].id.table)
             continue;
-        add_summary(rivals, table, &history->evicted[table % TABLE_SUMMARIES], WRITE_EVICTED);
-        add_summary(rivals, table, &history->unlisted, WRITE_UNLISTED);
+        add_summary(rivals, table, &history->evicted[table % TABLE_SUMMARIES]);
+        add_summary(rivals, table, &history->unlisted);
     }
     if (rivals->count)
         qsort(rivals->all, rivals->count, sizeof *rivals->all, nodei_compare_row_ids);
@@ -233,7 +271,10 @@ static int check_row(struct rivals *rivals, struct nodei_row_id id, int64_t writ
             const int64_t ts_us = rival->blind_ts_us > read_us ? read_us : rival->blind_ts_us - 1;
             retiming->earlier_us = ts_us < retiming->earlier_us ? ts_us : retiming->earlier_us;
             rival->blind_ts_us = WRITE_GUARDED; /* a second write of the row does not fit */
-        } else if (!commit->reads.is_locked || rival->blind_ts_us != WRITE_UNLISTED) {
+        } else if (commit->reads.is_locked && !commit->spill &&
+                   rival->blind_ts_us == WRITE_UNLISTED) {
+            rivals->commit->has_unknown_rivals = true;
+        } else {
             return report_conflict(rival, err);
         }
     }

@@ -11,6 +11,7 @@
 #include "base/arena.h"
 #include "base/row/read.h"
 #include "base/type/key.h"
+#include "node/client.h"
 #include "node/conflict/conflict.h"
 
 #define READS_MAX 1024
@@ -35,6 +36,14 @@ static bool find_entry(const struct nodei_read_set *reads, struct nodei_row_id i
     return *index < reads->count && nodei_compare_row_ids(&reads->all[*index], &id) == 0;
 }
 
+/* Returns a new value of the timestamp counter. No data gets it, so the owner need not reserve it.
+ * A client's counter may be that of an owner which has exited, and so lag behind later writes. */
+static int64_t take_read_time(struct node *node)
+{
+    return atomic_load(&node->remote_owner) ? node_timestamp(node)
+                                            : atomic_fetch_add(&node->shared_state->last_us, 1) + 1;
+}
+
 static int add_read(struct node_session *session, struct nodei_row_id id,
                     enum node_tracking tracking, struct base_err *err)
 {
@@ -55,10 +64,9 @@ static int add_read(struct node_session *session, struct nodei_row_id id,
     if (base_array_reserve((void **)&reads->all, &reads->cap, reads->count + 1,
                            sizeof *reads->all) != BASE_OK)
         return base_err_no_memory(err, "read");
-    /* No data gets this timestamp, so it need not be below the persisted limit. */
     const int64_t now_us = reads->blind_us && tracking == NODE_TRACK_RECORDED
                                ? reads->blind_us
-                               : atomic_fetch_add(&session->node->shared_state->last_us, 1) + 1;
+                               : take_read_time(session->node);
     memmove(reads->all + at + 1, reads->all + at, (reads->count - at) * sizeof *reads->all);
     reads->all[at] = (struct nodei_first_read){id, now_us};
     if (reads->count++ == 0)
@@ -122,18 +130,21 @@ void nodei_forget_reads(struct node_session *session)
 /* Commits. */
 
 /* Locks the rows that the transaction has read and writes. The rows of a spill are not listed, so
- * it locks what it has read. */
+ * it locks what it has read. The only session of a store saves system calls by locking tables. */
 static int lock_guarded_rows(struct node_session *session, struct base_slice mutations,
                              bool *has_released, struct base_err *err)
 {
     struct nodei_read_set *reads = &session->reads;
     struct nodei_written_rows rows = {.in = base_reader(mutations)};
+    const bool locks_tables = nodei_is_only_session(session);
     int rc = BASE_OK;
     for (size_t i = 0; session->txn.spill && rc == BASE_OK && i < reads->count; i++)
         rc = nodei_lock_rows(session, reads->all[i].id, has_released, err);
     while (rc == BASE_OK && nodei_written_rows_next(&rows))
         if (nodei_find_first_read(reads, rows.id) != INT64_MAX)
-            rc = nodei_lock_rows(session, rows.id, has_released, err);
+            rc = nodei_lock_rows(
+                session, locks_tables ? (struct nodei_row_id){.table = rows.id.table} : rows.id,
+                has_released, err);
     return rc;
 }
 
@@ -143,7 +154,7 @@ int nodei_begin_guarded_commit(struct node_session *session, struct base_slice m
     struct nodei_read_set *reads = &session->reads;
     int rc = BASE_OK;
     reads->is_guarded = reads->has_dependent_write;
-    bool must_lock = reads->is_guarded && !reads->is_locked && !nodei_is_only_session(session);
+    bool must_lock = reads->is_guarded && !reads->is_locked;
     while (rc == BASE_OK && must_lock) {
         must_lock = false;
         rc = lock_guarded_rows(session, mutations, &must_lock, err);

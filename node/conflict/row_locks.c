@@ -1,4 +1,4 @@
-/* Row locks (conflict.h) are open file description locks on the bytes of an empty file. They
+/* Row locks (conflict.h) are open file description locks on the bytes of one file. They
  * therefore end with their process, need no request to the owner, and outlast a change of owner. A
  * row is one byte. Its offset consists of bits of the three hashes of its ID, so that a partition
  * and a table are ranges.
@@ -7,7 +7,9 @@
  *  1. Each session has its own description of the file, which a forked child closes.
  *  2. Of the sessions that wait while they hold locks, only the holder of the gate byte does so for
  *     long. The others release their locks, so every deadlock ends.
- *  3. A session that cannot lock the file, as on a full disk, continues without locks. */
+ *  3. A session that cannot lock the file, as on a full disk, continues without locks.
+ *  4. Even the owner's only session locks. A client of the previous owner may hold locks without
+ *     having a session here. */
 #include <errno.h>
 #include <fcntl.h>
 #include <stdio.h>
@@ -43,7 +45,7 @@ static bool open_file(struct node_session *session)
     struct nodei_row_locks *locks = &session->row_locks;
     if (locks->is_open)
         return true;
-    snprintf(path, sizeof path, "%s/catalog/row_locks", session->node->dir);
+    snprintf(path, sizeof path, "%s/" NODEI_ROW_LOCKS_FILE, session->node->dir);
     net_block_forks();
     locks->is_open = nodei_open_file(path, O_RDWR | O_CREAT, &locks->fd, &unused) == BASE_OK;
     net_close_on_fork(locks->fd);
@@ -103,9 +105,8 @@ int nodei_lock_rows(struct node_session *session, struct nodei_row_id id, bool *
                     struct base_err *err)
 {
     struct nodei_row_locks *locks = &session->row_locks;
-    /* A statement that reads by key is too short for another session to be likely to arrive. */
-    if (session->node->temporary || (id.partition && nodei_is_only_session(session)) ||
-        (locks->has_table && locks->table == id.table) || !open_file(session))
+    if (session->node->temporary || (locks->has_table && locks->table == id.table) ||
+        !open_file(session))
         return BASE_OK;
     if (locks->count >= LOCKS_MAX)
         id = (struct nodei_row_id){.table = id.table};

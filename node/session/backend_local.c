@@ -214,7 +214,10 @@ static int write_validated(struct node_session *session, struct base_write spec,
     if (rc != BASE_OK)
         return rc;
     spec.mutations = entry.mutations;
-    rc = write_in_order(session, spec, durable, err);
+    if (BASE_UNLIKELY(entry.has_unknown_rivals))
+        rc = nodei_check_not_overwritten(session, spec.mutations, err);
+    if (rc == BASE_OK)
+        rc = write_in_order(session, spec, durable, err);
     nodei_history_end(session->node, session, &entry);
     return rc;
 }

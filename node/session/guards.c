@@ -109,8 +109,8 @@ static int report_not_alone(struct base_err *err)
     return base_err_set(
         err, BASE_E_INVALID,
         "in a cluster, a transaction that changes a value which it has read can write only one "
-        "partition, or else it could lose an update; give the tables transactional_mode = 'full', "
-        "commit each partition separately, or accept lost updates with SELECT "
+        "partition, or else it could lose an update; give the tables transactional_mode = 'full' "
+        "(over http://), commit each partition separately, or accept lost updates with SELECT "
         "ringlet_last_write_wins(1)");
 }
 
@@ -383,12 +383,12 @@ static int compare_items(const void *left, const void *right)
 }
 
 /* Appends the conditions of a guarded mutation to `out`, and adds their number to *count. */
-static int put_conditions(struct node_session *session, const struct item *item,
-                          struct base_buf *out, size_t *count)
+static int put_conditions(struct node_session *session, const struct base_table *table,
+                          const struct item *item, struct base_buf *out, size_t *count)
 {
     struct target target;
     if (!item->guard->is_absent)
-        return nodei_put_noted_conditions(session, &item->mutation, out, count);
+        return nodei_put_noted_conditions(session, table, &item->mutation, out, count);
     decode_target(item->bytes, 0, &target);
     ++*count;
     return base_condition_put_row(out, BASE_CONDITION_NOT_EXISTS, target.row.lo);
@@ -396,8 +396,9 @@ static int put_conditions(struct node_session *session, const struct item *item,
 
 /* Writes the `count` mutations of one partition as one conditional write. `spec` supplies the
  * consistency levels. */
-static int write_partition(struct node_session *session, struct item **items, size_t count,
-                           struct base_write spec, struct base_err *err)
+static int write_partition(struct node_session *session, const struct base_table *table,
+                           struct item **items, size_t count, struct base_write spec,
+                           struct base_err *err)
 {
     struct base_arena arena;
     struct base_buf merged, list, conditions;
@@ -413,7 +414,7 @@ static int write_partition(struct node_session *session, struct item **items, si
         all[i] = items[i]->mutation;
         items[i]->is_written = true;
         if (items[i]->guard)
-            rc = put_conditions(session, items[i], &list, &condition_count);
+            rc = put_conditions(session, table, items[i], &list, &condition_count);
     }
     if (rc == BASE_OK)
         rc = base_mutation_put_merged(&merged, all, count, &arena);
@@ -423,13 +424,8 @@ static int write_partition(struct node_session *session, struct item **items, si
         rc = base_buf_put_slice(&conditions, base_buf_view(&list));
     spec.mutations = base_buf_view(&merged);
     spec.condition = base_buf_view(&conditions);
-    struct base_schema *schema = node_schema(session->node);
-    const struct base_table *table;
-    rc = rc == BASE_OK ? find_table(schema, all->table_id, &table, err)
+    rc = rc == BASE_OK ? write_now(session, table, &spec, err)
                        : base_err_set(err, rc, "%s", base_err_describe(rc));
-    if (rc == BASE_OK)
-        rc = write_now(session, table, &spec, err);
-    base_schema_release(schema);
     base_arena_fini(&arena);
     return rc;
 }
@@ -463,7 +459,8 @@ static int write_partitions(struct node_session *session, const struct base_writ
     const struct base_write levels = {
         .mutation_count = 1, .consistency = spec->consistency, .local_serial = spec->local_serial};
     size_t written = 0;
-    int rc = BASE_OK;
+    int rc = session->values ? node_refresh_schema(session, false, err) : BASE_OK;
+    struct base_schema *schema = node_schema(session->node);
     for (struct item *item = items; rc == BASE_OK && item < items + count; item++) {
         if (!item->guard || item->is_written)
             continue;
@@ -473,9 +470,13 @@ static int write_partitions(struct node_session *session, const struct base_writ
             from--;
         while (upto < sorted + count && compare_partitions(*upto, item) == 0)
             upto++;
-        rc = write_partition(session, from, (size_t)(upto - from), levels, err);
+        const struct base_table *table;
+        rc = find_table(schema, item->mutation.table_id, &table, err);
+        if (rc == BASE_OK)
+            rc = write_partition(session, table, from, (size_t)(upto - from), levels, err);
         written += rc == BASE_OK ? (size_t)(upto - from) : 0;
     }
+    base_schema_release(schema);
     if (rc == BASE_E_CONDITION && written == 0)
         return report_race(err);
     if (rc == BASE_E_CONDITION)

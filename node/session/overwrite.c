@@ -8,6 +8,7 @@
 #include "base/row/transaction.h"
 #include "base/schema/schema.h"
 #include "node/client.h"
+#include "node/conflict/conflict.h"
 #include "node/core/core.h"
 #include "node/session/backend.h"
 #include "node/session/pages.h"
@@ -106,6 +107,44 @@ int nodei_write_above_stored(struct node_session *session, const struct base_tab
 }
 
 /* Commits. */
+
+/* Returns true if a summary shows only `m` itself, which an owner that has died may have stored. */
+static bool is_own_summary(struct base_slice summary, const struct base_mutation *m)
+{
+    struct base_reader in = base_reader(summary);
+    struct base_mutation stored;
+    int64_t unused, stored_us, own_us;
+    return base_mutation_decode(&in, &stored) &&
+           base_mutation_get_timestamp_range(&stored, &unused, &stored_us) &&
+           base_mutation_get_timestamp_range(m, &unused, &own_us) && stored_us == own_us;
+}
+
+int nodei_check_not_overwritten(struct node_session *session, struct base_slice mutations,
+                                struct base_err *err)
+{
+    const struct nodei_suspended_txn suspended = nodei_txn_suspend(session);
+    struct base_schema *schema = node_schema(session->node);
+    struct base_reader in = base_reader(mutations);
+    struct base_mutation m;
+    struct base_arena arena;
+    int rc = BASE_OK;
+    base_arena_init(&arena);
+    while (rc == BASE_OK && base_reader_left(&in) && base_mutation_decode(&in, &m)) {
+        const struct base_table *table = base_schema_table_by_id(schema, m.table_id);
+        const int64_t read_us =
+            nodei_find_first_read(&session->reads, nodei_identify_partition(m.table_id, m.pkey));
+        struct base_slice summary = {0};
+        base_arena_reset(&arena);
+        if (table && read_us != INT64_MAX)
+            rc = read_summary(session, table, &m, read_us, BASE_CL_ONE, &arena, &summary, err);
+        if (rc == BASE_OK && summary.len && !is_own_summary(summary, &m))
+            rc = nodei_report_handover(err);
+    }
+    base_arena_fini(&arena);
+    base_schema_release(schema);
+    nodei_txn_resume(session, suspended);
+    return rc;
+}
 
 struct commit {
     struct node_session *session;

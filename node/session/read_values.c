@@ -11,6 +11,7 @@
 #include "base/row/multicell.h"
 #include "base/row/read.h"
 #include "node/client.h"
+#include "node/conflict/conflict.h"
 #include "node/core/core.h"
 #include "node/session/session.h"
 
@@ -28,9 +29,10 @@ struct noted_row {
     struct base_uuid table_id;
     struct base_slice pkey, ckey; /* `ckey` is empty for the static row */
     struct noted_value *values;
-    bool exists;          /* the committed row was seen */
-    uint32_t witness;     /* a column in which it had a value, or 0 */
-    uint64_t list_number; /* of the last list of conditions that included it */
+    uint32_t next_column_id; /* of the table, when the row was first read */
+    bool exists;             /* the committed row was seen */
+    uint32_t live_column;    /* a column in which it had a value, or 0 */
+    uint64_t list_number;    /* of the last list of conditions that included it */
 };
 
 struct unnoted_column {
@@ -180,7 +182,7 @@ static int note_overflow(struct nodei_read_values *all, struct base_uuid table_i
 }
 
 /* Returns the first column that has a value in an encoded live row, or 0. */
-static uint32_t find_witness(struct base_slice encoded)
+static uint32_t find_live_column(struct base_slice encoded)
 {
     struct base_row row;
     struct base_cell cell;
@@ -241,9 +243,11 @@ static int note_column(struct node_session *session, const struct base_table *ta
         return rc;
     if (!row && !(row = add_row(all, table->id, live->pkey, ckey)))
         return base_err_no_memory(err, "read");
-    if (!is_static && !own.has_row) {
+    if (!row->next_column_id)
+        row->next_column_id = table->next_column_id;
+    if (!is_static && !own.has_row && live->row.len) {
         row->exists = true;
-        row->witness = row->witness ? row->witness : find_witness(live->row);
+        row->live_column = row->live_column ? row->live_column : find_live_column(live->row);
     }
     return column ? add_value(all, row, column, is_static ? live->static_row : live->row, err)
                   : BASE_OK;
@@ -265,6 +269,16 @@ int node_txn_note_values(struct node_session *session, const struct base_table *
          !column && rc == BASE_OK && i < table->column_count; i++)
         rc = note_column(session, table, row, &table->columns[i], err);
     return rc;
+}
+
+bool node_txn_has_read(const struct node_session *session, struct base_uuid table_id)
+{
+    const struct nodei_read_values *all = session->values;
+    for (size_t i = 0; all && i < all->bucket_count; i++)
+        for (const struct noted_row *row = all->buckets[i]; row; row = row->next)
+            if (base_uuid_equal(row->table_id, table_id))
+                return true;
+    return nodei_find_first_read(&session->reads, nodei_identify_table(table_id)) != INT64_MAX;
 }
 
 void nodei_forget_values(struct node_session *session)
@@ -360,14 +374,14 @@ static int put_row_conditions(const struct noted_row *row, bool is_foreign, stru
         return rc;
     ++*count;
     /* CQL cannot combine IF EXISTS with conditions on columns. */
-    return is_foreign && row->witness
-               ? put_condition(row, row->witness, BASE_CONDITION_NE,
+    return is_foreign && row->live_column
+               ? put_condition(row, row->live_column, BASE_CONDITION_NE,
                                (struct base_condition_operand){.is_null = true}, out)
                : base_condition_put_row(out, BASE_CONDITION_EXISTS, row->ckey);
 }
 
-int nodei_put_noted_conditions(struct node_session *session, const struct base_mutation *m,
-                               struct base_buf *out, size_t *count)
+int nodei_put_noted_conditions(struct node_session *session, const struct base_table *table,
+                               const struct base_mutation *m, struct base_buf *out, size_t *count)
 {
     struct part parts[PART_COUNT];
     int rc = BASE_OK;
@@ -376,6 +390,8 @@ int nodei_put_noted_conditions(struct node_session *session, const struct base_m
         struct noted_row *row = parts[i].noted;
         if (!row || row->list_number == session->values->list_number)
             continue;
+        if (row->next_column_id != table->next_column_id)
+            return BASE_E_CONDITION;
         row->list_number = session->values->list_number;
         rc = put_row_conditions(row, node_is_foreign(session->node), out, count);
     }
@@ -393,7 +409,7 @@ void nodei_forget_written_values(struct node_session *session, struct base_slice
             if (parts[i].noted) {
                 parts[i].noted->values = NULL;
                 parts[i].noted->exists = false;
-                parts[i].noted->witness = 0;
+                parts[i].noted->live_column = 0;
             }
     }
 }

@@ -7,6 +7,7 @@
 #include "base/row/mutation.h"
 
 struct base_read;
+struct base_table;
 struct node_session;
 
 /* What a transaction has written to one row. */
@@ -27,8 +28,10 @@ BASE_MUST int nodei_test_dependence(struct node_session *session, const struct b
 /* Starts a list of conditions, in which the next function includes each row only once. */
 void nodei_begin_conditions(struct node_session *session);
 /* Appends the conditions (base/row/condition.h) that the rows of `m` are as noted, and adds their
- * number to *count. Returns NOMEM or LIMIT. */
+ * number to *count. Returns NOMEM, LIMIT, or CONDITION if `table` has gained a column since, whose
+ * value the write could erase. */
 BASE_MUST int nodei_put_noted_conditions(struct node_session *session,
+                                         const struct base_table *table,
                                          const struct base_mutation *m, struct base_buf *out,
                                          size_t *count);
 /* Forgets the rows of mutations that are committed before the transaction ends. */

@@ -121,6 +121,9 @@ int64_t nodei_issue_commit_timestamp(struct node *node);
  * table, whose commit raises them, and for a backend whose replicas evaluate conditions. */
 BASE_MUST int nodei_write_above_stored(struct node_session *session, const struct base_table *table,
                                        const struct base_write *spec, struct base_err *err);
+/* Returns CONFLICT if the store has newer data under `mutations` than the session has read. */
+BASE_MUST int nodei_check_not_overwritten(struct node_session *session, struct base_slice mutations,
+                                          struct base_err *err);
 /* Appends t->mutations to `out` with their final timestamps, one mutation for each partition, and
  * sets *count. For a standalone store; the caller holds the locks of the partitions. */
 BASE_MUST int nodei_stamp_commit(struct node_session *session, const struct base_transaction *t,

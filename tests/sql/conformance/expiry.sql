@@ -50,6 +50,10 @@ SELECT c, s, a FROM ttls WHERE k = 3;
 UPDATE t SET ttl = 6000 WHERE k = 3 AND c = 2;
 UPDATE t SET ttl = 2000 WHERE k = 4;
 SELECT k, c, s, a FROM ttls WHERE k IN (3, 4) ORDER BY k, c;
+-- A static value that an UPDATE assigns lasts at least as long as the updated row.
+INSERT INTO t(k, c, a, ttl) VALUES (3, 3, 1, 8000);
+UPDATE t SET s = 3 WHERE k = 3 AND c = 3;
+SELECT c, s, a FROM ttls WHERE k = 3 AND c = 3;
 
 -- The table's default applies only to an INSERT.
 INSERT INTO d(k, a, ttl) VALUES (1, 1, 0), (2, 1, 2000), (3, 1, NULL);

@@ -14,7 +14,7 @@ class Standalone:
     """The fuzzer's process owns the store, which lies beside the database file. Reopening restarts the store."""
 
     transactional_tables = materialized_views = counters = changes_indexes = long_values = change_feeds = True
-    large_values = True
+    large_values = stores_definitions = True
     is_remote = False
     reads_batches = True  # Scans read columnar blocks directly.
 
@@ -148,7 +148,7 @@ class ExistingServer(Shared):
     """A server that is already running, usually Apache Cassandra 5.0 with its default configuration."""
 
     large_values = False  # They would exceed batch_size_fail_threshold.
-    transactional_tables = materialized_views = change_feeds = False
+    transactional_tables = materialized_views = change_feeds = stores_definitions = False
     changes_indexes = False  # Cassandra rejects queries that would use an index while it builds that index.
     is_remote = True
 

@@ -30,6 +30,7 @@ REFUSAL = re.compile("|".join([
     "only the scale of a decimal key",  # Cassandra would keep the old one.
     "sees only after COMMIT",  # CQL uses the name of a table that the transaction has dropped or renamed.
 ]))
+UNGUARDABLE = "ringlet_last_write_wins"  # The remedy for a transaction that a cluster cannot guard.
 # The errors that the reference may report. Any other means that the generator wrote an invalid statement.
 EXPECTED_ERROR = re.compile("constraint failed|user-defined function raised|rejected value|"
                             "already exists|already another table")
@@ -147,7 +148,6 @@ class Harness:
         if self.driver.version < (3, 42):
             # The Bloom filter of an automatic index loses values that are equal only under a collation.
             connection.execute("PRAGMA automatic_index = OFF")
-        connection.execute("SELECT ringlet_last_write_wins(1)").fetchall()  # A cluster guards only one partition.
         if not self.is_disconnected:
             self.backend.prepare_connection(connection)
 
@@ -225,13 +225,28 @@ class Harness:
         if any(errors):
             raise Difference("success", *(error or "succeeded" for error in errors))
 
+    def run_on_ringlet(self, step):
+        """A cluster can guard only one partition, so most transactions turn the guards off. A single statement does so
+        only after it has been refused."""
+        index, text = step.connection, self.backend.localize(step.ringlet)
+        if self.in_transaction(index) or not self.backend.is_remote:
+            return self.ringlet.execute(index, text, step.parameters)
+        for last_write_wins in text == "BEGIN" or text.startswith("SAVEPOINT"), True:
+            self.ringlet.execute(index, f"SELECT ringlet_last_write_wins({last_write_wins:d})", {})
+            actual, error = self.ringlet.execute(index, text, step.parameters)
+            if UNGUARDABLE not in (error or ""):
+                break
+        return actual, error
+
     def run_statement(self, step):
         index, statistics = step.connection, self.statistics
         statistics["checks" if step.kind == CONTENTS else "statements"] += 1
-        actual, error = self.ringlet.execute(index, self.backend.localize(step.ringlet), step.parameters)
+        actual, error = self.run_on_ringlet(step)
         self.last_step_failed = error is not None
-        if error and step.kind != CONTENTS and REFUSAL.search(error):
-            statistics["refused"] += 1
+        if error and step.kind != CONTENTS and (REFUSAL.search(error) or UNGUARDABLE in error):
+            statistics["refused by a guard" if UNGUARDABLE in error else "refused"] += 1
+            if step.ringlet == "COMMIT":
+                self.reference.execute(index, "ROLLBACK", {})
             self.rowids_after_refusal[index] = [counts[1] for counts in self.read_counts(index)]
             return
         expected, expected_error = self.reference.execute(index, step.reference, step.parameters)

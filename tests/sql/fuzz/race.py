@@ -13,8 +13,9 @@ KEYS = [(p, c) for p in range(2) for c in range(2)]
 ROW = "p = {p} AND c = {c}"
 # The call of hit() records each row that a statement changes. :seen is the result of READ.
 HIT = "hit(p * 2 + c)"
-READ = f"SELECT n FROM race WHERE {ROW}"
+READ = f"SELECT n, w FROM race WHERE {ROW}"
 WRITE_BACK = f"UPDATE race SET n = iif({HIT}, (:seen * 2 + {{x}}) % 1000, 0) WHERE {ROW} AND :seen IS NOT NULL"
+UPSERT = "REPLACE INTO race(p, c, n) VALUES ({p}, {c}, (coalesce(:seen, 0) * 2 + {x}) % 1000)"
 GUARDED = [f"UPDATE race SET n = iif({HIT}, (n * 3 + {{x}}) % 1000, 0) WHERE {{rows}}",
            f"UPDATE race SET w = iif({HIT}, {{x}}, 0) WHERE {{rows}} AND w IS NULL",
            f"UPDATE race SET w = iif({HIT}, NULL, 0) WHERE {{rows}} AND w >= 0",
@@ -50,7 +51,7 @@ class Race:
         keyspace, conflict = harness.backend.keyspace, self.rng.choice(["", "ON CONFLICT ABORT"])
         for index, connection in enumerate(self.connections):
             harness.driver.create_function(connection, "hit", lambda row, index=index: self.hit(index, KEYS[row]))
-            connection.execute("SELECT ringlet_last_write_wins(0), ringlet_cql(?)", (
+            connection.execute("SELECT ringlet_cql(?)", (
                 f"CREATE KEYSPACE IF NOT EXISTS {keyspace} WITH replication = "
                 "{'class': 'SimpleStrategy', 'replication_factor': 1}",)).fetchall()
             # SQLite would let only one connection write to a table of the database file.
@@ -67,7 +68,9 @@ class Race:
             fields = {"p": rng.randrange(2) if self.is_embedded else partition, "c": rng.randrange(2),
                       "x": rng.randrange(1, 100)}
             fields["rows"] = rng.choice([ROW, ROW, "p = {p}"]).format(**fields)
-            chosen = [READ, WRITE_BACK] if length and rng.random() < 0.2 else [rng.choice(templates)]
+            chosen = [rng.choice(templates)]
+            if length and rng.random() < 0.2:
+                chosen = [READ, rng.choice([WRITE_BACK, UPSERT])]
             pending += [(template, fields) for template in chosen]
         pending += [(PADDING, fields)] * bool(is_padded)
         return Transaction(index, [("BEGIN", {}), *pending, ("COMMIT", {})] if length else pending)

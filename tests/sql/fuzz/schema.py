@@ -303,7 +303,7 @@ class Schema:
             else:
                 arguments = f"keyspace='{KEYSPACE}', {arguments}"
             statements = [f"CREATE VIRTUAL TABLE {table.name} USING ringlet({arguments})"]
-            if table.keyspace == KEYSPACE and self.rng.random() < 0.5:  # the attach form has the same constraints
+            if table.keyspace == KEYSPACE and self.rng.random() < 0.5 and self.features.stores_definitions:
                 statements += [f"DROP TABLE {table.name}"] + self.attach_table(table, may_import=False)
             checks = [Step(CONTENTS, either(f"SELECT group_concat(name) FROM pragma_table_info('{table.name}')",
                                             f"SELECT '{','.join(sql_names)}'"))]

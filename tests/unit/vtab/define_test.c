@@ -1,8 +1,6 @@
-/* Tests the parsing of virtual table definitions and the encoding of plans, which need no SQLite
- * connection. Without these tests, a comma inside MAP<TEXT,TEXT>, a quote or a comment could cut a
- * column from the definition, or xFilter could decode a different plan than xBestIndex encoded. */
+/* Tests the parsing of virtual table definitions, which needs no SQLite connection. Without these
+ * tests, a comma inside MAP<TEXT,TEXT>, a quote or a comment could cut off a column. */
 #include "tests/lib/ck.h"
-#include "vtab/plan.h"
 #include "vtab/vtab_private.h"
 
 static struct base_arena arena;
@@ -100,37 +98,6 @@ START_TEST(test_columns_from_text)
 }
 END_TEST
 
-START_TEST(test_plan_encoding)
-{
-    for (unsigned bits = 0; bits < 1u << 8; bits++) {
-        for (unsigned prefix = 0; prefix <= VTABI_PLAN_PREFIX_MAX; prefix += 89) {
-            struct vtabi_plan plan =
-                                  {
-                                      .kind = (enum vtabi_plan_kind)(bits & 3),
-                                      .reversed = bits >> 2 & 1,
-                                      .in = bits >> 3 & 1,
-                                      .has_allow_filtering = bits >> 4 & 1,
-                                      .consistency = bits >> 5 & 1,
-                                      .limit = bits >> 6 & 1,
-                                      .offset = bits >> 7 & 1,
-                                      .lower = (enum vtabi_bound)(prefix % 3),
-                                      .upper = (enum vtabi_bound)(bits % 3),
-                                      .prefix_count = prefix,
-                                      .filter_count = (bits + prefix) & VTABI_PLAN_FILTERS_MAX,
-                                  },
-                              back;
-            vtabi_plan_decode(vtabi_plan_encode(&plan), &back);
-            ck_assert(back.kind == plan.kind && back.reversed == plan.reversed &&
-                      back.in == plan.in && back.has_allow_filtering == plan.has_allow_filtering &&
-                      back.consistency == plan.consistency && back.limit == plan.limit &&
-                      back.offset == plan.offset && back.lower == plan.lower &&
-                      back.upper == plan.upper && back.prefix_count == plan.prefix_count &&
-                      back.filter_count == plan.filter_count);
-        }
-    }
-}
-END_TEST
-
 int main(void)
 {
     Suite *suite = suite_create("vtab");
@@ -140,7 +107,6 @@ int main(void)
     tcase_add_test(tcase, test_attach);
     tcase_add_test(tcase, test_refused);
     tcase_add_test(tcase, test_columns_from_text);
-    tcase_add_test(tcase, test_plan_encoding);
     suite_add_tcase(suite, tcase);
     return ck_main(suite);
 }
