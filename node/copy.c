@@ -120,9 +120,10 @@ int node_check_backup_path(const char *path, struct base_err *err)
 int node_check_directory_name(const char *name, const char *path, struct base_err *err)
 {
     /* These match the first component, so "./" before a name avoids them. */
-    static const char *const addresses[] = {"*:",        "*:80",    "*:[1-9][0-9][0-9]*", "*:*@*",
-                                            "http:*",    "https:*", "cassandra:*",        "s3:*",
-                                            "localhost", "[[]*:*]"};
+    static const char *const addresses[] = {
+        "*:",          "*:80", "*:[1-9][0-9][0-9]*", "*:*@*",   "http:*", "https:*",
+        "cassandra:*", "s3:*", "localhost",          "[[]*:*]", "*.com",  "*.net",
+        "*.org",       "*.io", "*.internal"};
     char first[PATH_SIZE];
     struct in_addr ip;
     if (access(path, F_OK) == 0)

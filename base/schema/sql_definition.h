@@ -7,6 +7,7 @@
 
 #define BASE_SQL_KEY_PREFIX "sqlite_"
 #define BASE_SQL_DEFINITION_KEY BASE_SQL_KEY_PREFIX "definition"
+#define BASE_SQL_RENAMED_KEY BASE_SQL_KEY_PREFIX "renamed"
 
 /* Returns true if `key` names one of these entries. */
 static inline bool base_is_sql_extension(struct base_slice key)

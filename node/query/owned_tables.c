@@ -13,6 +13,7 @@
 
 #include "base/consistency.h"
 #include "base/row/read.h"
+#include "base/schema/sql_definition.h"
 #include "node/client.h"
 #include "node/core/core.h"
 #include "node/session/ddl.h"
@@ -278,7 +279,10 @@ static int analyze_rename(struct node_session *session, struct base_arena *arena
     if (*nothing)
         return BASE_OK;
     struct base_table *copy = begin_alter(arena, schema, table, change);
-    if (!copy || set_uncommitted(arena, copy, false) != BASE_OK)
+    if (!copy || set_uncommitted(arena, copy, false) != BASE_OK ||
+        (renames &&
+         node_set_extension(arena, &copy->options.extensions, BASE_SLICE_LIT(BASE_SQL_RENAMED_KEY),
+                            BASE_SLICE_LIT("true")) != BASE_OK))
         return base_err_no_memory(err, NULL);
     if (renames)
         change->name = copy->name = request->name;

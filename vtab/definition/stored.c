@@ -107,11 +107,18 @@ int vtabi_definition_compare(const struct vtabi_definition *wanted,
         problem = compare_column(table, column,
                                  vtabi_definition_find_column(stored, name, column->key_position));
     }
-    for (int i = 0; !problem && i < stored->column_count; i++) {
-        name = stored->declared[i].name;
-        if (!stored->declared[i].key_position && base_table_column(table, name) &&
+    /* Migrations that rebuilt the table would do so again, without the columns added since. */
+    const bool was_rebuilt = base_options_get(&table->options.extensions, BASE_SQL_RENAMED_KEY).len;
+    for (size_t i = table->partition_key_count + table->clustering_count;
+         !problem && i < table->column_count; i++) {
+        name = table->columns[i].name;
+        if ((was_rebuilt || vtabi_definition_find_column(stored, name, 0)) &&
             !vtabi_definition_find_column(wanted, name, 0))
-            problem = "is missing from the new definition";
+            return base_err_set(err, BASE_E_EXISTS,
+                                "table %.*s.%.*s exists with a different definition: column %.*s "
+                                "is missing from the new definition; list the present columns",
+                                BASE_SLICE_ARG(table->keyspace), BASE_SLICE_ARG(table->name),
+                                BASE_SLICE_ARG(name));
     }
     char detail[128];
     if (problem)

@@ -109,12 +109,12 @@ static int find_last_value_before(const struct base_type *type,
 }
 
 /* Returns true if the operand has the shape of the beginning of a date or time, such as '2026-02'.
- * It needs at least the year or the hour, and need not exist: '2026-02-31' is a common bound. */
+ * It must not end inside a field, as '2026-9' does, but need not exist: '2026-02-31' is a common bound. */
 static bool is_time_prefix(const struct base_type *type, const struct base_sql_value *in)
 {
     const char *shape = type->kind == BASE_TYPE_TIME ? "00:00:00." : "0000-00-00T00:00:00.";
-    if (in->kind != BASE_SQL_TEXT || in->bytes.len < strspn(shape, "0") ||
-        in->bytes.len > strlen(shape))
+    if (in->kind != BASE_SQL_TEXT || in->bytes.len == 0 || in->bytes.len > strlen(shape) ||
+        strncmp(shape + in->bytes.len - 1, "00", 2) == 0)
         return false;
     for (size_t i = 0; i < in->bytes.len; i++) {
         const uint8_t c = in->bytes.data[i];
@@ -189,7 +189,9 @@ static int locate_among_timeuuids(const struct base_sql_value *in, bool is_after
     struct base_buf time = {.data = bytes, .cap = sizeof bytes, .len_max = sizeof bytes};
     const int rc =
         locate_time(base_type_scalar(BASE_TYPE_TIMESTAMP), in, is_valid, operand, &time, err);
-    if (rc != BASE_OK || time.len == 0)
+    if (!*is_valid) /* for example a UUID of another version */
+        *operand = BASE_OPERAND_ABOVE_ALL;
+    if (rc != BASE_OK || time.len == 0 || !*is_valid)
         return rc;
     const int64_t ms = (int64_t)base_get_be64(bytes);
     const bool is_before = *operand == BASE_OPERAND_EXACT && !is_after;

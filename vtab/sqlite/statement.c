@@ -173,6 +173,8 @@ bool vtabi_may_return_column(struct base_slice clause, struct base_slice column)
         const struct base_slice token = vtabi_next_token(&text);
         if ((starts_item && vtabi_token_is(token, "*")) || may_be_name(token, column))
             return true;
+        if (vtabi_token_is(token, "as"))
+            (void)vtabi_next_token(&text); /* an alias or a type */
         starts_item = vtabi_token_is(token, ",");
     }
     return false;
