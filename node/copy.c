@@ -129,7 +129,7 @@ int node_check_directory_name(const char *name, const char *path, struct base_er
     if (access(path, F_OK) == 0)
         return BASE_OK;
     snprintf(first, sizeof first, "%.*s", (int)strcspn(name, "/,?"), name);
-    bool is_address = strstr(name, "://") ||
+    bool is_address = strstr(name, "://") || name[strlen(first)] == ',' ||
                       (first[0] && strncmp(name + strlen(first), "//", 2) == 0) ||
                       inet_pton(AF_INET, first, &ip) == 1;
     for (size_t i = 0; !is_address && i < BASE_COUNT(addresses); i++)

@@ -578,6 +578,10 @@ static int check_first_result(struct cursor *c, struct part_read *part, bool is_
     c->has_hit |= is_hit;
     c->has_miss |= !is_hit;
     c->is_miss_unconfirmed |= !is_hit;
+    if (c->is_standalone && !c->notes_values &&
+        vtabi_txn_must_note_values(c->link, c->binding->table))
+        return base_err_set(err, BASE_E_CONFLICT,
+                            "a node has taken over the store during the statement; run it again");
     const int rc = is_first_read ? check_other_cursors(c, err) : check_table_intact(c, err);
     return rc == BASE_OK && !is_hit && c->notes_values ? note_absence(c, &part->cmd, err) : rc;
 }
@@ -763,6 +767,7 @@ int vtabi_cursor_filter(sqlite3_vtab_cursor *cursor, int idx_num, const char *id
         c->cmd.epoch = c->binding->schema->epoch;
         c->cmd.reversed = c->plan.reversed;
         c->cmd.times = c->plan.times;
+        c->is_standalone = node_is_standalone(c->link->node);
         c->notes_values = vtabi_txn_must_note_values(c->link, c->binding->table);
         c->cmd.prefers_own_writes = c->notes_values;
         c->cmd.values = c->plan.kind == VTABI_PLAN_PARTITION && !c->notes_values;

@@ -336,7 +336,7 @@ static int adopt_table(struct vtabi_table *table, const struct vtabi_definition 
     if (!is_own && !may_take_over(table, link, holder))
         return vtabi_registry_forget(table->host->db, table->schema, table->name, err);
     table->is_owned = true;
-    table->id = is_own ? node_get_original_id(holder) : holder->id;
+    table->id = is_own ? node_get_original_id(holder) : node_make_adopted_id(holder, table->name);
     rc = record_name(table, table->name, err);
     return rc == BASE_OK && !is_own
                ? node_adopt_table(link->node, holder->id, owner, table->id, err)
@@ -459,6 +459,11 @@ int vtabi_owned_detach(const struct vtabi_table *table, struct base_err *err)
 
 int vtabi_owned_prepare_attach(const struct vtabi_table *table, struct base_err *err)
 {
+    if (!base_name_valid(table->cql_name))
+        return base_err_set(err, BASE_E_INVALID,
+                            "the name %s is not valid in CQL; add table='NAME' to the definition "
+                            "(ringlet_tables lists the names of copied tables)",
+                            table->name);
     struct base_schema *schema = node_schema(table->link->node);
     const struct base_table *stored = base_schema_table(schema, table->keyspace, table->cql_name);
     struct base_arena arena;

@@ -579,13 +579,17 @@ bool vtabi_get_row_times(struct base_slice encoded, int64_t *expires_s, int64_t 
         if (head.flags == BASE_ROW_LIVENESS)
             return true; /* no cell expires or has another timestamp */
     }
+    /* Over cassandra://, an inherited expiry can come out a second late. The next UPDATE must not
+     * inherit that second. */
+    const int64_t error_s = base_row_liveness_ts(&head) == BASE_TS_UNKNOWN;
     struct base_cells it = base_cells_begin(&head);
     while ((n = base_cells_next(&it, &cell)) > 0) {
         if (cell.flags & (BASE_CELL_DEAD | BASE_CELL_COMPLEX_DELETION) ||
             cell.ts == BASE_TS_UNKNOWN)
             continue;
         const int64_t until_s = cell.flags & BASE_CELL_EXPIRING ? cell.local_s : VTABI_EXPIRY_NEVER;
-        *expires_s = until_s > *expires_s ? until_s : *expires_s;
+        if (until_s - error_s > *expires_s || until_s == *expires_s - error_s)
+            *expires_s = until_s;
         *writetime_us = cell.ts > *writetime_us ? cell.ts : *writetime_us;
     }
     return n == 0;

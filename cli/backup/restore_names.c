@@ -3,13 +3,13 @@
  * The registry knows a definition's table by its original ID, which a loaded table inherits
  * (docs/decisions/0057). A table gets the name that the registry has for that ID. Neither a restore
  * nor a rename changes the ID, so a repeated or resumed restore chooses the same definition. */
-#include <ctype.h>
 #include <limits.h>
 #include <sqlite3.h>
 #include <stdio.h>
 #include <sys/stat.h>
 
 #include "base/checksum.h"
+#include "base/schema/sql_definition.h"
 #include "cli/backup/restore_private.h"
 #include "node/query/owned_tables.h"
 
@@ -281,32 +281,19 @@ int cli_restore_identify_table(const struct cli_restore_selection *s, struct cli
     return rc;
 }
 
-/* Returns an owned table's name without the digits of its ID, or an empty slice if it has none.
- * They are appended to a name in SQL that is not valid in CQL (node/query/owned_tables.h). */
-static struct base_slice get_name_stem(const struct base_table *table)
-{
-    enum { DIGIT_COUNT = 12 };
-    const struct base_slice name = table->name;
-    size_t len = name.len;
-    while (len > 0 && isxdigit(name.data[len - 1]))
-        len--;
-    const bool has_id = name.len - len == DIGIT_COUNT && len > 0 && name.data[len - 1] == '_';
-    return base_slice(name.data, has_id && node_has_table_owner(table) ? len : 0);
-}
-
 void cli_restore_warn_of_successors(const struct cli_restore_selection *selection,
                                     const struct cli_restore_table *t,
                                     const struct base_schema *target,
                                     void (*warn)(void *ctx, const char *text), void *ctx)
 {
-    const struct base_slice stem = get_name_stem(t->from);
+    const struct base_slice stem = node_get_name_stem(t->from);
     if (!stem.len || !base_slice_equal(t->name, t->from->name))
         return;
     for (size_t i = 0; i < target->table_count; i++) {
         const struct base_table *other = target->tables_by_id[i];
         char text[512 + 8 * BASE_NAME_LEN_MAX];
         if (!base_slice_equal(other->keyspace, t->keyspace) ||
-            !base_slice_equal(get_name_stem(other), stem) ||
+            !base_slice_equal(node_get_name_stem(other), stem) ||
             base_schema_table(selection->backup->schema, other->keyspace, other->name))
             continue;
         snprintf(text, sizeof text,
@@ -317,4 +304,24 @@ void cli_restore_warn_of_successors(const struct cli_restore_selection *selectio
                  CLI_RESTORE_NAME_ARG(t->from), BASE_SLICE_ARG(other->name));
         warn(ctx, text);
     }
+}
+
+void cli_restore_warn_of_migrations(const struct cli_restore_table *t,
+                                    const struct base_schema *target,
+                                    void (*warn)(void *ctx, const char *text), void *ctx)
+{
+    const struct base_table *old = base_schema_table(target, t->keyspace, t->name);
+    const int ttl_s = (int)t->from->options.default_time_to_live_s;
+    char text[256 + 2 * BASE_NAME_LEN_MAX];
+    if (!old || t->state != CLI_RESTORE_REPLACED ||
+        (old->options.default_time_to_live_s == ttl_s &&
+         base_slice_equal(base_table_get_sql_definition(old),
+                          base_table_get_sql_definition(t->from))))
+        return;
+    snprintf(text, sizeof text,
+             CLI_RESTORE_NAME_FMT
+             " has changed since the backup, and gets back its earlier "
+             "definition with a default TTL of %d seconds; repeat the later migrations",
+             CLI_RESTORE_NAME_ARG(t), ttl_s);
+    warn(ctx, text);
 }

@@ -99,6 +99,10 @@ void cli_restore_warn_of_successors(const struct cli_restore_selection *selectio
                                     const struct cli_restore_table *t,
                                     const struct base_schema *target,
                                     void (*warn)(void *ctx, const char *text), void *ctx);
+/* Warns if the table replaces one with another SQL definition or default TTL. */
+void cli_restore_warn_of_migrations(const struct cli_restore_table *t,
+                                    const struct base_schema *target,
+                                    void (*warn)(void *ctx, const char *text), void *ctx);
 /* For `ringlet backup create`, calls `warn` for each owned table of `backup` of which the database
  * file beside `source` has no committed record. It does nothing if the file cannot be read. */
 void cli_restore_warn_of_uncommitted(const struct cli_store *source,

@@ -664,24 +664,12 @@ static void warn_of_removal(const struct editor *e, const char *kind, struct bas
     e->warn(e->ctx, text);
 }
 
-/* Warns of the indexes and views of the table that `renamed` replaces, unless it has them too, and of
- * a change of its definition or default TTL. */
+/* Warns of the indexes and views of the table that `renamed` replaces, unless it has them too. */
 static void warn_of_later_objects(const struct editor *e, const struct cli_restore_table *t,
                                   const struct base_table *renamed)
 {
     const struct base_table *old = base_schema_table(e->schema, t->keyspace, t->name);
     char text[2 * BASE_INDEX_NAME_LEN_MAX];
-    if (old && (old->options.default_time_to_live_s != t->from->options.default_time_to_live_s ||
-                !base_slice_equal(base_table_get_sql_definition(old),
-                                  base_table_get_sql_definition(t->from)))) {
-        char warning[256 + 2 * BASE_NAME_LEN_MAX];
-        snprintf(warning, sizeof warning,
-                 CLI_RESTORE_NAME_FMT
-                 " has changed since the backup, and gets back its earlier "
-                 "definition with a default TTL of %d seconds; repeat the later migrations",
-                 CLI_RESTORE_NAME_ARG(t), (int)t->from->options.default_time_to_live_s);
-        e->warn(e->ctx, warning);
-    }
     for (size_t i = 0, at; old && i < old->index_count; i++) {
         for (at = 0; at < renamed->index_count; at++)
             if (base_slice_equal(renamed->indexes[at].name, old->indexes[i].name))
@@ -708,6 +696,7 @@ static int create_table(struct editor *e, const struct cli_restore_table *t)
     if (e->warn) {
         cli_restore_warn_if_unused(e->selection, t, e->warn, e->ctx);
         cli_restore_warn_of_successors(e->selection, t, e->schema, e->warn, e->ctx);
+        cli_restore_warn_of_migrations(t, e->schema, e->warn, e->ctx);
     }
     int rc = rename_table(e, t, &renamed);
     if (rc == BASE_OK && e->warn && t->state == CLI_RESTORE_REPLACED)

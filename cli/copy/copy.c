@@ -292,6 +292,7 @@ static int copy_table(struct job *job, const struct base_table *source, struct p
         cli_copy_check_column_order(&job->to, source, copy.target);
         cli_copy_definition(&job->to, source, copy.target);
         cli_copy_check_default_ttl(&job->to, source, copy.target);
+        cli_copy_check_namesakes(schema, source);
         read_progress_file(job, &copy);
         copy.state = job->state;
     }

@@ -58,6 +58,8 @@ void cli_copy_check_column_order(const struct cli_side *to, const struct base_ta
  * cannot store it or has another. */
 void cli_copy_definition(const struct cli_side *to, const struct base_table *source,
                          const struct base_table *target);
+/* Prints a warning if `target` has a table that may belong to the same SQL name as `source`. */
+void cli_copy_check_namesakes(const struct base_schema *target, const struct base_table *source);
 /* Prints a warning if the two tables have different default TTLs. */
 void cli_copy_check_default_ttl(const struct cli_side *to, const struct base_table *source,
                                 const struct base_table *target);

@@ -8,6 +8,7 @@
 #include "node/backup/load.h"
 #include "node/client.h"
 #include "node/query/create_table.h"
+#include "node/query/owned_tables.h"
 #include "node/topology.h"
 
 /* a cassandra:// client refreshes its schema once a second (node/foreign/schema.c) */
@@ -298,6 +299,20 @@ void cli_copy_definition(const struct cli_side *to, const struct base_table *sou
                 "constraints and declared types, list them in CREATE VIRTUAL TABLE: %.*s\n",
                 BASE_SLICE_ARG(source->keyspace), BASE_SLICE_ARG(source->name), to->name,
                 base_err_message(&err, rc), BASE_SLICE_ARG(wanted));
+}
+
+void cli_copy_check_namesakes(const struct base_schema *target, const struct base_table *source)
+{
+    const struct base_slice stem = node_get_name_stem(source);
+    for (size_t i = 0; stem.len && i < target->table_count; i++) {
+        const struct base_table *other = target->tables_by_id[i];
+        if (base_slice_equal(node_get_name_stem(other), stem) &&
+            !base_slice_equal(other->name, source->name))
+            fprintf(stderr,
+                    "warning: the rows go to %.*s, but a virtual table of the target uses %.*s; if "
+                    "it should have them instead of its own, drop it and create it again\n",
+                    BASE_SLICE_ARG(source->name), BASE_SLICE_ARG(other->name));
+    }
 }
 
 void cli_copy_check_default_ttl(const struct cli_side *to, const struct base_table *source,

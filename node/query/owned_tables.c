@@ -71,6 +71,28 @@ bool node_may_be_named_after(struct base_slice name, const char *sql_name)
     return matches;
 }
 
+struct base_slice node_get_name_stem(const struct base_table *table)
+{
+    const struct base_slice name = table->name;
+    size_t len = name.len;
+    while (len > 0 && isxdigit(name.data[len - 1]))
+        len--;
+    const bool has_id =
+        name.len - len == 2 * ID_SUFFIX_BYTES && len > 0 && name.data[len - 1] == '_';
+    return base_slice(name.data, has_id && node_has_table_owner(table) ? len : 0);
+}
+
+struct base_uuid node_make_adopted_id(const struct base_table *table, const char *sql_name)
+{
+    struct base_uuid id = table->id;
+    for (size_t i = 0; i < ID_SUFFIX_BYTES && !base_name_valid(base_slice_str(sql_name)); i++) {
+        const char *digits =
+            (const char *)table->name.data + table->name.len - 2 * (ID_SUFFIX_BYTES - i);
+        id.b[i] = (uint8_t)strtoul((char[]){digits[0], digits[1], 0}, NULL, 16);
+    }
+    return id;
+}
+
 static void format_prefix(struct base_uuid id, char *text)
 {
     base_uuid_print(id, text);

@@ -20,6 +20,11 @@ struct node_cql_name node_make_preferred_name(const char *sql_name, struct base_
 struct node_cql_name node_make_provisional_name(const char *sql_name, struct base_uuid id);
 /* Returns true if `name` is the preferred name of `sql_name` for some ID. */
 bool node_may_be_named_after(struct base_slice name, const char *sql_name);
+/* Returns an owned table's name without the digits of its ID, or an empty slice if it has none. */
+struct base_slice node_get_name_stem(const struct base_table *table);
+/* Returns an ID for which the table's name stays the preferred one of `sql_name`. The table must
+ * pass node_may_be_named_after(). */
+struct base_uuid node_make_adopted_id(const struct base_table *table, const char *sql_name);
 
 /* Sets an entry of a table's `extensions` option, which stays sorted by key, or removes the entry
  * if `value` is empty. The new array is allocated in `arena`, and borrows `key` and `value`.

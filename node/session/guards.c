@@ -531,6 +531,8 @@ int nodei_write_guarded(struct node_session *session, const struct base_write *s
         if (rc != BASE_E_INVALID)
             return rc;
     }
+    /* The store may have become standalone again, and must not take these writes for blind ones. */
+    session->txn.has_given_timestamps = true;
     guarded.local_serial = txn->guards_are_local;
     return commit_by_partition(session, &guarded, txn->guards, txn->guard_count, err);
 }

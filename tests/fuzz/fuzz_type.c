@@ -48,6 +48,17 @@ static void through_key(const struct base_type *type, struct base_slice value)
     base_buf_fini(&back);
 }
 
+/* SQL shows NaN as null, also inside a collection. */
+static bool may_contain_nan(const struct base_type *type, struct base_slice value)
+{
+    struct base_buf text;
+    base_buf_init(&text, 1 << 22);
+    const bool found = base_value_to_text(type, value, &text, NULL) == BASE_OK && text.len &&
+                       memmem(text.data, text.len, "NaN", 3);
+    base_buf_fini(&text);
+    return found;
+}
+
 static void fuzz_value(const struct base_type *type, struct base_slice value)
 {
     struct base_buf normal, scratch, back;
@@ -63,7 +74,7 @@ static void fuzz_value(const struct base_type *type, struct base_slice value)
         through_key(type, base_buf_view(&normal));
         scratch.len = 0;
         require(base_value_to_sql(type, base_buf_view(&normal), &sql, &scratch, &err) == BASE_OK);
-        if (sql.kind != BASE_SQL_NULL) {
+        if (sql.kind != BASE_SQL_NULL && !may_contain_nan(type, value)) {
             require(base_value_from_sql(type, &sql, &back, &err) == BASE_OK);
             require(base_value_compare(type, base_buf_view(&back), base_buf_view(&normal)) == 0);
         }

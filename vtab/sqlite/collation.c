@@ -109,19 +109,22 @@ static int find_last_value_before(const struct base_type *type,
 }
 
 /* Returns true if the operand has the shape of the beginning of a date or time, such as '2026-02'.
- * It must not end inside a field, as '2026-9' does, but need not exist: '2026-02-31' is a common bound. */
+ * Its fields must be complete and in range, but the day need not exist: '2026-02-31' is a common
+ * bound. */
 static bool is_time_prefix(const struct base_type *type, const struct base_sql_value *in)
 {
-    const char *shape = type->kind == BASE_TYPE_TIME ? "00:00:00." : "0000-00-00T00:00:00.";
-    if (in->kind != BASE_SQL_TEXT || in->bytes.len == 0 || in->bytes.len > strlen(shape) ||
-        strncmp(shape + in->bytes.len - 1, "00", 2) == 0)
+    const char *limit = type->kind == BASE_TYPE_TIME ? "24:60:60." : "9999-12-31T24:60:60.";
+    if (in->kind != BASE_SQL_TEXT || in->bytes.len == 0 || in->bytes.len > strlen(limit))
         return false;
-    for (size_t i = 0; i < in->bytes.len; i++) {
+    for (size_t i = 0, field = 0; i < in->bytes.len; i++) {
         const uint8_t c = in->bytes.data[i];
-        if ((isdigit(c) ? '0' : c == ' ' ? 'T' : c) != shape[i])
+        if (isdigit(limit[i]) ? !isdigit(c) : (c == ' ' ? 'T' : c) != limit[i])
+            return false;
+        field = isdigit(c) ? field : i + 1;
+        if (memcmp(in->bytes.data + field, limit + field, i + 1 - field) > 0)
             return false;
     }
-    return true;
+    return !isdigit(limit[in->bytes.len - 1]) || !isdigit(limit[in->bytes.len]);
 }
 
 /* Locates milliseconds since 1970 among timestamps or dates. */
@@ -242,7 +245,7 @@ int vtabi_locate_operand(const struct base_type *type, bool is_datetime,
     if (comparison == VTABI_EQUALITY && is_time_for_uuid)
         return base_err_set(err, BASE_E_INVALID,
                             "many time UUIDs have the same time: use a range, or compare "
-                            "ringlet_timeuuid_time() of the column with the time");
+                            "ringlet_timeuuid_time(column) COLLATE ringlet_datetime");
     if (comparison == VTABI_EQUALITY || is_valid)
         return BASE_OK;
     /* The conversion fails too, with a message that names the valid forms. */

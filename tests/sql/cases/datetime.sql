@@ -11,7 +11,7 @@ SELECT ringlet_cql('SELECT ts FROM lab.t WHERE p = 1 LIMIT 1');
 -- Each operand selects the same rows in all three ways.
 CREATE TABLE operands(x);
 INSERT INTO operands VALUES ('2026-12-01 10:00:00.123'), ('2026-12-01 10:00:00.123999'), ('2026-12-01T05:00:00.1234-05:00'),
-  ('2026-12-01'), ('2026-12-01 10:30Z'), ('2026-12'), ('2026-11-31'), ('2026-12-01 1'), ('2026-12-01 24:00:01');
+  ('2026-12-01'), ('2026-12-01 10:30Z'), ('2026-12'), ('2026-11-31'), ('2026-12-01 10'), ('2026-12-01 24:00:01');
 SELECT '=', group_concat((SELECT count(*) FROM t WHERE p = 1 AND ts = x) || (SELECT count(*) FROM t WHERE p = 1 AND v = x)
   || (SELECT sum(ts = x) FROM t WHERE p = 1), ' ') FROM operands;
 SELECT '<', group_concat((SELECT count(*) FROM t WHERE p = 1 AND ts < x) || (SELECT count(*) FROM t WHERE p = 1 AND v < x)
@@ -59,13 +59,13 @@ CREATE TABLE texts(t TEXT, k TEXT);
 INSERT INTO texts SELECT 'days', k FROM days WHERE p = 1 UNION ALL SELECT 's', k FROM s WHERE p = 1
   UNION ALL SELECT 'c', k FROM c WHERE p = 1;
 DELETE FROM operands;
-INSERT INTO operands VALUES ('2026-02'), ('2026-02-31'), ('2026-'), ('2026'), ('0000-00'), ('9999-99');
+INSERT INTO operands VALUES ('2026-02'), ('2026-02-31'), ('2026-'), ('2026'), ('0000-00'), ('9999-12');
 SELECT 'days', group_concat((SELECT count(*) FROM days WHERE p = 1 AND k < x) || (SELECT count(*) FROM days WHERE p = 1 AND v < x)
   || (SELECT sum(k < x) FROM days WHERE p = 1) || (SELECT sum(k < x) FROM texts WHERE t = 'days'), ' ') FROM operands;
 SELECT 's', group_concat((SELECT count(*) FROM s WHERE p = 1 AND k < x) || (SELECT count(*) FROM s WHERE p = 1 AND v < x)
   || (SELECT sum(k < x) FROM s WHERE p = 1) || (SELECT sum(k < x) FROM texts WHERE t = 's'), ' ') FROM operands;
 DELETE FROM operands;
-INSERT INTO operands VALUES ('09:'), ('09'), ('09:00:0'), ('24:00');
+INSERT INTO operands VALUES ('09:'), ('09'), ('09:00:'), ('24:00');
 SELECT 'c', group_concat((SELECT count(*) FROM c WHERE p = 1 AND k < x) || (SELECT count(*) FROM c WHERE p = 1 AND v < x)
   || (SELECT sum(k < x) FROM c WHERE p = 1) || (SELECT sum(k < x) FROM texts WHERE t = 'c'), ' ') FROM operands;
 CREATE VIRTUAL TABLE bad USING ringlet(keyspace='lab', p INT PRIMARY KEY, day DATE DEFAULT CURRENT_TIMESTAMP);

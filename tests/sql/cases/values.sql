@@ -73,6 +73,7 @@ DELETE FROM w WHERE p = 1 AND u > '';
 DELETE FROM w WHERE p = 1 AND n < '1,5';
 DELETE FROM w WHERE p = 1 AND b > 5;
 DELETE FROM w WHERE p = 1 AND at < '2026-9';
+DELETE FROM w WHERE p = 1 AND day < '2026-25-01';
 DELETE FROM w WHERE p = 1 AND writetime < datetime('now', '-30 days');
 DELETE FROM w WHERE p = 1 AND n > 0 AND ttl > 0 AND ringlet_writetime > unixepoch() * 1000;
 DELETE FROM w WHERE p = 1 AND ttl < unixepoch();
