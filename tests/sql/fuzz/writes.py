@@ -330,8 +330,10 @@ class WriteBuilder(QueryBuilder):
         value = f"({subquery})"
         if rounds_long_numbers(column):
             value = f"(SELECT copied FROM (SELECT {value} AS copied) WHERE length(copied) <= {EXACT_DIGITS})"
+        # The call of abs() makes SQLite undo the statement if the subquery fails. See
+        # findings/a-failed-virtual-read-keeps-earlier-writes.sh.
         return WRITE, (f"UPDATE {table.name} SET {column.name} = coalesce({value}, {column.name})"
-                       f" WHERE id % 8 = {self.pick(range(8))}")
+                       f" WHERE abs(id) % 8 = {self.pick(range(8))}")
 
     WRITE_FORMS = ([insert_values] * 12 + [insert_select] * 2 + [update] * 6 + [update_key] * 2 + [update_from] * 2
                    + [delete] * 3 + [update_from_duplicates, renew, update_in_cql, delete_in_cql])
