@@ -105,11 +105,13 @@ int vtabi_load_constraints(struct vtabi_table *table, const struct vtabi_binding
     return rc;
 }
 
-/* Stores the definition of one table if its CQL table has none. Returns true if it has done so. */
-static bool store_definition(struct vtabi_table *table)
+bool vtabi_store_definition(struct vtabi_table *table)
 {
     const struct base_slice text = table->definition_to_store;
     struct base_err err = {0};
+    /* A schema change could disturb the transaction or a running scan. */
+    if (table->link->joined_count || table->link->cursor_count)
+        return false;
     table->definition_to_store.len = 0;
     if (vtabi_table_bind_for_plan(table, &err) != BASE_OK ||
         base_table_get_sql_definition(table->binding->table).len ||
@@ -124,20 +126,16 @@ static bool store_definition(struct vtabi_table *table)
     return rc == BASE_OK;
 }
 
-void vtabi_store_definitions(struct vtabi_table *table, bool includes_others)
+void vtabi_store_definitions(const struct vtabi_link *link, const char *schema)
 {
-    const struct vtabi_link *link = table->link;
-    /* A schema change could disturb the transaction or a running scan. */
-    if (link->joined_count || link->cursor_count || !store_definition(table) || !includes_others)
-        return;
     /* This statement makes SQLite connect the tables that the application does not use. */
-    (void)!vtabi_exec(table->host->db, NULL,
+    (void)!vtabi_exec(link->host->db, NULL,
                       "SELECT count(*) FROM \"%w\".sqlite_schema s, pragma_table_info(s.name, %Q) "
                       "WHERE s.rootpage = 0 AND instr(lower(s.sql), 'ringlet(')",
-                      table->schema, table->schema);
-    for (struct vtabi_table *other = table->host->tables; other; other = other->next)
-        if (other->definition_to_store.len && other->link == link && other->may_use_link)
-            store_definition(other);
+                      schema, schema);
+    for (struct vtabi_table *table = link->host->tables; table; table = table->next)
+        if (table->definition_to_store.len && table->link == link && table->may_use_link)
+            vtabi_store_definition(table);
 }
 
 /* The declaration. */

@@ -672,6 +672,18 @@ static int put_table_names(const struct base_keyspace *keyspace, struct base_buf
     return rc;
 }
 
+/* Returns true if a table of the keyspace stores no definition, like those of release 0.3.0. */
+static bool lacks_definitions(struct node *node, const char *name)
+{
+    struct base_schema *schema = node_schema(node);
+    const struct base_keyspace *keyspace = base_schema_keyspace(schema, base_slice_str(name));
+    bool is_missing = false;
+    for (size_t i = 0; keyspace && i < keyspace->table_count; i++)
+        is_missing |= !base_table_get_sql_definition(keyspace->tables[i]).len;
+    base_schema_release(schema);
+    return is_missing;
+}
+
 /* Imports all tables of the keyspace `name` and appends their qualified names to `names`. */
 static int import_keyspace(struct vtabi_host *host, const char *name, struct base_buf *names,
                            struct base_err *err)
@@ -680,6 +692,8 @@ static int import_keyspace(struct vtabi_host *host, const char *name, struct bas
     int rc = vtabi_host_open_default_link(host, true, &link, err);
     if (rc != BASE_OK)
         return rc;
+    if (node_is_standalone(link->node) && lacks_definitions(link->node, name))
+        vtabi_store_definitions(link, "main");
     struct base_schema *schema = node_schema(link->node);
     const struct base_keyspace *keyspace = base_schema_keyspace(schema, base_slice_str(name));
     rc = keyspace

@@ -337,7 +337,8 @@ int vtabi_table_bind(struct vtabi_table *table, struct base_err *err)
     /* In a cluster only a write does this, because a schema change may have to wait for nodes. */
     if (BASE_UNLIKELY(table->definition_to_store.len) && rc == BASE_OK && !table->is_direct_only &&
         node_is_standalone(table->link->node)) {
-        vtabi_store_definitions(table, true);
+        if (vtabi_store_definition(table))
+            vtabi_store_definitions(table->link, table->schema);
         rc = bind_table(table, false, err);
     }
     if (BASE_UNLIKELY(rc != BASE_OK))
@@ -696,7 +697,7 @@ static int table_setup(struct vtabi_table *table, int argc, const char *const *a
     if (rc == BASE_OK && create)
         rc = vtabi_shadow_create(table, columns, count, err);
     if (rc == BASE_OK && create && table->definition_to_store.len)
-        vtabi_store_definitions(table, false);
+        vtabi_store_definition(table);
     if (rc == BASE_OK && create)
         rc = vtabi_txn_join(table, err); /* a created table gets no xBegin */
     return rc;
@@ -838,8 +839,9 @@ static int check_write(struct vtabi_table *table)
         rc = node_enable_writes(table->link->node, &err);
     if (rc == BASE_OK && BASE_UNLIKELY(table->binding->has_unreadable_definition))
         rc = vtabi_load_constraints(table, table->binding, &err);
-    if (rc == BASE_OK && BASE_UNLIKELY(table->definition_to_store.len))
-        vtabi_store_definitions(table, true);
+    if (rc == BASE_OK && BASE_UNLIKELY(table->definition_to_store.len) &&
+        vtabi_store_definition(table))
+        vtabi_store_definitions(table->link, table->schema);
     table->may_write = rc == BASE_OK;
     return vtabi_report_status(&table->base, rc, &err);
 }

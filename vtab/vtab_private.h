@@ -203,7 +203,7 @@ struct vtabi_table {
     char *schema, *name;                /* the SQLite database and table names */
     struct base_arena arena;            /* holds the parsed definition */
     struct base_arena constraint_arena; /* in the attach form, holds the stored definition */
-    /* The definition, until vtabi_store_definitions() has tried to store it; otherwise empty. */
+    /* The definition, until vtabi_store_definition() has tried to store it; otherwise empty. */
     struct base_slice definition_to_store;
     struct base_slice definition_declared; /* the stored text that declared an attached table */
     struct base_slice keyspace, cql_name;
@@ -368,10 +368,11 @@ BASE_MUST int vtabi_check_definition(const struct vtabi_table *table,
 BASE_MUST int vtabi_load_constraints(struct vtabi_table *table, const struct vtabi_binding *binding,
                                      struct base_err *err);
 /* Stores table->definition_to_store if the CQL table has no definition and the connection may
- * write. If it does so and `includes_others` is set, it also stores the database's other
- * definitions that use the link, which must be open. It does nothing while the link has a
- * transaction or a scan, and only logs failures. */
-void vtabi_store_definitions(struct vtabi_table *table, bool includes_others);
+ * write, and returns true if it has done so. The link must be open. The function does nothing while
+ * the link has a transaction or a scan, and only logs failures. */
+bool vtabi_store_definition(struct vtabi_table *table);
+/* Does the same for all tables of the database `schema` that use the link. */
+void vtabi_store_definitions(const struct vtabi_link *link, const char *schema);
 /* Declares the user columns and the hidden columns to SQLite, and sets the table's column
  * indexes. Sets the `written_name` of columns that need an alias in SQL. */
 BASE_MUST int vtabi_declare_table(struct vtabi_table *table, struct vtabi_declared_column *columns,

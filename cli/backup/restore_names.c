@@ -311,17 +311,17 @@ void cli_restore_warn_of_migrations(const struct cli_restore_table *t,
                                     void (*warn)(void *ctx, const char *text), void *ctx)
 {
     const struct base_table *old = base_schema_table(target, t->keyspace, t->name);
-    const int ttl_s = (int)t->from->options.default_time_to_live_s;
     char text[256 + 2 * BASE_NAME_LEN_MAX];
     if (!old || t->state != CLI_RESTORE_REPLACED ||
-        (old->options.default_time_to_live_s == ttl_s &&
+        (old->options.default_time_to_live_s == t->from->options.default_time_to_live_s &&
          base_slice_equal(base_table_get_sql_definition(old),
                           base_table_get_sql_definition(t->from))))
         return;
-    snprintf(text, sizeof text,
-             CLI_RESTORE_NAME_FMT
-             " has changed since the backup, and gets back its earlier "
-             "definition with a default TTL of %d seconds; repeat the later migrations",
-             CLI_RESTORE_NAME_ARG(t), ttl_s);
+    snprintf(
+        text, sizeof text,
+        CLI_RESTORE_NAME_FMT
+        " has changed since the backup, and gets back the constraints and the default TTL that "
+        "the backup has stored; repeat the later migrations",
+        CLI_RESTORE_NAME_ARG(t));
     warn(ctx, text);
 }

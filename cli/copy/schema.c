@@ -289,6 +289,11 @@ void cli_copy_definition(const struct cli_side *to, const struct base_table *sou
     const struct base_slice wanted = base_table_get_sql_definition(source),
                             found = base_table_get_sql_definition(target);
     struct base_err err = {0};
+    if (!wanted.len && !found.len && node_has_table_owner(source))
+        fprintf(stderr,
+                "warning: %.*s.%.*s: its constraints and declared types are only in its database "
+                "file; query it there once with this release, and copy it again\n",
+                BASE_SLICE_ARG(source->keyspace), BASE_SLICE_ARG(source->name));
     if (!wanted.len || base_slice_equal(wanted, found))
         return;
     const int rc = found.len ? base_err_set(&err, BASE_E_EXISTS, "the table there has another one")

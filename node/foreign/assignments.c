@@ -17,6 +17,7 @@
 struct row_translator {
     struct base_arena *arena;
     int64_t now_s;
+    bool has_marker;
     struct nodei_list_ends *ends;
     struct base_cells it; /* positioned after `cell` */
     struct base_cell cell;
@@ -40,6 +41,9 @@ static int no_memory(const struct row_translator *a)
 static void advance_cell(struct row_translator *a)
 {
     a->more = base_cells_next(&a->it, &a->cell);
+    /* The shortest TTL would bring back a part of a row that has expired since its UPDATE. */
+    if (a->cell.flags & BASE_CELL_EXPIRING && a->cell.local_s <= a->now_s && !a->has_marker)
+        a->cell.flags |= BASE_CELL_DEAD;
 }
 
 /* Adds an assignment with the timestamp, TTL and value of the current cell. */
@@ -213,7 +217,10 @@ static int assign_list_element(struct row_translator *a, const struct base_colum
     case POSITION_PREPENDED:
         return assign_element_run(a, column, NODEI_ASSIGN_PREPEND);
     case POSITION_ALREADY_ADDED:
-        break;
+        if (!(a->cell.flags & BASE_CELL_DEAD && a->cell.flags & BASE_CELL_EXPIRING))
+            break;
+        advance_cell(a); /* It has expired before it was sent. */
+        return BASE_OK;
     }
     return base_err_set(a->err, BASE_E_INVALID,
                         "%.*s: cannot change a list element that was added in the same "
@@ -327,8 +334,12 @@ int nodei_build_assignments(struct base_arena *arena, const struct base_table *t
                             const struct base_row *row, int64_t now_s, struct nodei_list_ends *ends,
                             struct nodei_assignment **out, size_t *count, struct base_err *err)
 {
-    struct row_translator a = {
-        .arena = arena, .now_s = now_s, .ends = ends, .it = base_cells_begin(row), .err = err};
+    struct row_translator a = {.arena = arena,
+                               .now_s = now_s,
+                               .has_marker = row->flags & BASE_ROW_LIVENESS,
+                               .ends = ends,
+                               .it = base_cells_begin(row),
+                               .err = err};
     size_t cells = 0;
     int rc = BASE_OK;
     for (advance_cell(&a); a.more > 0; advance_cell(&a))

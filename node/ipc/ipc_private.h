@@ -126,7 +126,8 @@ BASE_MUST int nodei_call_owner(struct node *node, struct node_session *session,
                                struct base_buf *response, struct base_slice *body,
                                struct base_err *err);
 /* Appends the head of a COMMIT request to `out` if the session is committing a transaction that has
- * a read set or guards, and otherwise nothing. Returns NOMEM on failure. (write.c) */
+ * a read set or guards, and otherwise nothing. Returns NOMEM, or VERSION if the owner cannot
+ * validate the reads. (write.c) */
 BASE_MUST int nodei_put_commit_head(const struct node_session *session, struct base_buf *out,
                                     struct base_err *err);
 /* Implements nodei_backend.write. (write.c) */

@@ -10,10 +10,15 @@ int nodei_put_commit_head(const struct node_session *session, struct base_buf *o
 {
     const struct nodei_shared_state *shared = session->node->shared_state;
     const uint8_t head[] = {NODEI_REQUEST_COMMIT, session->txn.has_given_timestamps};
-    /* An owner of an earlier release has no history, so only the row locks protect the commit. */
-    if (!session->is_committing || !(session->reads.count || session->txn.guard_count) ||
-        !atomic_load(&shared->written_generation))
+    if (!session->is_committing || !(session->reads.count || session->txn.guard_count))
         return BASE_OK;
+    /* An owner of an earlier release has no history, so only row locks can protect a commit. */
+    if (!atomic_load(&shared->written_generation))
+        return session->reads.is_guarded && !session->reads.is_locked
+                   ? base_err_set(err, BASE_E_VERSION,
+                                  "the process that owns the data directory runs an older release, "
+                                  "which cannot detect lost updates; restart it with this release")
+                   : BASE_OK;
     return base_buf_put(out, head, sizeof head) == BASE_OK &&
                    nodei_read_set_encode(&session->reads, out) == BASE_OK
                ? BASE_OK

@@ -15,6 +15,7 @@
 
 #include "base/clock.h"
 #include "base/consistency.h"
+#include "base/row/read.h"
 #include "base/schema/schema.h"
 #include "base/type/key.h"
 #include "cql/cql.h"
@@ -295,6 +296,8 @@ static int prepare(struct node_scan *scan, struct base_err *err)
                : base_err_set(err, BASE_E_INVALID, "%.*s is not a table", BASE_SLICE_ARG(name));
     if (rc == BASE_OK)
         rc = nodei_reject_unvalidated_read(scan->session, table, "ringlet_scan", err);
+    if (rc == BASE_OK)
+        rc = nodei_note_read(scan->session, table, &(struct base_read){0}, err);
     bool has_written = false;
     if (rc == BASE_OK)
         rc = nodei_txn_has_written(scan->session, table->view ? table->view->table_id : table->id,

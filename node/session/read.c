@@ -180,10 +180,10 @@ static int open_stream(struct node_read *read, const struct base_table *table, i
     return backend->read(session, table, &read->cmd, consistency, &read->stream, err);
 }
 
-/* Records the read if a write of the transaction may depend on it. A transactional table validates
- * its reads itself, but its statements wait for each other like any others. Counters commute. */
-static int track_read(struct node_session *session, const struct base_table *table,
-                      const struct base_read *cmd, struct base_err *err)
+/* A transactional table validates its reads itself, but its statements wait for each other like any
+ * others. Counters commute. */
+int nodei_note_read(struct node_session *session, const struct base_table *table,
+                    const struct base_read *cmd, struct base_err *err)
 {
     if (!session->tracker || session->skips_tracking || session->has_locks ||
         !node_is_standalone(session->node))
@@ -221,7 +221,7 @@ int node_read_open(struct node_session *session, const struct base_table *table,
     /* A table that is copied by INSERT ... SELECT would otherwise fill the whole cache. */
     read->cmd.spares_cache = session->txn.open && !cmd->pkey.len;
     read->row_count = 0;
-    rc = track_read(session, table, cmd, err);
+    rc = nodei_note_read(session, table, cmd, err);
     if (rc == BASE_OK) {
         do
             rc = open_stream(read, table, consistency, err);

@@ -166,6 +166,10 @@ BASE_MUST int nodei_txn_has_written(struct node_session *session, struct base_uu
 BASE_MUST int nodei_reject_unvalidated_read(struct node_session *session,
                                             const struct base_table *table, const char *operation,
                                             struct base_err *err);
+/* Adds `cmd` to the read set of a standalone store if a write of the transaction may depend on it.
+ * Returns the errors of nodei_track_read(). */
+BASE_MUST int nodei_note_read(struct node_session *session, const struct base_table *table,
+                              const struct base_read *cmd, struct base_err *err);
 /* Executes and records `cmd`, and validates the transaction's earlier reads. *out yields the rows
  * merged with the transaction's own writes. It reads from `page`, which this function initializes;
  * on success the caller closes *out and then frees `page`. Returns CONFLICT if an earlier read has
