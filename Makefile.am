@@ -65,7 +65,7 @@ endif
 process_tests = $(filter tests/authorization/% tests/proc/% tests/upgrade/%,$(filter $(TESTS) $(slow_tests),$(dist_check_SCRIPTS)))
 unit_tests = $(filter-out $(process_tests),$(TESTS) $(filter-out $(TESTS),$(slow_tests)))
 # `./runtests extended` repeats all unit tests under ASan and UBSan, and the threaded ones under TSan.
-sanitized_tests = $(filter-out $(dist_check_SCRIPTS),$(filter tests/unit/% tests/fuzz/%,$(TESTS))) $(sanitized_tests_more)
+sanitized_tests = $(filter-out $(dist_check_SCRIPTS) %.sh,$(filter tests/unit/% tests/fuzz/%,$(TESTS))) $(sanitized_tests_more)
 threaded_tests = $(threaded_tests_more)
 print-TESTS print-unit_tests print-process_tests print-extended_tests print-sanitized_tests print-threaded_tests:
 	@echo $($(@:print-%=%))
